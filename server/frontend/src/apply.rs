@@ -6,6 +6,7 @@ use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
 use crate::load::{LARGE_BYTES, LoadSample};
 use crate::measurements::record_applied;
+use crate::replica::LazyWatches;
 use crate::request::short_name;
 use crate::serve::answer_reads_before_write;
 use crate::serving::Serving;
@@ -116,6 +117,9 @@ impl Frontend {
             let mut sample = None;
             if let Some((connection, state)) = origin.lock() {
                 answer_reads_before_write(self, connection, state, &db, &mut watches);
+                if state.queue.is_first_sync() && self.serving().is_none() {
+                    self.answer_lost_syncs(connection, state, entry, &db, &mut watches);
+                }
                 sample = self.load.sample(&mut state.sampler);
             }
             if operations > 1 {
@@ -214,6 +218,14 @@ impl Frontend {
     ) {
         let header = &entry.header;
         let is_end = header.op == OpCode::CLOSE_SESSION;
+        if entry.is_session_resumed() {
+            // The connection that resumes the session opens only afterwards.
+            if state.is_open() {
+                state.close(CloseReason::SessionMoved);
+                add_to_wake_list(connection, state, answers.wake);
+            }
+            return;
+        }
         if !is_end && !state.queue.has_passed_barrier {
             return;
         }
@@ -227,7 +239,7 @@ impl Frontend {
             return;
         }
         add_to_wake_list(connection, state, answers.wake);
-        let Some(mut write) = state.queue.pop_if(expected) else {
+        let Some(write) = state.queue.pop_if(expected) else {
             match state.phase {
                 Phase::Opening if is_end => self.refuse_session(state),
                 _ if is_end => state.close(CloseReason::SessionExpired),
@@ -236,17 +248,28 @@ impl Frontend {
             }
             return;
         };
-        if let Some(request) = write.take_request() {
+        answers.writes += self.admission.release(&write);
+        if state.is_open() {
+            Self::write_result(state, &write, entry, applied, answers);
+        }
+        if self.audit.log().is_enabled()
+            && let Some(request) = write.into_audited()
+        {
             answers.finished.push(FinishedWrite {
                 request,
                 ip: connection.peer.ip(),
                 txn: &entry.txn,
             });
         }
-        answers.writes += self.admission.release(&write);
-        if !state.is_open() {
-            return;
-        }
+    }
+
+    fn write_result(
+        state: &mut ConnState,
+        write: &Queued,
+        TxnEntry { header, .. }: &TxnEntry,
+        applied: &Applied,
+        answers: &mut Answers<'_, '_>,
+    ) {
         let ((xid, op, at), now) = (write.xid_op_and_arrival(), answers.now);
         let (mut latency, took) = (Latency::default(), now.duration_since(at));
         latency.add(1, took);
@@ -264,7 +287,7 @@ impl Frontend {
             METRICS.updatelatency.add_sample(sample, ms(sample.at - at));
             METRICS.write_commitproc_time_ms.add_sample(sample, ms(now - at));
         }
-        if is_end {
+        if header.op == OpCode::CLOSE_SESSION {
             state.close(CloseReason::SessionClosed);
         }
     }
@@ -298,11 +321,11 @@ impl Frontend {
         let mut state = connection.lock();
         answer_reads_before_write(self, &connection, &mut state, &db, &mut watches);
         state.queue.has_passed_barrier = true;
-        let (first, path) = match state.queue.first() {
-            Some(Queued::Write { number: first, op, body, known: None, .. })
+        let first = match state.queue.first() {
+            Some(Queued::Write { number: first, op, known: None, .. })
                 if *op != OpCode::CLOSE_SESSION =>
             {
-                (*first, body.clone())
+                *first
             }
             // A closeSession may wait for its turn, and is never refused.
             _ => return,
@@ -313,13 +336,37 @@ impl Frontend {
             // Source: FinalRequestProcessor.java SessionMovedException, ZOOKEEPER-710.
             state.close(CloseReason::SessionMoved);
         }
-        let Some(write) = state.queue.pop_if(first == number) else {
-            drop(state);
+        if let Some(sync) = state.queue.pop_if(first == number) {
+            self.answer_sync(&mut state, sync, &db);
+        }
+        drop(state);
+        connection.wake();
+    }
+
+    /// Answers the syncs before the write that became `entry`. The old leader's answers are lost, but
+    /// whatever was complete when the client sent them precedes that write.
+    #[cold]
+    fn answer_lost_syncs(
+        &self,
+        connection: &Arc<Connection>,
+        state: &mut ConnState,
+        entry: &TxnEntry,
+        db: &Database,
+        watches: &mut LazyWatches<'_>,
+    ) {
+        let write = state.queue.submitted().find(|(_, request)| request.op != OpCode::SYNC);
+        let is_result = write.is_some_and(|(_, request)| request.xid == entry.header.cxid)
+            && state.queue.has_passed_barrier
+            && !matches!(entry.txn, Txn::Error { err: ErrorCode::SESSION_MOVED });
+        while let Some(sync) = state.queue.pop_if(is_result && state.queue.is_first_sync()) {
+            self.answer_sync(state, sync, db);
+            answer_reads_before_write(self, connection, state, db, watches);
             connection.wake();
-            return;
-        };
-        let (xid, op, at) = write.xid_op_and_arrival();
-        self.admission.finish(&[write]);
+        }
+    }
+
+    fn answer_sync(&self, state: &mut ConnState, sync: Queued, db: &Database) {
+        let (xid, op, at) = sync.xid_op_and_arrival();
         if state.is_open() {
             let mut latency = Latency::default();
             latency.add(1, at.elapsed());
@@ -328,8 +375,7 @@ impl Frontend {
             state.stats.last_op = short_name(op);
             let zxid = db.last_processed();
             state.output.count_packet(zxid);
-            let body = path.unwrap_or_default();
-            match Reader::new(&body).string_or_null() {
+            match Reader::new(sync.body()).string_or_null() {
                 Ok(path) => {
                     let frame =
                         Frame::begin_reply(&mut state.output.buffer, xid, zxid, ErrorCode::OK);
@@ -342,8 +388,7 @@ impl Frontend {
                 }
             }
         }
-        drop(state);
-        connection.wake();
+        self.admission.finish(&[sync]);
     }
 }
 
@@ -389,7 +434,7 @@ struct Answers<'a, 'txn> {
 
 /// A write for the audit log, whose transaction is committed.
 pub(crate) struct FinishedWrite<'a> {
-    request: Box<Request>,
+    request: Request,
     ip: IpAddr,
     txn: &'a Txn<'a>,
 }

@@ -180,6 +180,11 @@ impl Registry {
                 }
             }
         }
+        self.unbind(session, connection);
+    }
+
+    /// Takes the session away from the connection, unless it has moved to another one.
+    pub(crate) fn unbind(&mut self, session: SessionId, connection: &Arc<Connection>) {
         let owner = self.sessions.get(&session);
         if owner.is_some_and(|owner| Arc::ptr_eq(owner, connection)) {
             self.sessions.remove(&session);

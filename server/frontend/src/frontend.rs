@@ -145,15 +145,17 @@ impl Frontend {
         self.serving.store(serving.code(), Ordering::Release);
     }
 
-    /// Closes the connections of all open sessions and drops their requests and watches: the member
-    /// has lost its leader, or stops. Other connections may wait for the next leader.
+    /// No connection gets a session afterwards.
+    pub(crate) fn clear_serving(&self) {
+        let _registry = self.connections.lock();
+        self.serving.store(0, Ordering::Release);
+    }
+
+    /// Closes the connections of all open sessions and drops their requests and watches.
+    /// Other connections may wait for the next leader.
     pub fn stop_serving(&self) {
-        let connections = {
-            // Under the registry's lock, so that no connection gets a session afterwards.
-            let mut registry = self.connections.lock();
-            self.serving.store(0, Ordering::Release);
-            registry.unbind_all()
-        };
+        self.clear_serving();
+        let connections = self.connections.lock().unbind_all();
         for connection in connections {
             let mut state = connection.lock();
             match state.phase {

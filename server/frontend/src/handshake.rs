@@ -40,15 +40,15 @@ impl Frontend {
             ..state.barrier_sync(connection.id)
         });
         record_stale(&state.queue);
-        let mut unanswered = state.queue.take_all();
+        let unanswered = state.queue.take_all();
         let (session, timeout_ms) = (state.session.id, state.session.timeout_ms);
         drop(state);
-        for request in unanswered.iter_mut().filter_map(Queued::take_request) {
-            self.audit.record_write(&request, connection.peer.ip(), None);
-        }
         let throttle = &self.admission.request_throttle;
         throttle.remove(connection);
         self.admission.finish(&unanswered);
+        for request in unanswered.into_iter().filter_map(Queued::into_audited) {
+            self.audit.record_write(&request, connection.peer.ip(), None);
+        }
         if throttle.take_wake_up(connection) {
             throttle.wake_next();
         }
@@ -189,18 +189,19 @@ impl Frontend {
         true
     }
 
-    /// Checks the password that a client has given for its session. Returns whether to go on with the
-    /// revalidation. Refuses the client if the password is wrong.
-    pub fn check_password(&self, conn: ConnId, session: SessionId, given: &Password) -> bool {
+    /// Checks the password that a client has given for its session. Refuses the client, or continues
+    /// with the revalidation.
+    pub fn check_password(&self, conn: ConnId, session: SessionId, given: &Password) {
         let is_accepted = SessionPasswords::of(&self.replica.read()).accepts(session, given);
         let Some(connection) = self.connections.get(conn) else {
-            return false;
+            return;
         };
         if !is_accepted {
             self.refuse_password(&connection, session);
-            return false;
+        } else if self.bind(&connection, session) {
+            let timeout_ms = connection.lock().session.timeout_ms;
+            self.consensus.revalidate(conn, session, timeout_ms, None);
         }
-        self.bind(&connection, session)
     }
 
     fn refuse_password(&self, connection: &Connection, session: SessionId) {

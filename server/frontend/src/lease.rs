@@ -28,7 +28,7 @@ impl Frontend {
             Lease::Unlimited => return Ok(()),
             Lease::Until(end) if read_at < end => return Ok(()),
             Lease::Until(_) => self.request_lease(connection, state),
-            Lease::Requested => {}
+            Lease::Requested | Lease::Revoked => {}
         }
         Err(Wait::Lease)
     }
@@ -47,7 +47,7 @@ impl Connections {
         for connection in conns.into_iter().filter_map(|conn| self.get(conn)) {
             let mut state = connection.lock();
             match state.session.lease {
-                Lease::Unlimited => {}
+                Lease::Unlimited | Lease::Revoked => {}
                 Lease::Until(_) => state.session.lease = Lease::Until(end),
                 Lease::Requested => {
                     state.session.lease = Lease::Until(end);

@@ -25,6 +25,7 @@
 //! | module | content |
 //! | --- | --- |
 //! | [`ports`], [`listen`] | sockets, TLS, and the task of each connection |
+//! | `hold` | open connections during an election or a stop |
 //! | `handshake`, `apply`, `serve` | what a [`Frontend`] does: opens sessions, applies transactions, serves requests |
 //! | `lease` | until when each connection may answer its client |
 //! | `removed_users` | disconnects users who were removed from their file |
@@ -99,6 +100,7 @@ mod connections;
 mod consensus;
 mod frontend;
 mod handshake;
+mod hold;
 mod journal;
 mod lease;
 pub mod listen;
@@ -126,6 +128,7 @@ pub use connection::{CloseReason, Connection, ConnectionStats, ConnectionSummary
 pub use connections::{Activity, Connections};
 pub use consensus::{Consensus, WriteRequest};
 pub use frontend::{Backends, Frontend};
+pub use hold::Unanswered;
 pub use journal::{Journal, JournalWriter};
 pub use log_limit::RefusalLogLimit;
 pub use login::identities;

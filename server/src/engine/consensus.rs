@@ -42,6 +42,7 @@ impl Mode {
             Mode::Standalone(standalone) => match input {
                 Input::Propose(batch) => standalone.propose(batch, outputs),
                 Input::Persisted { zxid } => standalone.persisted(zxid, outputs),
+                Input::Sync => standalone.sync(outputs),
                 _ => {}
             },
         }
@@ -121,17 +122,6 @@ impl Mode {
             Some((ZabState::Leading { .. }, _)) => Serving::Leader,
             Some((_, Role::Participant)) => Serving::Follower,
             Some((_, Role::Observer)) => Serving::Observer,
-        }
-    }
-
-    /// The last proposal, unless it is committed.
-    pub(super) fn last_uncommitted(&self) -> Option<Zxid> {
-        match self {
-            Mode::Standalone(alone) => (!alone.is_idle()).then(|| alone.last_proposed()),
-            Mode::Member(member) => {
-                let history = member.zab.history();
-                (!history.pending().is_empty()).then(|| history.end())
-            }
         }
     }
 

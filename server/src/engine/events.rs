@@ -90,7 +90,7 @@ impl Consensus for EventSender {
 pub(super) struct EventQueue {
     sender: EventSender,
     receiver: mpsc::Receiver<EngineEvent>,
-    /// Taken from `receiver` by [`EventQueue::count`].
+    /// Taken from `receiver` to be counted or filtered.
     counted: VecDeque<EngineEvent>,
 }
 
@@ -111,6 +111,16 @@ impl EventQueue {
 
     pub(super) fn try_next(&mut self) -> Option<EngineEvent> {
         self.counted.pop_front().or_else(|| self.receiver.try_recv().ok())
+    }
+
+    /// Removes the waiting requests of clients for which `keep` is false.
+    pub(super) fn retain_writes(&mut self, keep: impl Fn(&WriteRequest) -> bool) {
+        self.counted.extend(self.receiver.try_iter());
+        for event in &mut self.counted {
+            if let EngineEvent::Submit(requests, _) = event {
+                requests.retain(&keep);
+            }
+        }
     }
 
     /// The number of waiting events. A channel does not know it.

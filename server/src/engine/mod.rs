@@ -13,7 +13,7 @@
 //! | part | state | work that it returns |
 //! | --- | --- | --- |
 //! | `consensus` | Zab, the connection to the leader | outputs to carry out |
-//! | `sessions` | expiry, revalidations, syncs, passwords, leases | requests to propose |
+//! | `sessions` | expiry, revalidations, passwords, leases | requests to propose |
 //! | [`zk_storage::Disk`] | the log, snapshots, epoch files | durable zxids |
 //! | `held_messages` | messages that wait for a file | messages to send, whether a leader must step down |
 //! | `shortages` | the disk space and memory of the voters | whether writes are refused |
@@ -24,11 +24,12 @@
 //! These modules connect the parts. Read them in this order:
 //!
 //! 1. `events` and `run_loop`: the events, and which goes where.
-//! 2. `writes`: one write from the client's request to its reply.
+//! 2. `writes` and `syncs`: from the client's request to its reply.
 //! 3. `outputs`: passes each output of the consensus to the disk, the peers or the tree.
-//! 4. `replace`: truncations, and snapshots that replace the tree.
-//! 5. `recovery`: a full or damaged disk.
-//! 6. `digests`: a tree that differs from the other members'.
+//! 4. `hold`: the clients' connections during an election.
+//! 5. `replace`: truncations, and snapshots that replace the tree.
+//! 6. `recovery`: a full or damaged disk.
+//! 7. `digests`: a tree that differs from the other members'.
 //!
 //! `live_settings` and `memory_monitor` are tasks beside the engine, which makes no file calls.
 
@@ -39,6 +40,7 @@ mod digests;
 mod error;
 mod events;
 mod held_messages;
+mod hold;
 #[cfg(test)]
 mod learning_tests;
 mod live_settings;
@@ -60,6 +62,7 @@ mod shortages;
 mod standalone;
 mod start;
 mod status;
+mod syncs;
 #[cfg(test)]
 mod tests;
 mod writes;

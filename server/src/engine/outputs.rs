@@ -34,11 +34,16 @@ impl Engine {
                 }
                 self.disk.append(batch);
             }
-            Output::Deliver(batch) => self.deliver(batch)?,
-            Output::ToLearner { conn, message } => {
-                if matches!(message, LeaderMessage::UpToDate) {
-                    self.sessions.send_first_ping(&self.mode, conn);
+            Output::Deliver(batch) => self.deliver(batch),
+            Output::SyncsComplete { count } => self.complete_syncs(count)?,
+            Output::ToLearner { conn, message: message @ LeaderMessage::UpToDate } => {
+                self.sessions.send_first_ping(&self.mode, conn);
+                self.mode.send_to_learner(conn, FromLeader::Zab(message));
+                if let Some(peers) = self.mode.peers() {
+                    peers.learners.start_heartbeats(conn);
                 }
+            }
+            Output::ToLearner { conn, message } => {
                 self.mode.send_to_learner(conn, FromLeader::Zab(message));
             }
             Output::ToLeader(message) => {
@@ -126,10 +131,14 @@ impl Engine {
 
     /// Sends a learner a snapshot with all committed transactions.
     fn send_snapshot(&mut self, conn: LearnerConn, zxid: Zxid) -> Result<(), EngineError> {
+        let proposed = self.mode.peers().and_then(Peers::proposed);
+        if !self.serving && (proposed.is_some() || !self.writes.deliveries.is_empty()) {
+            self.close_held_connections("a learner needs a snapshot before there is a quorum");
+        }
         self.flush()?;
         if !self.serving {
             // The learner stores this configuration with the snapshot.
-            self.write_config_node(self.mode.peers().and_then(Peers::proposed));
+            self.write_config_node(proposed);
         }
         self.digests.copies.extend(self.mode.zab().and_then(|zab| zab.learner_id(conn)));
         let frozen = self.frontend.replica.read().freeze();
@@ -198,7 +207,10 @@ impl Engine {
     }
 
     pub(super) fn start_serving(&mut self) -> Result<(), EngineError> {
+        self.check_new_route();
+        self.route = self.current_route();
         self.flush()?;
+        self.apply_committed()?;
         let serving = self.mode.serving_role();
         self.writes.preparer.reset();
         self.write_config_node(None);
@@ -215,6 +227,7 @@ impl Engine {
         self.resume_session_closes()?;
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
+        self.fence_held_writes()?;
         self.update_write_refusal();
         self.held_messages.reset_timeout();
         self.measurements.record_serving(serving);
@@ -235,6 +248,8 @@ impl Engine {
         }
         self.sessions.publish_lease(&self.mode);
         if self.frontend.serving().is_none()
+            && self.hold.is_none()
+            && !self.is_shutting_down
             && (self.mode.link().is_none() || !self.sessions.is_lease_expired())
         {
             self.frontend.start_serving(self.mode.serving_role());
@@ -262,7 +277,8 @@ impl Engine {
         self.flush()?;
         self.serving = false;
         self.measurements.end_role();
-        self.disconnect_all();
+        self.disconnect_members();
+        self.hold_connections();
         self.discard_requests();
         self.publish_status(true);
         Ok(())
@@ -270,7 +286,12 @@ impl Engine {
 
     /// Closes the connections to clients, learners and the leader.
     pub(super) fn disconnect_all(&mut self) {
-        self.frontend.stop_serving();
+        self.route = None;
+        self.close_connections();
+        self.disconnect_members();
+    }
+
+    fn disconnect_members(&mut self) {
         if let Some(member) = self.mode.member_mut() {
             member.peers.learners.set_leading(false);
             member.link = None;
@@ -281,6 +302,7 @@ impl Engine {
     /// Discards the requests and sessions of a role that has ended.
     pub(super) fn discard_requests(&mut self) {
         self.postponed.clear();
+        self.syncs.clear();
         self.writes.prepared = BatchEncoder::default();
         self.writes.preparer.reset();
         self.sessions.clear();
@@ -320,6 +342,7 @@ impl Engine {
             return Ok(());
         }
         self.fail_if_tree_released()?;
+        self.close_held_connections("read-only mode begins");
         self.flush()?;
         info!("no leader found: serving reads to clients that asked for a read-only server");
         // `serving` stays false, because it means serving as part of the ensemble.

@@ -38,6 +38,7 @@ use zk_zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
 use zk_zab::{Notification, PeerState, Vote};
 
 const PATIENCE: Duration = Duration::from_secs(30);
+const SESSION: SessionId = SessionId(77);
 const DATA_MAX: usize = 1 << 20;
 /// The member under test.
 const ME: ServerId = ServerId(3);
@@ -96,34 +97,35 @@ fn config(dir: &Path, ports: &[u16], more: &[(&str, &str)]) -> ServerConfig {
     config
 }
 
+/// The two other members have elected `leader`, or vote for it.
+fn elect(leader: ServerId, events: &EventSender) {
+    for from in [1, 2].map(ServerId) {
+        let state = match leader {
+            ME => PeerState::Looking,
+            leader if leader == from => PeerState::Leading,
+            _ => PeerState::Following,
+        };
+        let notification = Notification {
+            state,
+            vote: Vote { leader, zxid: Zxid::ZERO, peer_epoch: Epoch(0), round: 1 },
+            config_text: String::new(),
+            proposed_text: String::new(),
+        };
+        let event =
+            PeerEvent::Notification { from, program: Program::Ours, notification, permit: None };
+        assert!(events.send(event));
+    }
+}
+
 impl TestMember {
-    /// Starts one of three members. The two others have elected `leader`, or vote for it.
+    /// Starts one of three members.
     async fn start(leader: ServerId, ports: &[u16], settings: &[(&str, &str)]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let config = config(dir.path(), ports, settings);
         let engine = new_engine(&config).await;
         let status = Arc::clone(&engine.status);
         let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
-        for from in [1, 2].map(ServerId) {
-            let state = match leader {
-                ME => PeerState::Looking,
-                leader if leader == from => PeerState::Leading,
-                _ => PeerState::Following,
-            };
-            let notification = Notification {
-                state,
-                vote: Vote { leader, zxid: Zxid::ZERO, peer_epoch: Epoch(0), round: 1 },
-                config_text: String::new(),
-                proposed_text: String::new(),
-            };
-            let event = PeerEvent::Notification {
-                from,
-                program: Program::Ours,
-                notification,
-                permit: None,
-            };
-            assert!(events.send(event));
-        }
+        elect(leader, &events);
         let engine = thread::spawn(move || engine.run());
         TestMember {
             status,
@@ -153,10 +155,42 @@ impl TestMember {
 
     /// Starts a follower of the first member, which synchronises it with this transaction.
     async fn following_with(entry: Option<TxnEntry<'_>>) -> (Self, Leader) {
+        let (member, mut leader) = Self::connecting().await;
+        // Like Apache's leader, it grants no leases.
+        leader.synchronise(Epoch(1), false, entry.as_slice());
+        leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
+        (member, leader)
+    }
+
+    /// Starts a follower of this server's leader, with a client that has resumed [`SESSION`].
+    async fn with_client() -> (Self, Leader, Client) {
+        let (member, mut leader) = Self::connecting().await;
+        leader.synchronise(Epoch(1), true, &[session_creation(SESSION, 30_000)]);
+        leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp: 0 }));
+        leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
+        leader.grant_lease();
+        member.wait_for("the frontend", |frontend| frontend.serving().is_some());
+        let client = Client::connect(&member.frontend, SESSION);
+        leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
+        leader.send(FromLeader::Revalidated { session: SESSION, valid: true });
+        leader.grant_lease();
+        client.await_replies(1);
+        (member, leader, client)
+    }
+
+    /// Closes the follower's connection, and makes it connect again.
+    fn reconnect(&self, leader: &Leader) {
+        leader.net.close(leader.conn, "the test says so");
+        self.wait_for("an election", |_| self.status.read().state == MemberState::Looking);
+        elect(ServerId(1), &self.events);
+    }
+
+    async fn connecting() -> (Self, Leader) {
         let ports = free_ports(7);
         let port = tokio::net::TcpListener::bind(("127.0.0.1", ports[0])).await;
         let (sink, events) = event_channel();
         let settings = LearnerSettings {
+            heartbeat_timeout: Duration::from_secs(60),
             keyed_passwords: true,
             handshake_timeout: PATIENCE,
             data_max: DATA_MAX,
@@ -165,31 +199,7 @@ impl TestMember {
         let net = LearnerNet::start(port.unwrap(), settings, PeerSecurity::plain(), sink);
         net.set_leading(true);
         let member = Self::start(ServerId(1), &ports, &[]).await;
-        let mut leader = Leader { net, events, unread: VecDeque::new(), conn: LearnerConn(0) };
-        let is_zab = |message: &FromLearner| matches!(message, FromLearner::Zab(_)).then_some(());
-        let mut history = vec![LeaderMessage::Diff {
-            zxid: entry.as_ref().map_or(Zxid::ZERO, |entry| entry.header.zxid),
-        }];
-        if let Some(entry) = entry {
-            let zxid = entry.header.zxid;
-            let payload = entry.to_vec().into();
-            history.push(LeaderMessage::Proposals(Entry { zxid, payload }.into()));
-            history.push(LeaderMessage::Commit { zxid });
-        }
-        history
-            .push(LeaderMessage::NewLeader { zxid: Epoch(1).start(), config_text: String::new() });
-        for answer in [
-            // Like Apache's leader, it grants no leases.
-            vec![LeaderMessage::Info { epoch: Epoch(1), is_cumulative: false }],
-            history,
-            vec![LeaderMessage::UpToDate],
-        ] {
-            leader.receive(is_zab);
-            for message in answer {
-                leader.send(FromLeader::Zab(message));
-            }
-        }
-        (member, leader)
+        (member, Leader { net, events, unread: VecDeque::new(), conn: LearnerConn(0) })
     }
 
     fn wait_for(&self, what: &str, done: impl Fn(&Frontend) -> bool) {
@@ -220,6 +230,41 @@ struct Leader {
 }
 
 impl Leader {
+    /// Continues until the member has acknowledged NEWLEADER.
+    fn synchronise(&mut self, epoch: Epoch, is_cumulative: bool, entries: &[TxnEntry<'_>]) {
+        self.receive(|it| {
+            matches!(it, FromLearner::Zab(LearnerMessage::Info { .. })).then_some(())
+        });
+        self.send(FromLeader::Zab(LeaderMessage::Info { epoch, is_cumulative }));
+        let is_zab = |message: &FromLearner| matches!(message, FromLearner::Zab(_)).then_some(());
+        self.receive(is_zab);
+        let zxid = entries.last().map_or(Zxid::ZERO, |entry| entry.header.zxid);
+        self.send(FromLeader::Zab(LeaderMessage::Diff { zxid }));
+        entries.iter().for_each(|entry| self.commit(entry));
+        let (zxid, config_text) = (epoch.start(), String::new());
+        self.send(FromLeader::Zab(LeaderMessage::NewLeader { zxid, config_text }));
+        self.receive(is_zab);
+    }
+
+    fn commit(&self, entry: &TxnEntry<'_>) {
+        let (zxid, payload) = (entry.header.zxid, entry.to_vec().into());
+        self.send(FromLeader::Zab(LeaderMessage::Proposals(Entry { zxid, payload }.into())));
+        self.send(FromLeader::Zab(LeaderMessage::Commit { zxid }));
+    }
+
+    fn grant_lease(&mut self) {
+        self.receive(|it| matches!(it, FromLearner::Ping { .. }).then_some(()));
+        self.send(FromLeader::Lease { length_ms: 600_000, refused: Vec::new() });
+    }
+
+    /// Waits for a forwarded request, and returns its xid.
+    fn next_request(&mut self) -> i32 {
+        self.receive(|message| match message {
+            FromLearner::Request { cxid, .. } => Some(cxid.0),
+            _ => None,
+        })
+    }
+
     fn send(&self, message: FromLeader) {
         self.net.queue(self.conn, message, 0);
         self.net.flush();
@@ -262,6 +307,7 @@ impl Learner {
         let dir = tempfile::tempdir().unwrap();
         let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
         let settings = LinkSettings {
+            heartbeat_timeout: Duration::from_secs(60),
             // Otherwise the leader would propose the key.
             keyed_passwords: false,
             security: PeerSecurity::plain(),
@@ -331,7 +377,7 @@ impl Learner {
         });
     }
 
-    /// Waits for the message of the next packet, and skips pings and leases.
+    /// Waits for the message of the next packet, skips pings and leases, and confirms the leader.
     fn next(&self) -> FromLeader {
         let is_ping = |message: &FromLeader| {
             matches!(
@@ -347,6 +393,10 @@ impl Learner {
                 PeerEvent::FromLeader { messages, .. } => {
                     let mut unread = self.unread.borrow_mut();
                     for message in messages.into_iter().filter(|message| !is_ping(message)) {
+                        if let FromLeader::Zab(LeaderMessage::Confirm { round }) = message {
+                            self.send_zab(LearnerMessage::Confirmed { round });
+                            continue;
+                        }
                         message
                             .encode(|packet| unread.push_back(FromLeader::decode(packet).unwrap()));
                     }
@@ -355,16 +405,6 @@ impl Learner {
                     panic!("the leader disconnected: {reason}")
                 }
                 _ => {}
-            }
-        }
-    }
-
-    /// Waits for the next message, and skips commits.
-    fn next_after_commits(&self) -> FromLeader {
-        loop {
-            match self.next() {
-                FromLeader::Zab(LeaderMessage::Commit { .. }) => {}
-                message => return message,
             }
         }
     }
@@ -499,7 +539,7 @@ async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
     leader.wait_for("a learner to be removed", |_| leader.status.read().learners.len() == 1);
     one.ack(before);
     let (mut numbers, mut answers) = (Vec::new(), Vec::new());
-    while numbers.len() < 2 || answers.len() < 2 {
+    while numbers.len() < 3 || answers.len() < 2 {
         match one.next() {
             FromLeader::Zab(LeaderMessage::Proposals(batch)) => {
                 let header = only_proposal(&batch).header;
@@ -511,7 +551,7 @@ async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
         }
     }
     numbers.sort_unstable();
-    assert_eq!(numbers, [2, 4]);
+    assert_eq!(numbers, [-1, 2, 4]);
     let valid = true;
     let revalidated = FromLeader::Revalidated { session, valid };
     assert!(answers.contains(&revalidated) && answers.contains(&FromLeader::Sync));
@@ -550,69 +590,65 @@ async fn a_sync_is_answered_after_earlier_writes_and_before_later_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_learns_that_a_session_moved_before_the_new_connection_changes_anything() {
+async fn a_session_moves_with_a_transaction_and_is_confirmed_before_the_next_one() {
     let (leader, learners) = TestMember::leading().await;
     let client = leader.client(&learners);
-    let session = client.session();
-    let [one, two] = &learners;
-    let moved = FromLeader::SessionMoved { session };
-    let valid = true;
-    let revalidated = FromLeader::Revalidated { session, valid };
-    let revalidate = FromLearner::Revalidate { session, timeout_ms: 30_000 };
-    one.send(revalidate.clone());
-    assert_eq!(one.next_after_commits(), revalidated);
+    let (session, [one, two]) = (client.session(), &learners);
+    let [first, second] = [one, two].map(|learner| {
+        learner.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
+        let entry = one.next_transaction();
+        assert!(entry.is_session_resumed() && entry.header.client_id == session);
+        entry.header.zxid
+    });
+    one.ack(second);
+    let commit = |zxid| FromLeader::Zab(LeaderMessage::Commit { zxid });
+    let expected =
+        [commit(first), FromLeader::Revalidated { session, valid: true }, commit(second)];
+    assert_eq!([(); 3].map(|()| one.next()), expected);
     assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
-    two.send(revalidate);
-    assert_eq!(two.next_after_commits(), revalidated);
-    two.forward(session, create(1, "/a"));
-    assert_eq!(one.next(), moved);
-    assert_eq!(one.next_proposal().1, 1);
-    let client = Client::connect(&leader.frontend, session);
-    assert_eq!(client.await_replies(1).len(), 1);
-    client.send(&[create(1, "/b")]);
-    two.next_proposal();
-    assert_eq!(two.next(), moved);
-    let (last, xid) = two.next_proposal();
-    assert_eq!(xid, 1);
-    two.ack(last);
+}
+
+/// The transaction of a request of [`SESSION`] in the first epoch. Its result is NodeExists.
+fn result(counter: usize, xid: i32) -> TxnEntry<'static> {
+    let mut entry = TxnEntry::session_resumed(SESSION, Epoch(1).start().plus(counter), WallMs(1));
+    (entry.header.cxid, entry.txn) = (Xid(xid), Txn::Error { err: ErrorCode::NODE_EXISTS });
+    entry
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
-    let (leader, learners) = TestMember::leading().await;
-    let clients = [(); 3].map(|()| leader.client(&learners));
-    let [first, second, live] = clients.each_ref().map(Client::session);
-    let apache = Learner::join(&leader, APACHE, Role::Participant);
-    let ours = &learners[0];
-    let closes = [0, 1].map(|index| {
-        clients[index].send(&[(1, OpCode::CLOSE_SESSION, Vec::new())]);
-        ours.next_proposal().0
-    });
-    let ask = |learner: &Learner| {
-        for session in [first, second, live] {
-            let timeout_ms = 30_000;
-            learner.send(FromLearner::Revalidate { session, timeout_ms });
-        }
-    };
-    let answer = |learner: &Learner| loop {
-        if let FromLeader::Revalidated { session, valid } = learner.next() {
-            return (session, valid);
-        }
-    };
-    ask(ours);
-    assert_eq!(answer(ours), (live, true));
-    ask(&apache);
-    // The proposal of this write shows that the leader has read the revalidations.
-    apache.forward(SessionId(77), create(1, "/later"));
-    // Only the answer waits. A later move could take the session from a newer connection.
-    assert_eq!(ours.next_after_commits(), FromLeader::SessionMoved { session: live });
-    let (last, _) = ours.next_proposal();
-    for (zxid, session) in closes.into_iter().zip([first, second]) {
-        ours.ack(zxid);
-        assert_eq!(answer(&apache), (session, false));
+async fn a_follower_answers_the_writes_in_the_committed_history_and_repeats_the_others() {
+    let (follower, mut leader, client) = TestMember::with_client().await;
+    let ping = || (-2, OpCode::PING, Vec::new());
+    client.send(&[sync(1), create(2, "/a"), create(3, "/b"), create(4, "/c"), ping()]);
+    while leader.next_request() != 4 {}
+    follower.reconnect(&leader);
+    leader.synchronise(Epoch(1), true, &[result(1, 2)]);
+    client.send(&[create(5, "/d"), ping()]);
+    assert_eq!(client.replies(), [(-2, ErrorCode::OK); 2], "the history may still be lost");
+
+    leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
+    assert_eq!(client.await_replies(2), [(1, ErrorCode::OK), (2, ErrorCode::NODE_EXISTS)]);
+    assert_eq!(leader.next_request(), 0, "the fence");
+    // The same leader has proposed this from the old connection.
+    leader.commit(&result(2, 3));
+    leader.send(FromLeader::Sync);
+    assert_eq!([(); 2].map(|()| leader.next_request()), [4, 5]);
+    assert_eq!(client.replies(), [(3, ErrorCode::NODE_EXISTS)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_closes_a_held_connection_whose_session_has_moved_or_may_have() {
+    let moved = TxnEntry::session_resumed(SESSION, Epoch(1).start().next(), WallMs(1));
+    // The client has used the same xid at another member.
+    for (is_ours, history) in [(true, vec![moved, result(2, 1)]), (false, vec![result(1, 1)])] {
+        let (follower, mut leader, client) = TestMember::with_client().await;
+        client.send(&[create(1, "/a"), create(2, "/b")]);
+        follower.reconnect(&leader);
+        leader.synchronise(Epoch(2), is_ours, &history);
+        leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
+        follower.wait_for("the end of the connection", |_| client.closed().is_some());
+        assert_eq!(client.replies(), []);
     }
-    assert_eq!(answer(&apache), (live, true));
-    ours.ack(last);
 }
 
 #[tokio::test(flavor = "multi_thread")]

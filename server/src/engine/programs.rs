@@ -42,6 +42,10 @@ impl Programs {
         }
     }
 
+    pub(super) fn includes_apache(&self) -> bool {
+        self.known.values().any(|program| *program != Program::Ours)
+    }
+
     /// What a learner may forward.
     pub(super) fn of_leader(&self, mode: &Mode) -> Compatibility {
         let program = match mode.zab().map(|zab| (zab, zab.state())) {

@@ -19,6 +19,9 @@ use zk_zab::Input;
 
 impl Engine {
     pub(super) fn truncate(&mut self, to: Zxid, reload: bool) -> Result<(), EngineError> {
+        if reload {
+            self.close_held_connections("the tree has to be read from the disk again");
+        }
         self.flush()?;
         warn!(%to, reload, "truncating the log: the leader does not have the later transactions");
         let disk = &mut self.disk;
@@ -47,6 +50,7 @@ impl Engine {
             let reason = "the leader sent a snapshot, but this member is already synchronised";
             return self.step(Input::StepDown { reason });
         }
+        self.close_held_connections("this member needs the leader's snapshot");
         self.flush()?;
         self.drop_tree();
         Ok(())

@@ -6,12 +6,14 @@ use super::containers::Containers;
 use super::digests::Digests;
 use super::events::EventQueue;
 use super::held_messages::HeldMessages;
+use super::hold::{Hold, Route};
 use super::measurements::{Measurements, record_queue};
 use super::membership::read_config_node;
 use super::programs::Programs;
 use super::recovery::{FullDiskBackoff, WaitResult};
-use super::sessions::{Revalidation, Sessions, SyncOrigin};
+use super::sessions::{Revalidation, RevalidationOrigin, Sessions};
 use super::shortages::Shortages;
+use super::syncs::SyncOrigin;
 use super::writes::Writes;
 use super::{EngineError, EngineEvent, settings};
 use crate::peers::PeerEvent;
@@ -75,8 +77,13 @@ pub(super) struct Engine {
     pub(super) digests: Digests,
     pub(super) writes: Writes,
     /// Requests that arrived during a handover of leadership, in order. If the handover fails, this
-    /// member processes them. Otherwise [`Frontend::stop_serving`] interrupts their connections.
+    /// member processes them. Otherwise they go to the next leader: see [`super::hold`].
     pub(super) postponed: VecDeque<LeaderRequest>,
+    /// Syncs that the consensus or the leader has not completed, oldest first.
+    pub(super) syncs: VecDeque<SyncOrigin>,
+    /// Set while this member serves and could hold its connections.
+    pub(super) route: Option<Route>,
+    pub(super) hold: Option<Hold>,
     pub(super) sessions: Sessions,
     pub(super) containers: Containers,
     pub(super) measurements: Measurements,
@@ -140,24 +147,28 @@ impl Engine {
             Mode::Member(member) => member.read_only.start_timer(Instant::now()),
         }
         self.flush()?;
-        loop {
-            let wait = self.next_deadline().saturating_duration_since(Instant::now());
-            let mut first = self.events.wait(wait.min(HEARTBEAT));
-            self.step_down_if_lease_expired()?;
-            if self.config_changes.has_changed().unwrap_or(false) {
-                let settings =
-                    settings::preparer_settings(&self.config_changes.borrow_and_update());
-                self.writes.preparer.set_settings(settings);
-            }
-            for _ in 0..EVENTS_MAX {
-                match first.take().or_else(|| self.events.try_next()) {
-                    Some(EngineEvent::Shutdown) => return self.shut_down(),
-                    Some(event) => self.handle(event)?,
-                    None => break,
-                }
-            }
-            self.complete_batch()?;
+        while !self.is_shutting_down {
+            self.run_batch(HEARTBEAT)?;
         }
+        self.shut_down()
+    }
+
+    /// Waits for events or periodic work, but no longer than `wait_max`, and processes them.
+    fn run_batch(&mut self, wait_max: Duration) -> Result<(), EngineError> {
+        let wait = self.next_deadline().saturating_duration_since(Instant::now());
+        let mut first = self.events.wait(wait.min(wait_max));
+        self.step_down_if_lease_expired()?;
+        if self.config_changes.has_changed().unwrap_or(false) {
+            let settings = settings::preparer_settings(&self.config_changes.borrow_and_update());
+            self.writes.preparer.set_settings(settings);
+        }
+        for _ in 0..EVENTS_MAX {
+            match first.take().or_else(|| self.events.try_next()) {
+                Some(event) => self.handle(event)?,
+                None => break,
+            }
+        }
+        self.complete_batch()
     }
 
     /// Completes a batch of events: runs periodic work that is due, then sends, logs and applies
@@ -165,6 +176,7 @@ impl Engine {
     fn complete_batch(&mut self) -> Result<(), EngineError> {
         self.step(Input::Tick)?;
         self.step_down_if_disk_stalls()?;
+        self.continue_hold()?;
         self.process_postponed()?;
         self.sessions.report_waiting(&self.mode, self.shortages.ping_marks(&self.mode));
         let has_half_tick_passed = self.expire_sessions()?;
@@ -212,6 +224,8 @@ impl Engine {
                 let request = Revalidation { conn, session, timeout_ms };
                 self.receive_request(LeaderRequest::Revalidate(request, unchecked))
             }
+            // Repeated at the end of the hold.
+            EngineEvent::RequestLease(_) if self.hold.is_some() => Ok(()),
             EngineEvent::RequestLease(activity) => {
                 self.sessions.request_lease(activity);
                 Ok(())
@@ -242,8 +256,10 @@ impl Engine {
             }
             EngineEvent::Sync(done) => self.sync_without_session(SyncOrigin::Archiver(done)),
             EngineEvent::HandOver => self.step(Input::HandOver),
-            // Handled by `run_loop`.
-            EngineEvent::Shutdown => Ok(()),
+            EngineEvent::Shutdown => {
+                self.is_shutting_down = true;
+                Ok(())
+            }
         }
     }
 
@@ -366,6 +382,11 @@ impl Engine {
             FromLeader::Zab(message) => {
                 if let LeaderMessage::Info { is_cumulative, .. } = message {
                     self.request_snapshot_if_wanted(is_cumulative)?;
+                    self.step(Input::FromLeader { message })?;
+                    if self.mode.link().is_some() {
+                        self.check_new_route();
+                    }
+                    return Ok(());
                 }
                 if let LeaderMessage::Diff { zxid } = message {
                     info!(leader_at = %zxid, "synchronising with the leader");
@@ -397,11 +418,7 @@ impl Engine {
                 self.flush()?;
                 self.sessions.finish_forwarded_revalidation(&self.mode, session, valid);
             }
-            FromLeader::Sync => {
-                // Everything that was committed before the sync must be applied before the answer.
-                self.flush()?;
-                self.sessions.finish_forwarded_sync(&self.mode);
-            }
+            FromLeader::Sync => self.complete_syncs(1)?,
             FromLeader::SessionMoved { session } => {
                 self.sessions.disconnect_moved_session(&self.mode, session)
             }
@@ -419,13 +436,17 @@ impl Engine {
     }
 
     /// Processes a request, or postpones it until a handover has ended.
-    fn receive_request(&mut self, request: LeaderRequest) -> Result<(), EngineError> {
+    pub(super) fn receive_request(&mut self, request: LeaderRequest) -> Result<(), EngineError> {
         self.process_postponed()?;
-        if self.is_handing_over() {
-            self.postponed.push_back(request);
-            return Ok(());
+        match (request, self.is_handing_over(), &mut self.hold) {
+            // Its connection still has it.
+            (LeaderRequest::Submit(request), _, Some(hold)) => hold.permits.extend(request.permit),
+            // The connection's task repeats its request.
+            (LeaderRequest::Revalidate(..), _, Some(_)) => {}
+            (request, true, _) => self.postponed.push_back(request),
+            (request, false, _) => self.process_request(request)?,
         }
-        self.process_request(request)
+        Ok(())
     }
 
     fn process_postponed(&mut self) -> Result<(), EngineError> {
@@ -445,8 +466,11 @@ impl Engine {
             // task repeats its request then.
             LeaderRequest::Revalidate(..) if !self.serving => Ok(()),
             LeaderRequest::Revalidate(request, None) => {
-                self.sessions.revalidate(&self.mode, request);
-                Ok(())
+                let origin = RevalidationOrigin::Client(request.conn);
+                match self.sessions.revalidate(&self.mode, request) {
+                    Some(ms) => self.resume_session(origin, request.session, ms, self.me),
+                    None => Ok(()),
+                }
             }
             LeaderRequest::Revalidate(request, _)
                 if !self.frontend.connections.contains(request.conn) =>
@@ -500,7 +524,8 @@ impl Engine {
         let sessions = self.sessions.next_deadline(self.may_propose());
         let disk =
             self.held_messages.deadline().map_or(consensus, |at| self.clock.instant_at(at.0));
-        consensus.min(sessions).min(containers).min(read_only).min(disk)
+        let hold = self.hold.as_ref().map_or(consensus, Hold::next_deadline);
+        consensus.min(sessions).min(containers).min(read_only).min(disk).min(hold)
     }
 
     /// Makes a leader step down if its messages wait too long for its disk, and the other voters
@@ -532,45 +557,32 @@ impl Engine {
         Ok(())
     }
 
-    /// Completes pending writes, so that clients get their results, for at most `PATIENCE`. A
-    /// leader hands over leadership, so that the other members need not wait for a timeout.
+    /// Closes the clients' connections one after the other, so that they don't all reconnect at once.
+    /// Each first gets the results of its submitted writes. Then a leader hands over leadership.
     fn shut_down(&mut self) -> Result<(), EngineError> {
+        /// For each of the two parts.
         const PATIENCE: Duration = Duration::from_secs(2);
-        self.is_shutting_down = true;
+        const STEP: Duration = Duration::from_millis(2);
+        const STEPS_MAX: usize = 500;
         if let Some(peers) = self.mode.peers() {
             // After an old vote on a new connection, the next election would wait for this member.
             peers.election.discard_notifications();
         }
+        let (mut open, mut draining) = (self.frontend.stop_accepting(), Vec::new());
+        let (count, started) = (open.len(), Instant::now());
+        while self.serving && open.len() + draining.len() > 0 && started.elapsed() < PATIENCE {
+            let steps = 1 + started.elapsed().div_duration_f32(STEP) as usize;
+            draining.extend(open.drain(count.saturating_sub(steps * count.div_ceil(STEPS_MAX))..));
+            draining.retain(|connection| !self.frontend.drain(connection));
+            self.run_batch(STEP)?;
+        }
         self.step(Input::HandOver)?;
-        self.flush()?;
-        let deadline = Instant::now() + PATIENCE;
-        while !self.is_idle() && Instant::now() < deadline {
-            let until = deadline.min(self.next_tick());
-            // Accept no new work, only events that complete pending work.
-            match self.events.wait(until.saturating_duration_since(Instant::now())) {
-                Some(
-                    event @ (EngineEvent::Peer(..)
-                    | EngineEvent::Disk(
-                        DiskEvent::Persisted { .. } | DiskEvent::Written { .. },
-                    )),
-                ) => self.handle(event)?,
-                Some(_) => continue,
-                None => self.step(Input::Tick)?,
-            }
-            self.flush()?;
+        let started = Instant::now();
+        while self.is_handing_over() && started.elapsed() < PATIENCE {
+            self.run_batch(STEP)?;
         }
         info!("stopped");
         Ok(())
-    }
-
-    fn is_idle(&self) -> bool {
-        match &self.mode {
-            Mode::Member(member) => {
-                !self.serving
-                    || (member.zab.history().pending().is_empty() && !self.is_handing_over())
-            }
-            Mode::Standalone(standalone) => standalone.is_idle(),
-        }
     }
 
     /// Whether this leader is handing over leadership. It proposes nothing new until that has

@@ -9,12 +9,14 @@ use zk_zab::{Batch, Output};
 pub(super) struct Standalone {
     last_proposed: Zxid,
     pending: VecDeque<Batch>,
+    /// The last proposal before each pending sync.
+    syncs: VecDeque<Zxid>,
 }
 
 impl Standalone {
     /// Continues after `last_logged`.
     pub(super) fn new(last_logged: Zxid) -> Self {
-        Standalone { last_proposed: last_logged, pending: VecDeque::new() }
+        Standalone { last_proposed: last_logged, pending: VecDeque::new(), syncs: VecDeque::new() }
     }
 
     pub(super) fn next_zxid(&self, prepared: usize) -> Zxid {
@@ -25,8 +27,11 @@ impl Standalone {
         self.last_proposed
     }
 
-    pub(super) fn is_idle(&self) -> bool {
-        self.pending.is_empty()
+    pub(super) fn sync(&mut self, out: &mut Vec<Output>) {
+        match self.pending.back() {
+            Some(batch) => self.syncs.push_back(batch.last()),
+            None => out.push(Output::SyncsComplete { count: 1 }),
+        }
     }
 
     pub(super) fn propose(&mut self, batch: Batch, out: &mut Vec<Output>) {
@@ -37,7 +42,10 @@ impl Standalone {
 
     pub(super) fn persisted(&mut self, zxid: Zxid, out: &mut Vec<Output>) {
         while let Some(batch) = Batch::pop_up_to(&mut self.pending, zxid) {
+            let count = self.syncs.partition_point(|after| *after <= batch.last());
+            self.syncs.drain(..count);
             out.push(Output::Deliver(batch));
+            out.extend((count > 0).then_some(Output::SyncsComplete { count }));
         }
     }
 }

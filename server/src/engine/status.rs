@@ -19,7 +19,7 @@ impl Engine {
         let mut status = self.status.write();
         status.heartbeat = Instant::now();
         set_clock(status.heartbeat - self.clock.started);
-        status.pending_syncs = self.sessions.held_sync_count();
+        status.pending_syncs = if self.mode.link().is_some() { 0 } else { self.syncs.len() };
         match self.mode.zab() {
             Some(zab) => publish_role(&mut status, zab),
             None => status.state = MemberState::Standalone,

@@ -89,8 +89,8 @@ impl SteppedServer {
 /// The number of transactions that are prepared but not applied.
 fn uncommitted(engine: &Engine) -> usize {
     let applied = engine.frontend.replica.read().last_processed();
-    let proposed = engine.mode.last_uncommitted().unwrap_or(applied);
-    (proposed.0 - applied.0) as usize + engine.writes.prepared.count()
+    let next = engine.mode.next_zxid(engine.writes.prepared.count()).unwrap();
+    (next.0 - applied.next().0) as usize
 }
 
 #[tokio::test]
@@ -169,7 +169,7 @@ async fn nothing_is_applied_after_an_undecodable_transaction() {
             payload.pop();
         }
         let payload = payload.into();
-        engine.deliver(Entry { zxid, payload }.into()).unwrap();
+        engine.deliver(Entry { zxid, payload }.into());
     }
     let flushed = engine.flush();
     assert!(matches!(flushed, Err(EngineError::Undecodable { zxid: UNDECODABLE, .. })));

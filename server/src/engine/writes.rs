@@ -10,13 +10,13 @@
 //!    commits it, and every member calls [`Engine::deliver`].
 //! 5. [`Engine::apply_committed`] changes the tree, and the frontend writes the reply.
 //!
-//! The rest of this file handles syncs and the server's own writes. Source:
-//! `PrepRequestProcessor.java`, `LeaderRequestProcessor.java`, `Leader.java` processSync,
-//! `FollowerZooKeeperServer.java`.
+//! The rest of this file handles the server's own writes. Source:
+//! `PrepRequestProcessor.java`, `LeaderRequestProcessor.java`, `FollowerZooKeeperServer.java`.
 
 use super::EngineError;
 use super::measurements::{count_exceeded_quota, count_logged, record_applied_batch};
-use super::sessions::{LocalResult, RevalidationOrigin, SyncOrigin};
+use super::sessions::{LocalResult, RevalidationOrigin};
+use super::syncs::SyncOrigin;
 use crate::engine::run_loop::Engine;
 use bytes::Bytes;
 use std::mem;
@@ -25,14 +25,14 @@ use std::time::Instant;
 use zk_frontend::{OPERATIONS_PER_LOCK, WriteRequest};
 use zk_metrics::{METRICS, Site, ms, sample};
 use zk_protocol::client::OpCode;
-use zk_protocol::ids::{ServerId, SessionId, WallMs, Zxid};
+use zk_protocol::ids::{ServerId, WallMs, Zxid};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, TxnEntry};
 use zk_tree::Database;
 use zk_tree::prepare::Preparer;
 use zk_tree::sessions::SessionPasswords;
 use zk_zab::wire::{BatchEncoder, FromLearner};
-use zk_zab::{Batch, Input, LearnerConn};
+use zk_zab::{Batch, Input, LearnerConn, LearnerMessage};
 
 /// Writes between the client's request and the tree.
 pub(super) struct Writes {
@@ -72,7 +72,8 @@ impl Engine {
         &mut self,
         writes: &[WriteRequest],
     ) -> Result<usize, EngineError> {
-        if !self.may_propose() || !self.postponed.is_empty() || self.sessions.allows_local() {
+        let must_wait = self.hold.is_some() || !self.postponed.is_empty();
+        if !self.may_propose() || must_wait || self.sessions.allows_local() {
             return Ok(0);
         }
         let frontend = Arc::clone(&self.frontend);
@@ -146,6 +147,11 @@ impl Engine {
         let Some(owner) = self.mode.zab().and_then(|zab| zab.learner_id(conn)) else {
             return Ok(());
         };
+        if let FromLearner::Request { session, cxid: xid, op: op @ OpCode::SYNC, body, auth } =
+            message
+        {
+            return self.sync(&Request { session, xid, op, body, auth }, SyncOrigin::Learner(conn));
+        }
         if self.mode.link().is_some() {
             self.sessions.relay_to_leader(&self.mode, conn, message);
             return Ok(());
@@ -157,6 +163,11 @@ impl Engine {
                 }
                 self.sessions.record_answered_ping(&self.mode, owner, stamp);
                 self.sessions.apply_report(&self.mode, conn, None, stamp, touched);
+                // See `LeaderMessage::Confirm`.
+                if let Some(round @ 1..) = stamp.checked_neg() {
+                    let message = LearnerMessage::Confirmed { round };
+                    self.step(Input::FromLearner { conn, message })?;
+                }
             }
             FromLearner::Digest { zxid, digest } => {
                 self.receive_digest(conn, owner, zxid, digest)?
@@ -166,10 +177,7 @@ impl Engine {
             }
             FromLearner::Revalidate { session, timeout_ms } => {
                 let origin = RevalidationOrigin::Learner(conn);
-                self.sessions.validate_session(&self.mode, origin, session, timeout_ms, owner);
-            }
-            FromLearner::Request { op, .. } if op == OpCode::SYNC => {
-                self.hold_sync(SyncOrigin::Learner(conn))?;
+                self.resume_session(origin, session, timeout_ms, owner)?;
             }
             FromLearner::Request { session, cxid, op, body, auth } => {
                 let request = Request { session, xid: cxid, op, body, auth };
@@ -242,7 +250,7 @@ impl Engine {
 
     /// The position of the next proposal. `None` if the epoch has none left: then this leader steps
     /// down.
-    fn next_zxid(&mut self) -> Result<Option<Zxid>, EngineError> {
+    pub(super) fn next_zxid(&mut self) -> Result<Option<Zxid>, EngineError> {
         let zxid = self.mode.next_zxid(self.writes.prepared.count());
         if zxid.is_none() {
             let reason = "the epoch's counter is used up (ZOOKEEPER-1277)";
@@ -269,7 +277,7 @@ impl Engine {
         self.mode.send_queued();
         count_logged(&self.frontend, self.disk.queued_count());
         self.disk.submit_queued(self.mode.take_read_ahead())?;
-        self.apply_committed()
+        if self.defers_deliveries() { Ok(()) } else { self.apply_committed() }
     }
 
     /// Tells the consensus that the log is durable up to `zxid`.
@@ -279,21 +287,17 @@ impl Engine {
     }
 
     /// Queues committed transactions for [`Engine::apply_committed`].
-    pub(super) fn deliver(&mut self, batch: Batch) -> Result<(), EngineError> {
+    pub(super) fn deliver(&mut self, batch: Batch) {
         if self.serving {
             self.measurements.sample_commits(&self.mode, &self.frontend, &batch);
+        } else {
+            self.count_deferred(&batch);
         }
-        let last = batch.last();
         self.writes.deliveries.push(batch);
-        if self.sessions.has_sync_after(last) {
-            // Answer the sync before later transactions are applied.
-            self.flush()?;
-        }
-        Ok(())
     }
 
     /// Applies the committed transactions to the tree, and answers the requests that wait for them.
-    fn apply_committed(&mut self) -> Result<(), EngineError> {
+    pub(super) fn apply_committed(&mut self) -> Result<(), EngineError> {
         let Some(last) = self.writes.deliveries.last().map(Batch::last) else {
             return Ok(());
         };
@@ -324,47 +328,6 @@ impl Engine {
         deliveries.clear();
         self.writes.deliveries = deliveries;
         self.writes.preparer.mark_applied(last);
-        self.sessions.answer_syncs(&self.mode, last);
-        self.sessions.answer_held_revalidations(&self.mode);
-        self.mode.send_queued();
-        Ok(())
-    }
-
-    // Syncs.
-
-    pub(super) fn sync(
-        &mut self,
-        request: &Request,
-        origin: SyncOrigin,
-    ) -> Result<(), EngineError> {
-        if self.mode.orders_transactions() {
-            return self.hold_sync(origin);
-        }
-        self.propose_or_forward(request)?;
-        if self.mode.link().is_some() {
-            self.sessions.add_forwarded_sync(origin);
-        }
-        Ok(())
-    }
-
-    pub(super) fn sync_without_session(&mut self, origin: SyncOrigin) -> Result<(), EngineError> {
-        if !self.serving {
-            return Ok(());
-        }
-        let sync = Request::internal(SessionId(0), OpCode::SYNC, Bytes::new());
-        self.sync(&sync, origin)
-    }
-
-    /// Answers a sync when everything that was proposed before it is applied, and nothing later.
-    fn hold_sync(&mut self, origin: SyncOrigin) -> Result<(), EngineError> {
-        self.propose_prepared()?;
-        if let Some(proposed) = self.mode.last_uncommitted() {
-            self.sessions.hold_sync(proposed, origin);
-            self.step(Input::Sync)?;
-        } else {
-            self.flush()?;
-            self.sessions.answer_sync(&self.mode, origin);
-        }
         Ok(())
     }
 

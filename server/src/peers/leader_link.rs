@@ -2,8 +2,8 @@
 //! Source: `Learner.java` connectToLeader, readPacket.
 
 use super::leader_snapshot::{self, Input, ReceiveError};
+use super::liveness::{MonitoredReader, ProgressReporter, heartbeat, heartbeat_interval};
 use super::packets::read_packets;
-use super::progress::{ProgressReader, ProgressReporter};
 use super::send_queue::SendQueue;
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{PeerEvent, PeerSecurity, PeerSink};
@@ -84,6 +84,8 @@ pub struct LinkSettings {
     /// initLimit: how long the leader waits for the acknowledgement of NEWLEADER while it receives
     /// no byte.
     pub init_limit: Duration,
+    /// leaderTimeoutMs.
+    pub heartbeat_timeout: Duration,
     /// Whether this member tells its leader that it can check keyed session passwords.
     pub keyed_passwords: bool,
 }
@@ -113,6 +115,7 @@ struct Outgoing {
     queue: OnceLock<SendQueue<PeerWriteHalf>>,
     early_ack: Mutex<EarlyAck>,
     leader_checks_keyed: AtomicBool,
+    leader_sends_heartbeats: AtomicBool,
 }
 
 impl Drop for LeaderLink {
@@ -262,6 +265,7 @@ async fn run_connection(
         ended = read_all(link, read, settings, sink, outgoing) => ended,
         ended = send_all(queue) => ended,
         never = keep_alive(queue, &outgoing.early_ack, settings.init_limit / 2) => match never {},
+        never = send_heartbeats(queue, outgoing, settings.heartbeat_timeout) => match never {},
     }
 }
 
@@ -276,7 +280,7 @@ async fn read_all(
 ) -> io::Result<Infallible> {
     let progress_sink = Arc::clone(sink);
     let report = move || progress_sink(PeerEvent::LeaderActive { link });
-    let read = ProgressReader { inner: read, progress: ProgressReporter::new(report) };
+    let read = MonitoredReader::new(read, ProgressReporter::new(report));
     let mut input: Input = BufReader::with_capacity(256 * 1024, read);
     let mut epoch_start = None;
     let expect_ack = |epoch_start| *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
@@ -303,6 +307,7 @@ async fn read_all(
         };
         let mut messages = read_packets(&mut input, settings.data_max, decode, read_batch).await?;
         kilobytes += batch_kilobytes;
+        outgoing.leader_sends_heartbeats.store(input.get_ref().has_timeout(), Ordering::Relaxed);
         let snapshot_zxid = match messages.last() {
             Some(&FromLeader::Zab(LeaderMessage::Snap { zxid })) => messages.pop().map(|_| zxid),
             _ => None,
@@ -350,6 +355,23 @@ async fn send_all(queue: &SendQueue<PeerWriteHalf>) -> io::Result<Infallible> {
     }
     let reason = "this member closed the link";
     Err(io::Error::new(io::ErrorKind::NotConnected, reason))
+}
+
+/// Sends heartbeats for as long as the leader does.
+async fn send_heartbeats(
+    queue: &SendQueue<PeerWriteHalf>,
+    outgoing: &Outgoing,
+    timeout: Duration,
+) -> Infallible {
+    let mut is_announced = false;
+    loop {
+        sleep(heartbeat_interval(timeout)).await;
+        let continues = outgoing.leader_sends_heartbeats.load(Ordering::Relaxed);
+        if std::mem::replace(&mut is_announced, continues) || continues {
+            queue.push(&heartbeat(continues.then_some(timeout)));
+            queue.flush();
+        }
+    }
 }
 
 /// Sends a byte of the [`EarlyAck`] after each `pause`.

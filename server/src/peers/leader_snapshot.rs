@@ -2,8 +2,8 @@
 //! arrive, so they are not buffered, and the member can use the snapshot soon after the last one.
 //! Source: `Learner.java` syncWithLeader.
 
+use super::liveness::MonitoredReader;
 use super::packets::invalid_data;
-use super::progress::ProgressReader;
 use super::stream::PeerReadHalf;
 use std::io::{self, Read, Write};
 use std::pin::Pin;
@@ -17,7 +17,7 @@ use zk_tree::{Database, FrozenDatabase, read_leader_snapshot};
 use zk_zab::LeaderMessage;
 use zk_zab::wire::{FromLeader, SNAPSHOT_SIGNATURE};
 
-pub(super) type Input = BufReader<ProgressReader<PeerReadHalf>>;
+pub(super) type Input = BufReader<MonitoredReader<PeerReadHalf>>;
 
 /// A snapshot received from the leader.
 #[derive(Debug)]

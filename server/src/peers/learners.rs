@@ -4,8 +4,8 @@
 
 use super::BoundedTasks;
 use super::acceptor::Acceptor;
+use super::liveness::{MonitoredReader, ProgressReporter, heartbeat, heartbeat_interval};
 use super::packets::{read_packet, read_packets};
-use super::progress::{ProgressReader, ProgressReporter};
 use super::send_queue::{COPIED_BYTES_MAX, SendQueue};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
@@ -68,6 +68,12 @@ enum Disconnect {
 struct Conn {
     member: ServerId,
     address: SocketAddr,
+    /// Whether the learner runs this server.
+    is_ours: bool,
+    /// UPTODATE is queued. Before, a transfer may wait for the disk, and heartbeats behind it.
+    is_up_to_date: bool,
+    /// Whether the last heartbeat has announced another one.
+    expects_heartbeat: bool,
     checks_keyed_passwords: bool,
     queue: Arc<SendQueue<PeerWriteHalf>>,
     reader: AbortHandle,
@@ -147,6 +153,8 @@ struct Shared {
 pub struct LearnerSettings {
     /// How long a learner may take for its handshake, and then to identify itself.
     pub handshake_timeout: Duration,
+    /// leaderTimeoutMs.
+    pub heartbeat_timeout: Duration,
     /// The longest data of a packet, in bytes. A longer one closes the connection.
     pub data_max: usize,
     /// Bytes that may be queued for a learner. One that lags further is disconnected. It reconnects
@@ -186,7 +194,35 @@ impl LearnerNet {
         };
         let accepting = tokio::spawn(net.clone().accept(listener, Port::Quorum));
         net.shared.acceptor.replace_task(accepting);
+        let sender = net.clone();
+        tokio::spawn(async move {
+            loop {
+                sleep(heartbeat_interval(settings.heartbeat_timeout)).await;
+                sender.send_heartbeats();
+            }
+        });
         net
+    }
+
+    /// Sends heartbeats to a learner from now on. Call it after UPTODATE is queued.
+    pub fn start_heartbeats(&self, conn: LearnerConn) {
+        if let Some(conn) = self.shared.conns.lock().get_mut(&conn) {
+            conn.is_up_to_date = true;
+        }
+        self.send_heartbeats();
+    }
+
+    fn send_heartbeats(&self) {
+        let mut conns = self.shared.conns.lock();
+        // Apache's learners would stay with a leader that the others have left.
+        let are_all_ours = conns.values().all(|conn| conn.is_ours);
+        let packet = heartbeat(are_all_ours.then_some(self.shared.settings.heartbeat_timeout));
+        for conn in conns.values_mut().filter(|conn| conn.is_up_to_date) {
+            if std::mem::replace(&mut conn.expects_heartbeat, are_all_ours) || are_all_ours {
+                conn.queue.push(&packet);
+                conn.queue.flush();
+            }
+        }
     }
 
     /// Moves the quorum port to `bind`.
@@ -359,6 +395,8 @@ impl LearnerNet {
         };
         let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));
         let Introduction { member, message, checks_keyed_passwords } = introduction;
+        let is_ours =
+            matches!(message, FromLearner::Zab(LearnerMessage::Info { is_cumulative: true, .. }));
         let queue = Arc::new(SendQueue::for_learner(write, member));
         let closing = CancellationToken::new();
         let mut conns = self.shared.conns.lock();
@@ -376,6 +414,9 @@ impl LearnerNet {
         let reader = tokio::spawn(self.clone().read(conn, read, Arc::clone(&received)));
         let writer = self.clone().write(conn, Arc::clone(&queue), closing.clone());
         let conn_ends = Conn {
+            is_ours,
+            is_up_to_date: false,
+            expects_heartbeat: false,
             member,
             address,
             checks_keyed_passwords,
@@ -392,12 +433,13 @@ impl LearnerNet {
     }
 
     async fn read(self, conn: LearnerConn, read: PeerReadHalf, received: Arc<Mutex<Received>>) {
-        let read = ProgressReader { inner: read, progress: self.progress_reporter(conn) };
+        let read = MonitoredReader::new(read, self.progress_reporter(conn));
         let mut input = BufReader::with_capacity(64 * 1024, read);
         let reason = loop {
             let data_max = self.shared.settings.data_max;
             let read = read_packets(&mut input, data_max, FromLearner::decode, |_| None);
             let messages = match read.await {
+                Ok(messages) if messages.is_empty() => continue,
                 Ok(messages) => messages,
                 Err(error) => break Disconnect::Io(error),
             };
@@ -570,6 +612,7 @@ mod tests {
         let (told, events) = mpsc::unbounded_channel();
         let sink: PeerSink = Arc::new(move |event| drop(told.send(event)));
         let settings = LearnerSettings {
+            heartbeat_timeout: Duration::from_secs(60),
             handshake_timeout: 2 * TIMEOUT,
             data_max: 1 << 20,
             queue_bytes_max: 1 << 20,

@@ -1,6 +1,7 @@
 //! Reads [`QuorumPacket`]s from a stream, field by field, as they have no length prefix. Every
 //! length is checked before memory is allocated.
 
+use super::liveness::MonitoredReader;
 use bytes::Bytes;
 use std::io;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
@@ -82,16 +83,25 @@ async fn read_string<R: AsyncRead + Unpin>(
 }
 
 /// Waits for a packet, and reads all others that have arrived with it, so that they are processed
-/// together. Returns the decoded messages. After SNAP, the stream continues with the snapshot.
+/// together. Returns the decoded messages, without heartbeats. After SNAP, the stream
+/// continues with the snapshot.
 ///
 /// `read_batch` may read the next packets as one message. Otherwise `decode` gets the next one.
 pub(super) async fn read_packets<R: AsyncRead + Unpin, M>(
-    input: &mut BufReader<R>,
+    input: &mut BufReader<MonitoredReader<R>>,
     data_max: usize,
     mut decode: impl FnMut(QuorumPacket) -> Result<M, PacketError>,
     mut read_batch: impl FnMut(&mut Reader<'_>) -> Option<M>,
 ) -> io::Result<Vec<M>> {
     let mut messages = Vec::new();
+    let mut add = |packet: QuorumPacket, reader: &mut MonitoredReader<R>, messages: &mut Vec<M>| {
+        match packet.kind {
+            PacketType::HEARTBEAT => reader.record_heartbeat(&packet),
+            _ => messages.push(decode(packet).map_err(invalid_data)?),
+        }
+        io::Result::Ok(())
+    };
+    input.get_mut().begin_packet();
     let mut len = QuorumPacket::complete_len(input.fill_buf().await?, data_max);
     if len == 0 {
         // This waits for the rest of the packet, or reports why it is invalid.
@@ -99,7 +109,7 @@ pub(super) async fn read_packets<R: AsyncRead + Unpin, M>(
         if packet.kind != PacketType::SNAP {
             len = QuorumPacket::complete_len(input.buffer(), data_max);
         }
-        messages.push(decode(packet).map_err(invalid_data)?);
+        add(packet, input.get_mut(), &mut messages)?;
     }
     // The packets, and later the log's queue and the transactions, all use slices of this copy.
     let packets = Bytes::copy_from_slice(&input.buffer()[..len]);
@@ -118,7 +128,7 @@ pub(super) async fn read_packets<R: AsyncRead + Unpin, M>(
         if packet.auth.is_some() {
             auth.clone_from(&packet.auth);
         }
-        messages.push(decode(packet).map_err(invalid_data)?);
+        add(packet, input.get_mut(), &mut messages)?;
     }
     Ok(messages)
 }
@@ -143,8 +153,33 @@ pub(super) async fn read_packet<R: AsyncRead + Unpin>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peers::liveness::{ProgressReporter, heartbeat};
     use bytes::BufMut as _;
+    use tokio::io::AsyncWriteExt;
+    use tokio::time::{Duration, Instant, sleep, timeout};
     use zk_protocol::jute::Record as _;
+
+    fn monitored<R>(inner: R) -> MonitoredReader<R> {
+        MonitoredReader::new(inner, ProgressReporter::new(|| {}))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_times_out_only_while_a_heartbeat_is_announced_and_awaited() {
+        let limit = Duration::from_secs(1);
+        let (mut socket, read) = tokio::io::duplex(64);
+        let progress = ProgressReporter::new(|| panic!("a heartbeat would hide a hung engine"));
+        let mut input = BufReader::new(MonitoredReader::new(read, progress));
+        for announced in [Some(limit), Some(limit), None] {
+            socket.write_all(&heartbeat(announced).to_vec()).await.unwrap();
+            assert_eq!(read_packets(&mut input, 0, Ok, |_| None).await.unwrap(), []);
+            // As if this member waited for its disk.
+            sleep(5 * limit).await;
+            let started = Instant::now();
+            let read = timeout(5 * limit, read_packets(&mut input, 0, Ok, |_| None)).await;
+            let failure = read.ok().map(|read| (read.unwrap_err().kind(), started.elapsed()));
+            assert_eq!(failure, announced.map(|_| (io::ErrorKind::TimedOut, limit)));
+        }
+    }
 
     #[tokio::test]
     async fn each_request_of_a_batch_keeps_its_own_identities() {
@@ -160,7 +195,7 @@ mod tests {
             }
         });
         let bytes: Vec<u8> = sent.iter().flat_map(QuorumPacket::to_vec).collect();
-        let mut input = BufReader::new(&bytes[..]);
+        let mut input = BufReader::new(monitored(&bytes[..]));
         assert_eq!(read_packets(&mut input, 100, Ok, |_| None).await.unwrap(), sent);
     }
 
@@ -176,7 +211,7 @@ mod tests {
         let snap = packet(PacketType::SNAP);
         let all = [&proposal, &commit, &snap, &proposal].map(QuorumPacket::to_vec);
         let bytes = all.concat();
-        let mut input = BufReader::new(&bytes[..bytes.len() - 1]);
+        let mut input = BufReader::new(monitored(&bytes[..bytes.len() - 1]));
         let mut batch_starts = Vec::new();
         let read_batch = |rest: &mut Reader<'_>| {
             batch_starts.push(PacketType(rest.clone().int().unwrap()));
@@ -210,7 +245,7 @@ mod tests {
         let snapshot = sent[1].to_vec();
         bytes.extend(&snapshot);
         for capacity in 1..=bytes.len() {
-            let mut input = BufReader::with_capacity(capacity, &bytes[..]);
+            let mut input = BufReader::with_capacity(capacity, monitored(&bytes[..]));
             let (mut read, mut rest) = (Vec::new(), Vec::new());
             while read.len() < sent.len() {
                 read.extend(read_packets(&mut input, 4, Ok, |_| None).await.unwrap());
@@ -218,7 +253,7 @@ mod tests {
             input.read_to_end(&mut rest).await.unwrap();
             assert_eq!((&read[..], &rest), (&sent[..], &snapshot));
 
-            let mut input = BufReader::with_capacity(capacity, &bytes[..]);
+            let mut input = BufReader::with_capacity(capacity, monitored(&bytes[..]));
             let too_long = read_packets(&mut input, 3, Ok, |_| None).await;
             assert_eq!(too_long.unwrap_err().kind(), io::ErrorKind::InvalidData);
         }

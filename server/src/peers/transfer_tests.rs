@@ -47,6 +47,7 @@ async fn leader_with_a_connection() -> (LearnerNet, TcpStream, Events) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let settings = LearnerSettings {
+        heartbeat_timeout: Duration::from_secs(60),
         keyed_passwords: true,
         handshake_timeout: TIMEOUT,
         data_max: MB,
@@ -166,6 +167,7 @@ async fn start_link(
     let port = listener.local_addr().unwrap().port();
     let directories = Directories::open(dir, dir, true).unwrap();
     let settings = LinkSettings {
+        heartbeat_timeout: Duration::from_secs(60),
         keyed_passwords: true,
         security: PeerSecurity::plain(),
         dial_timeout: TIMEOUT,

@@ -311,6 +311,11 @@ impl Simulation {
             Output::ConfigReported(_) => {}
             Output::ConfigActivated(config) => self.activate_config(id, config),
             Output::Serve => self.serve(id),
+            Output::SyncsComplete { count } => {
+                for newest in member.syncs.drain(..count) {
+                    assert_eq!(member.last_applied, newest, "member {id} completes a sync");
+                }
+            }
         }
     }
 

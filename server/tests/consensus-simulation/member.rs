@@ -57,6 +57,8 @@ pub(crate) struct Member {
     pub(crate) serving: bool,
     /// The epoch in which it leads and serves.
     pub(crate) leading_epoch: Option<Epoch>,
+    /// For each pending sync, the last transaction that this leader had proposed or any had committed.
+    pub(crate) syncs: Vec<Zxid>,
     /// The leader that it follows or tries to follow, and the connection.
     pub(crate) leader: Option<usize>,
     pub(crate) leader_conn: Option<LearnerConn>,
@@ -110,6 +112,7 @@ impl Member {
         self.accepts_learners = false;
         self.serving = false;
         self.leading_epoch = None;
+        self.syncs.clear();
         self.leader_conn = None;
         self.leader = None;
         self.ended_roles += 1;

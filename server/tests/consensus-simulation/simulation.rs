@@ -248,7 +248,9 @@ impl Simulation {
         self.counters.proposed_batches += u64::from(batch.count() > 1);
         let last = batch.last();
         self.input(id, Input::Propose(batch));
-        if has_sync(last) {
+        if has_sync(last) && self.members[id].leading_epoch.is_some() {
+            let committed = self.checker.acknowledged.last().copied().unwrap_or(last);
+            self.members[id].syncs.push(last.max(committed));
             self.input(id, Input::Sync);
         }
         true

@@ -122,10 +122,8 @@ impl Engine {
             }
             Task::Revalidate(conn, session, timeout_ms, unchecked) => {
                 self.flush();
-                if unchecked
-                    .is_some_and(|given| !self.frontend.check_password(conn, session, &given))
-                {
-                    return;
+                if let Some(given) = unchecked {
+                    return self.frontend.check_password(conn, session, &given);
                 }
                 let valid = self.tracker.touch(session, timeout_ms, now);
                 self.frontend.complete_revalidation(conn, session, valid);

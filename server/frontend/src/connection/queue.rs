@@ -19,16 +19,12 @@ pub(crate) enum Queued {
         /// for its connection.
         number: u64,
         at: Instant,
-        /// The body of a sync or a multi, on which the reply depends.
-        body: Option<Bytes>,
-        /// Length of the request's body, which is held here or by the ensemble.
-        len_bytes: usize,
         /// The connection's identities, which a follower copies into every write that it forwards.
         identity_bytes: usize,
         /// The result of a request that the ensemble does not process.
         known: Option<ErrorCode>,
-        /// What the audit log needs, if it is on.
-        request: Option<Box<Request>>,
+        /// Kept for the reply, the audit log and the next leader. `None` if it was not submitted.
+        request: Option<Request>,
     },
     /// A read behind a write.
     Read {
@@ -43,10 +39,7 @@ pub(crate) enum Queued {
 
 impl Queued {
     pub(crate) fn len_bytes(&self) -> usize {
-        match self {
-            Queued::Write { len_bytes, .. } => *len_bytes,
-            Queued::Read { body, .. } => body.len(),
-        }
+        self.body().len()
     }
 
     pub(crate) fn xid_op_and_arrival(&self) -> (Xid, OpCode, Instant) {
@@ -69,18 +62,18 @@ impl Queued {
         }
     }
 
-    /// The request's body. Empty if the reply does not depend on it.
+    /// The request's body.
     pub(crate) fn body(&self) -> &[u8] {
         match self {
-            Queued::Write { body, .. } => body.as_deref().unwrap_or_default(),
+            Queued::Write { request, .. } => request.as_ref().map_or(&[], |it| &it.body),
             Queued::Read { body, .. } => body,
         }
     }
 
-    /// Takes the request for the audit log.
-    pub(crate) fn take_request(&mut self) -> Option<Box<Request>> {
+    /// The request, if the audit log is to have it.
+    pub(crate) fn into_audited(self) -> Option<Request> {
         match self {
-            Queued::Write { request, .. } => request.take(),
+            Queued::Write { request, .. } => request.filter(|it| it.op != OpCode::SYNC),
             Queued::Read { .. } => None,
         }
     }
@@ -134,6 +127,10 @@ impl RequestQueue {
         matches!(self.first(), Some(Queued::Read { .. } | Queued::Write { known: Some(_), .. }))
     }
 
+    pub(crate) fn is_first_sync(&self) -> bool {
+        matches!(self.first(), Some(Queued::Write { op: OpCode::SYNC, known: None, .. }))
+    }
+
     /// Whether the transaction can be the result of the first request.
     pub(crate) fn expects(&self, header: &TxnHeader) -> bool {
         let Some(Queued::Write { xid, op, known: None, .. }) = self.first() else {
@@ -147,6 +144,23 @@ impl RequestQueue {
             OpCode::ERROR => header.cxid == *xid,
             made => header.cxid == *xid && made == *op,
         }
+    }
+
+    /// The requests whose results have to come from the ensemble, with their numbers.
+    pub(crate) fn submitted(&self) -> impl Iterator<Item = (u64, &Request)> {
+        self.iter().filter_map(|queued| match queued {
+            Queued::Write { number, known: None, request, .. } => {
+                Some((*number, request.as_ref()?))
+            }
+            _ => None,
+        })
+    }
+
+    /// Removes the pings, and returns their number.
+    pub(crate) fn remove_pings(&mut self) -> usize {
+        let before = self.len();
+        self.requests.retain(|queued| !matches!(queued, Queued::Read { op: OpCode::PING, .. }));
+        before - self.len()
     }
 
     /// Whether a sync has to be submitted before the next write. See `has_passed_barrier`.

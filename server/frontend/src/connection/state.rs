@@ -134,14 +134,19 @@ pub(crate) enum Lease {
     Until(Instant),
     /// Requests wait for the leader.
     Requested,
+    /// The member stops.
+    Revoked,
 }
 
 impl Session {
+    pub(crate) fn timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout_ms.unsigned_abs().into())
+    }
+
     /// Whether limits don't apply to setWatches. A session must get its watches back even if a
     /// limit was lowered. Some clients send other requests first, so only the time decides.
     pub(crate) fn is_reconnecting(&self, now: Instant) -> bool {
-        let timeout = Duration::from_millis(self.timeout_ms.unsigned_abs().into());
-        self.is_resumed && now < self.opened_at + timeout
+        self.is_resumed && now < self.opened_at + self.timeout()
     }
 }
 

@@ -42,10 +42,6 @@ thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
 }
 
-fn session_timeout(timeout_ms: i32) -> Duration {
-    Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
-}
-
 /// A connect request whose session is not open yet. It is repeated if the member loses its leader
 /// meanwhile.
 struct PendingConnect {
@@ -447,8 +443,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             self.connection.set_waits_for_server(false);
             return state.phase;
         }
-        let (timeout, opened_at) =
-            (session_timeout(state.session.timeout_ms), state.session.opened_at);
+        let (timeout, opened_at) = (state.session.timeout(), state.session.opened_at);
         let has_work =
             !state.output.pending_replies.is_empty() || self.waiting.has_requested_permit();
         drop(state);

@@ -4,7 +4,7 @@ mod queries;
 mod read;
 mod turn;
 
-pub(crate) use read::answer_reads_before_write;
+pub(crate) use read::{answer_queued_pings, answer_reads_before_write};
 
 use crate::admission::{OUTPUT_HIGH_WATER, Permit, ReadBudget, Requester, WaitState};
 use crate::audit::path_in_request;
@@ -205,8 +205,9 @@ impl<'a> Dispatcher<'a> {
         let ClientRequest { op, body, .. } = request;
         let is_first = self.turn.state.queue.is_empty();
         let cost = match &self.db {
-            // Without the tree, which thousands of writes may keep locked.
-            _ if op == OpCode::PING && is_first => {
+            // Without the tree, which thousands of writes may keep locked. Clients accept this reply
+            // out of order (`ClientCnxn.java` readResponse), so it need not wait for an election.
+            _ if op == OpCode::PING && (is_first || self.turn.frontend.serving().is_none()) => {
                 self.turn.reply_without_tree(PING_XID, op, ErrorCode::OK);
                 return Ok(());
             }
@@ -278,17 +279,14 @@ impl<'a> Dispatcher<'a> {
         let number = state.queue.next_number();
         let auth = Arc::clone(state.identities.all());
         let request = Request { session: state.session.id, xid, op, body, auth };
-        let is_audited = op != OpCode::SYNC && frontend.audit.log().is_enabled();
         let queued = Queued::Write {
             known: None,
             xid,
             op,
             number,
             at: *now,
-            len_bytes: request.body.len(),
             identity_bytes: state.identities.bytes,
-            body: matches!(op, OpCode::SYNC | OpCode::MULTI).then(|| request.body.clone()),
-            request: is_audited.then(|| Box::new(request.clone())),
+            request: Some(request.clone()),
         };
         state.queue.push(queued);
         frontend.admission.request_throttle.add_write();

@@ -145,9 +145,8 @@ impl Turn<'_> {
             && !self.must_postpone_reads()
             && self.state.queue.is_first_ready()
             && !self.first_lacks_memory(db)
-            && let Some(mut queued) = self.state.queue.pop()
+            && let Some(queued) = self.state.queue.pop()
         {
-            let audited = queued.take_request();
             match queued {
                 Queued::Read { xid, op, ref body, at, .. } => {
                     if self.read(db, watches, ClientRequest { xid, op, body }, at).is_err() {
@@ -156,15 +155,15 @@ impl Turn<'_> {
                     }
                     reads += 1;
                 }
-                Queued::Write { xid, op, at, known, .. } => {
+                Queued::Write { xid, op, at, known, ref request, .. } => {
                     let err = known.unwrap_or(ErrorCode::OK);
                     self.reply(db.last_processed(), xid, op, err, at);
                     if op == OpCode::CLOSE_SESSION {
                         self.state.close(CloseReason::SessionClosed);
                     }
-                    if let Some(request) = audited {
+                    if let Some(request) = request.as_ref().filter(|_| op != OpCode::SYNC) {
                         let ip = self.connection.peer.ip();
-                        self.frontend.audit.record_local_write(&request, ip, err);
+                        self.frontend.audit.record_local_write(request, ip, err);
                     }
                 }
             }
@@ -347,4 +346,19 @@ fn end_with_error(frame: Frame, error: &ReadError, xid: Xid, zxid: Zxid, out: &m
         }
         ReadError::Postponed(_) => frame.discard(out),
     }
+}
+
+/// Answers the pings that wait behind writes.
+pub(crate) fn answer_queued_pings(
+    frontend: &Frontend,
+    connection: &Arc<Connection>,
+    state: &mut ConnState,
+) {
+    let budget = ReadBudget::urgent(&frontend.admission.long_reads);
+    let mut turn = Turn::new(frontend, connection, state, budget, Instant::now());
+    for _ in 0..turn.state.queue.remove_pings() {
+        turn.reply_without_tree(PING_XID, OpCode::PING, ErrorCode::OK);
+        connection.wake();
+    }
+    turn.finish();
 }

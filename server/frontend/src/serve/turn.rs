@@ -71,9 +71,7 @@ impl<'a> Turn<'a> {
             op,
             number: 0,
             at: self.now,
-            len_bytes: 0,
             identity_bytes: 0,
-            body: None,
             request: None,
         });
     }

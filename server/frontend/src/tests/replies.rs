@@ -83,8 +83,8 @@ impl TestMember {
     fn connect(&self, session: SessionId) -> Client {
         let client = Client::connect(&self.frontend, session);
         let password = apache_password(session);
-        let frontend = &self.frontend;
-        assert!(frontend.check_password(client.conn(), session, &password));
+        self.frontend.check_password(client.conn(), session, &password);
+        assert_eq!(client.closed(), None);
         client
     }
 

@@ -1,6 +1,7 @@
 //! Transactions as encoded in proposals and logs. Source: `zookeeper.jute` module `txn` and
 //! `SerializeUtils.java` deserializeTxn.
 
+use crate::client::reply::NOTIFICATION_XID;
 use crate::client::{Acl, AclBytes, ErrorCode, OpCode};
 use crate::ids::{SessionId, WallMs, Xid, Zxid};
 use crate::jute::{JuteError, Reader, Record, Writer};
@@ -403,6 +404,23 @@ pub struct TxnEntry<'a> {
 }
 
 impl<'a> TxnEntry<'a> {
+    /// Records that a client has resumed its session on another connection. Only this server's leader
+    /// proposes it. For Apache's members it is a refused request, with an xid that no client sends.
+    #[must_use]
+    pub fn session_resumed(session: SessionId, zxid: Zxid, time: WallMs) -> Self {
+        let (cxid, op) = (NOTIFICATION_XID, OpCode::ERROR);
+        let header = TxnHeader { client_id: session, cxid, zxid, time, op };
+        TxnEntry { header, txn: Txn::Error { err: ErrorCode::SESSION_MOVED }, digest: None }
+    }
+
+    /// Whether this is a [`TxnEntry::session_resumed`].
+    #[inline]
+    #[must_use]
+    pub fn is_session_resumed(&self) -> bool {
+        self.header.cxid == NOTIFICATION_XID
+            && matches!(self.txn, Txn::Error { err: ErrorCode::SESSION_MOVED })
+    }
+
     /// Reads a transaction without copying its paths and data, unlike [`Record::read`].
     ///
     /// # Errors

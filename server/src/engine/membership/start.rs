@@ -64,8 +64,10 @@ pub(crate) async fn start_peers(
     })?;
     info!(election = %election_bind, quorum = %quorum_bind, "listening for members");
     let keyed_passwords = settings::keyed_passwords_delay_ms(&config).is_some();
+    let heartbeat_timeout = Duration::from_millis(config.quorum.leader_timeout_ms.into());
     let learner_settings = LearnerSettings {
         handshake_timeout,
+        heartbeat_timeout,
         data_max,
         queue_bytes_max: settings::learner_queue_bytes_max(&config),
         keyed_passwords,
@@ -94,6 +96,7 @@ pub(crate) async fn start_peers(
             extended_types: config.container.extended_types_enabled,
             snapshots,
             init_limit: Duration::from_millis(tick_ms * init_ticks),
+            heartbeat_timeout,
             keyed_passwords,
         },
         sink,

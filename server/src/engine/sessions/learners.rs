@@ -1,6 +1,6 @@
 //! The messages that a follower relays for its observers.
 
-use super::{RevalidationOrigin, Sessions, SyncOrigin};
+use super::{RevalidationOrigin, Sessions};
 use crate::engine::consensus::Mode;
 use zk_metrics::METRICS;
 use zk_protocol::client::OpCode;
@@ -23,10 +23,6 @@ impl Sessions {
             ),
             FromLearner::Request { session, op, .. } => {
                 match op {
-                    OpCode::SYNC => {
-                        let origin = SyncOrigin::Learner(conn);
-                        self.forwarded_syncs.push_back(origin);
-                    }
                     OpCode::CREATE_SESSION => {
                         self.session_observers.insert(session, Some(conn));
                     }

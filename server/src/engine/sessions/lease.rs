@@ -76,6 +76,10 @@ impl Sessions {
         self.lease.extend(self.clock.now_ms(), self.lease.length_ms);
     }
 
+    pub(crate) fn last_contact_and_lease_end(&self) -> (Instant, Instant) {
+        (self.instant_at(self.lease.last_contact_ms), self.instant_at(self.lease.end_ms))
+    }
+
     pub(crate) fn is_lease_expired(&self) -> bool {
         self.lease.end_ms <= self.clock.now_ms()
     }

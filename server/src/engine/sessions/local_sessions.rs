@@ -145,6 +145,15 @@ impl Sessions {
         }
     }
 
+    pub(crate) fn is_local(&self, session: SessionId) -> bool {
+        self.local.as_ref().is_some_and(|local| local.tracker.contains(session))
+    }
+
+    pub(crate) fn end_local_sessions(&mut self) {
+        self.local.iter_mut().for_each(LocalSessions::clear);
+        self.update_local_session_count();
+    }
+
     fn answer_locally(&self, conn: ConnId, number: u64, err: ErrorCode) -> LocalResult {
         self.frontend.answer_locally(conn, number, err);
         LocalResult::Answered

@@ -1,8 +1,8 @@
-//! Sessions, and the requests that wait for a session or a sync.
+//! Sessions, and the requests that wait for a session.
 //!
 //! [`Sessions`] answers clients and queues messages to other members. It never proposes or applies
 //! a transaction: it returns requests, which the engine proposes. Source: `Leader.java`
-//! revalidateSession and processSync, `FollowerZooKeeperServer.java`.
+//! revalidateSession, `FollowerZooKeeperServer.java`.
 
 mod closes;
 mod learners;
@@ -11,13 +11,11 @@ mod local_sessions;
 mod passwords;
 mod reports;
 mod revalidation;
-mod syncs;
 
 #[cfg(test)]
 pub(super) use closes::IN_FLIGHT_MAX;
 pub(super) use local_sessions::LocalResult;
 pub(super) use revalidation::{Revalidation, RevalidationOrigin};
-pub(super) use syncs::SyncOrigin;
 
 use super::clock::Clock;
 use super::consensus::Mode;
@@ -33,7 +31,7 @@ use std::time::Instant;
 use zk_config::ServerConfig;
 use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
-use zk_protocol::ids::{ServerId, SessionId, Xid, Zxid};
+use zk_protocol::ids::{ServerId, SessionId, Xid};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, SessionCheck, Txn, TxnEntry};
 use zk_tree::hash::HashMap;
@@ -54,25 +52,11 @@ pub(super) struct Sessions {
     reports: Reports,
     /// Sessions that only this member knows.
     local: Option<LocalSessions>,
-    /// Revalidations of closing sessions. They are refused only after the closeSession is applied:
-    /// a leader that does not know yet that it was replaced proposes it in vain, and the session
-    /// continues at another member. Java refuses them at once.
-    held_revalidations: HashMap<SessionId, Vec<RevalidationOrigin>>,
-    /// The sessions that an Apache follower has revalidated after a held one. Such a follower drops
-    /// an answer for its observers that arrives out of order, and then all later ones
-    /// (`ObserverMaster.java` revalidateLearnerSession).
-    queued_answers: HashMap<LearnerConn, Vec<SessionId>>,
-    /// Sessions with held revalidations whose closeSession is being applied.
-    newly_closed: Vec<SessionId>,
     /// Revalidations that the leader has not answered yet, oldest first.
     forwarded_revalidations: HashMap<SessionId, VecDeque<RevalidationOrigin>>,
-    /// Syncs that the leader has not returned yet, oldest first.
-    forwarded_syncs: VecDeque<SyncOrigin>,
     /// The observer that each session of our observers' clients is at. For the leader, all of these
     /// sessions are at this member. `None` if a session was last resumed at this member itself.
     session_observers: HashMap<SessionId, Option<LearnerConn>>,
-    /// Syncs that a leader answers once the transaction with this zxid is applied.
-    held_syncs: VecDeque<(Zxid, SyncOrigin)>,
     password_mode: PasswordMode,
     /// When to collect the activity of this server's sessions again.
     next_activity_report: Instant,
@@ -96,13 +80,8 @@ impl Sessions {
             lease: Lease::new(config),
             reports: Reports::default(),
             local: LocalSessions::new(config),
-            held_revalidations: HashMap::default(),
-            queued_answers: HashMap::default(),
-            newly_closed: Vec::new(),
             forwarded_revalidations: HashMap::default(),
-            forwarded_syncs: VecDeque::new(),
             session_observers: HashMap::default(),
-            held_syncs: VecDeque::new(),
             password_mode: PasswordMode::new(keyed_passwords_delay_ms(config), clock.started),
             next_activity_report: clock.started,
         }
@@ -174,9 +153,6 @@ impl Sessions {
                         self.session_observers.shrink_if_sparse();
                     }
                     self.tracker.remove(session);
-                    if self.held_revalidations.contains_key(&session) {
-                        self.newly_closed.push(session);
-                    }
                 }
                 _ => {}
             }
@@ -188,22 +164,13 @@ impl Sessions {
         self.tracker.expiries().collect()
     }
 
-    /// Discards all sessions and pending requests, because this server stops serving.
+    /// Discards the global sessions and pending requests, because this server stops serving.
     pub(super) fn clear(&mut self) {
         self.tracker = SessionTracker::new(self.tick_ms);
-        if let Some(local) = &mut self.local {
-            local.clear();
-        }
-        self.update_local_session_count();
-        self.held_revalidations.clear();
-        self.queued_answers.clear();
-        self.newly_closed.clear();
         self.forwarded_revalidations.clear();
-        self.forwarded_syncs.clear();
         self.session_observers.clear();
         self.reports = Reports::default();
         self.close_queue = CloseQueue::default();
-        self.held_syncs.clear();
     }
 }
 

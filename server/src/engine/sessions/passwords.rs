@@ -53,9 +53,8 @@ impl Sessions {
         mode.proposed = SessionPasswords::of(&database);
         mode.changed = database.tree.secret().map(|(_, changed)| changed);
         mode.is_ensemble_new = database.last_processed() <= Zxid::ZERO;
-        // Under a new leader, each client reconnects and gets its password again, or its session expires.
-        let may_delete = mode.proposed.has_keys() && mode.proposed.mode() != KeyingMode::Keyed;
-        mode.keys_unused_from = may_delete.then(|| {
+        // No member holds connections then. So each client gets its password again, or its session expires.
+        mode.keys_unused_from = mode.proposed.has_obsolete_keys().then(|| {
             let timeouts = database.sessions().iter().map(|(_, timeout_ms)| *timeout_ms);
             let longest_ms =
                 timeouts.fold(self.frontend.client_config().max_session_timeout_ms, i32::max);

@@ -24,11 +24,12 @@ pub(crate) enum RevalidationOrigin {
 }
 
 impl Sessions {
-    pub(crate) fn revalidate(&mut self, mode: &Mode, request: Revalidation) {
+    /// Answers or forwards the request. Returns the session's new timeout if this server has to move it.
+    pub(crate) fn revalidate(&mut self, mode: &Mode, request: Revalidation) -> Option<i32> {
         let (conn, session, timeout_ms) = (request.conn, request.session, request.timeout_ms);
         if !self.frontend.connections.contains(conn) {
             // The client may have resumed its session at another member. It must not move back.
-            return;
+            return None;
         }
         // The client gets no longer timeout than its first one.
         let timeout_ms = self.first_timeout_ms(session).map_or(timeout_ms, |ms| ms.min(timeout_ms));
@@ -37,12 +38,11 @@ impl Sessions {
         if local.is_some_and(|local| local.touch(session, timeout_ms, now_ms)) {
             self.frontend.complete_revalidation(conn, session, true);
         } else if mode.link().is_none() {
-            // Also during a handover, which may fail.
-            let origin = RevalidationOrigin::Client(conn);
-            self.validate_session(mode, origin, session, timeout_ms, self.me);
+            return Some(timeout_ms);
         } else {
             self.forward_revalidation(mode, RevalidationOrigin::Client(conn), session, timeout_ms);
         }
+        None
     }
 
     /// `None` unless the session is in this member's tree.
@@ -129,50 +129,18 @@ impl Sessions {
         }
     }
 
-    /// Revalidates a session on the leader and moves it to `owner`. If the session is closing, the
-    /// answer waits until it is closed.
-    pub(crate) fn validate_session(
+    /// Renews a session and moves it to `owner`. Returns false if it is unknown or closing.
+    pub(crate) fn set_owner(
         &mut self,
-        mode: &Mode,
-        origin: RevalidationOrigin,
         session: SessionId,
         timeout_ms: i32,
         owner: ServerId,
-    ) {
-        let now_ms = self.clock.now_ms();
-        let former = self.tracker.owner(session);
-        let valid = self.tracker.touch(session, timeout_ms, now_ms)
-            && self.tracker.set_owner(session, owner);
-        if valid && former != Some(owner) {
-            // Java closes the old connection only when its next request or ping arrives.
-            self.frontend.connections.close_moved_session(session);
-            if let Some(conn) = former.and_then(|id| mode.zab()?.synced_learner(id)) {
-                mode.send_to_learner(conn, FromLeader::SessionMoved { session });
-            }
-        }
-        self.answer_or_hold(mode, origin, session);
+    ) -> bool {
+        self.tracker.touch(session, timeout_ms, self.clock.now_ms())
+            && self.tracker.set_owner(session, owner)
     }
 
-    /// Answers whether the session is open, unless the answer must wait for a closing session.
-    fn answer_or_hold(&mut self, mode: &Mode, origin: RevalidationOrigin, session: SessionId) {
-        if let RevalidationOrigin::Learner(conn) = origin
-            && let Some(queue) = self.queued_answers.get_mut(&conn)
-        {
-            queue.push(session);
-        } else if self.tracker.is_closing(session) {
-            let held = &mut self.held_revalidations;
-            held.entry(session).or_default().push(origin);
-            if let RevalidationOrigin::Learner(conn) = origin
-                && mode.zab().is_some_and(|zab| zab.is_apache_follower(conn))
-            {
-                self.queued_answers.insert(conn, Vec::new());
-            }
-        } else {
-            self.answer_revalidation(mode, origin, session, self.tracker.contains(session));
-        }
-    }
-
-    fn answer_revalidation(
+    pub(crate) fn answer_revalidation(
         &self,
         mode: &Mode,
         origin: RevalidationOrigin,
@@ -185,21 +153,6 @@ impl Sessions {
             }
             RevalidationOrigin::Learner(conn) => {
                 mode.send_to_learner(conn, FromLeader::Revalidated { session, valid })
-            }
-        }
-    }
-
-    /// Refuses the held revalidations of sessions that are closed now.
-    pub(crate) fn answer_held_revalidations(&mut self, mode: &Mode) {
-        for session in std::mem::take(&mut self.newly_closed) {
-            let held = self.held_revalidations.remove(&session);
-            for origin in held.unwrap_or_default() {
-                self.answer_revalidation(mode, origin, session, false);
-                if let RevalidationOrigin::Learner(conn) = origin {
-                    for later in self.queued_answers.remove(&conn).unwrap_or_default() {
-                        self.answer_or_hold(mode, origin, later);
-                    }
-                }
             }
         }
     }

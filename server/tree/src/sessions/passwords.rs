@@ -183,6 +183,12 @@ impl SessionPasswords {
         !self.generations.is_empty()
     }
 
+    /// Whether there are keys that are deleted once all clients have reconnected.
+    #[must_use]
+    pub fn has_obsolete_keys(&self) -> bool {
+        self.has_keys() && self.mode != KeyingMode::Keyed
+    }
+
     /// Changes the mode. [`KeyingMode::Keyed`] begins a generation with the key `new_key` that none of the
     /// existing `sessions` has; `None` if there is no such generation.
     #[must_use]

@@ -355,12 +355,6 @@ impl SessionTracker {
         self.buckets.keys().next().copied()
     }
 
-    /// The member that serves the session, if known.
-    #[must_use]
-    pub fn owner(&self, session: SessionId) -> Option<ServerId> {
-        self.sessions.get(&session)?.owner
-    }
-
     /// Sets the member that serves the session. Returns false if the session is unknown or closing.
     pub fn set_owner(&mut self, session: SessionId, owner: ServerId) -> bool {
         match self.sessions.get_mut(&session) {

@@ -85,8 +85,8 @@ pub enum Input {
     /// Transactions to broadcast, at the positions that [`Zab::next_zxid`](super::Zab::next_zxid)
     /// has returned since the last step.
     Propose(Batch),
-    /// A sync waits for the last proposal. That proposal gets its own COMMIT, because the sync's
-    /// answer must follow this COMMIT and precede the next.
+    /// A client's sync has reached this leader. Unless the role ends, [`Output::SyncsComplete`] follows
+    /// between the COMMIT of the last proposal and that of the next one.
     Sync,
     /// Hand over leadership: commit what is proposed, then vote for the follower that has most of
     /// it. Ignored if the other members could not continue.
@@ -202,6 +202,11 @@ pub enum Output {
     /// Apply committed transactions to the tree. A proposal that was followed by [`Input::Sync`] is
     /// the last of its batch.
     Deliver(Batch),
+    /// Answer the oldest syncs. No later leader had committed anything when they arrived.
+    SyncsComplete {
+        /// Their number.
+        count: usize,
+    },
     /// The proposed configurations, oldest first. Store them in place of the earlier ones, after
     /// earlier writes and before later appends and writes. Keep each until it or a newer one is active.
     ConfigsProposed(Vec<Arc<Config>>),

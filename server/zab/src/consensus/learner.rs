@@ -451,6 +451,10 @@ impl Learner {
                 self.persisted(core, out);
                 Next::Stay
             }
+            LeaderMessage::Confirm { round } => {
+                out.push(Output::ToLeader(LearnerMessage::Confirmed { round }));
+                Next::Stay
+            }
             LeaderMessage::Ping { stamp } => {
                 // A Java leader also pings earlier, but closes the connection if it gets anything
                 // except the acknowledgement of NEWLEADER. Source: `LearnerHandler.java` run.

@@ -81,6 +81,8 @@ pub(super) struct LearnerState {
     /// was sent, or when the learner last sent an acknowledgement. `None` if nothing is
     /// outstanding. Source: `LearnerHandler.java` SyncLimitCheck.
     pub(super) unacked_since: Option<NowMs>,
+    /// Its last [`LearnerMessage::Confirmed`](super::LearnerMessage::Confirmed).
+    pub(super) confirmed_round: i64,
     last_activity: NowMs,
 }
 
@@ -99,6 +101,7 @@ impl LearnerState {
             sync_took_ms: 0,
             acked: Zxid::ZERO,
             unacked_since: None,
+            confirmed_round: 0,
             last_activity: now,
         }
     }

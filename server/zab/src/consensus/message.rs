@@ -37,6 +37,11 @@ pub enum LearnerMessage {
         /// The acknowledged position.
         zxid: Zxid,
     },
+    /// The answer to [`LeaderMessage::Confirm`].
+    Confirmed {
+        /// The number of the request.
+        round: i64,
+    },
 }
 
 /// From a leader to a learner.
@@ -104,6 +109,12 @@ pub enum LeaderMessage {
     },
     /// UPTODATE: a quorum is synchronised; start serving.
     UpToDate,
+    /// Asks whether the learner still follows this leader. Apache has no such message. Its followers
+    /// get a ping with the stamp `-round`, whose answer counts as [`LearnerMessage::Confirmed`].
+    Confirm {
+        /// Counts from 1.
+        round: i64,
+    },
     /// PING. The answer reports the learner's active sessions.
     Ping {
         /// A number that the learner returns unchanged. This server sends the time on its clock, a

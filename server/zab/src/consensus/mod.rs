@@ -238,7 +238,7 @@ impl Zab {
             },
             Input::Sync => {
                 if let Phase::Leading(leader) = &mut self.phase {
-                    leader.add_sync_point(&self.core);
+                    leader.add_sync(&self.core, out);
                 }
                 Next::Stay
             }

@@ -61,6 +61,7 @@ impl ObserverMaster {
                 self.epoch_acked(core, now, conn, last_logged, out)
             }
             LearnerMessage::Ack { zxid } => self.acked(core, now, conn, zxid, out),
+            LearnerMessage::Confirmed { .. } => None,
         };
         if let Some(reason) = problem {
             self.observers.disconnect(conn, reason, out);

@@ -442,10 +442,24 @@ fn one_commit_covers_the_proposals_up_to_a_sync_for_learners_that_accept_this() 
     let deliver = |counters| Output::Deliver(batch(2, counters));
     let expected = [
         vec![to(CONN, 2), to(APACHE, 1), to(APACHE, 2), deliver(1..=2)],
+        vec![Output::SyncsComplete { count: 2 }],
         vec![to(APACHE, 3), to(APACHE, 4), deliver(3..=4)],
         vec![to(CONN, 6), to(APACHE, 5), to(APACHE, 6), deliver(5..=6)],
     ];
     assert!(out.iter().eq(expected.iter().flatten()), "{out:?}");
+}
+
+#[test]
+fn a_sync_needs_a_confirmation_that_was_requested_after_it() {
+    let mut member = Member::leading();
+    assert_eq!(member.step(Input::Sync), []);
+    for round in 1..=2 {
+        let request = Output::ToLearner { conn: CONN, message: LeaderMessage::Confirm { round } };
+        assert!(member.step(Input::Tick).contains(&request));
+        assert_eq!(member.step(Input::Sync), []);
+        let out = member.receive_from(CONN, LearnerMessage::Confirmed { round });
+        assert_eq!(out, [Output::SyncsComplete { count: 1 }]);
+    }
 }
 
 #[test]

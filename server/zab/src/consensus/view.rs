@@ -40,12 +40,6 @@ impl Zab {
         self.known_learners()?.id(conn)
     }
 
-    /// Whether a learner is one of Apache's followers, which do not offer cumulative commits.
-    pub fn is_apache_follower(&self, conn: LearnerConn) -> bool {
-        let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
-        learners.any(|(at, it)| at == conn && it.role == Role::Participant && !it.is_ours)
-    }
-
     /// Whether a learner runs this server, not Apache's.
     #[must_use]
     pub fn is_learner_ours(&self, conn: LearnerConn) -> bool {

@@ -93,7 +93,7 @@ pub enum FromLeader {
     },
     /// SYNC: the leader has sent everything that was committed before the learner's sync request.
     Sync,
-    /// The session has moved to another member. Apache has no such message. It is sent as a PING
+    /// The session has left this observer of a follower. Apache has no such message. It is sent as a PING
     /// with the session's id as data, so Apache's learners just reply to the ping. Real pings have
     /// no data (`Learner.java` ping, `LearnerHandler.java` ping).
     SessionMoved {
@@ -206,6 +206,9 @@ impl FromLearner {
                 )
             }
             FromLearner::Zab(LearnerMessage::Ack { zxid }) => packet(PacketType::ACK, zxid.0, None),
+            FromLearner::Zab(LearnerMessage::Confirmed { round }) => {
+                packet(PacketType::CONFIRM, round, None)
+            }
             FromLearner::Ping { stamp, touched } => {
                 packet(PacketType::PING, stamp, Some(write_touched(&touched, Writer::new())))
             }
@@ -280,6 +283,9 @@ impl FromLearner {
                 })
             }
             PacketType::ACK => FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(packet.zxid) }),
+            PacketType::CONFIRM => {
+                FromLearner::Zab(LearnerMessage::Confirmed { round: packet.zxid })
+            }
             PacketType::PING => {
                 FromLearner::Ping { stamp: packet.zxid, touched: read_touched(&mut input)? }
             }
@@ -393,6 +399,7 @@ impl FromLeader {
                 config_text: String::from_utf8_lossy(&data).into_owned(),
             },
             PacketType::UP_TO_DATE => LeaderMessage::UpToDate,
+            PacketType::CONFIRM => LeaderMessage::Confirm { round: zxid.0 },
             PacketType::PING if data.is_empty() => LeaderMessage::Ping { stamp: zxid.0 },
             PacketType::PING => {
                 let session = SessionId(input.long()?);
@@ -454,6 +461,7 @@ fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
             packet(PacketType::NEW_LEADER, zxid.0, Some(config_text.into_bytes()))
         }
         LeaderMessage::UpToDate => packet(PacketType::UP_TO_DATE, -1, None),
+        LeaderMessage::Confirm { round } => packet(PacketType::CONFIRM, round, None),
         LeaderMessage::Ping { stamp } => packet(PacketType::PING, stamp, None),
     };
     send(packet);

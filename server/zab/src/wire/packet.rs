@@ -36,6 +36,8 @@ impl PacketType {
     pub const LEASE: PacketType = PacketType(101);
     pub const DIGEST: PacketType = PacketType(102);
     pub const DIGEST_RESULT: PacketType = PacketType(103);
+    pub const CONFIRM: PacketType = PacketType(104);
+    pub const HEARTBEAT: PacketType = PacketType(105);
 }
 
 /// A packet. It has no length prefix: its end follows from its fields.

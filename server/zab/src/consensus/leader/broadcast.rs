@@ -79,15 +79,6 @@ impl Leader {
         Next::Stay
     }
 
-    /// See [`Input::Sync`](crate::consensus::Input::Sync).
-    pub(in crate::consensus) fn add_sync_point(&mut self, core: &Core) {
-        if let Some(last) = core.history.pending().back().map(Batch::last)
-            && self.sync_points.back() != Some(&last)
-        {
-            self.sync_points.push_back(last);
-        }
-    }
-
     /// More of our log is durable. That may complete a quorum for NEWLEADER or a proposal.
     pub(in crate::consensus) fn persisted(
         &mut self,
@@ -114,7 +105,8 @@ impl Leader {
         while let Some(batch) = (limit.next_end(core)).and_then(|end| core.history.commit_next(end))
         {
             let last = batch.last();
-            let has_sync = self.sync_points.pop_front_if(|at| *at <= last).is_some();
+            self.complete_syncs(self.syncs.partition_point(|it| it.after < batch.first()), out);
+            let has_sync = self.syncs.front().is_some_and(|sync| sync.after <= last);
             let proposed = core.configs.proposed().filter(|proposed| proposed.version == last);
             let Some(config) = proposed.cloned() else {
                 let is_covered = !has_sync && limit.allows_next_plain_commit(core);
@@ -131,6 +123,7 @@ impl Leader {
             }
             limit = self.commit_limit(core);
         }
+        self.complete_confirmed_syncs(core, out);
         let idle = core.history.pending().is_empty();
         if idle
             && self.hand_over_deadline.is_some()

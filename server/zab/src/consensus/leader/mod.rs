@@ -4,6 +4,7 @@
 mod broadcast;
 mod hand_over;
 mod handshake;
+mod syncs;
 
 use super::election::Candidate;
 use super::learners::{LearnerState, Learners, Stage};
@@ -11,6 +12,7 @@ use super::message::{LeaderMessage, LearnerMessage};
 use super::sync::SyncEvent;
 use super::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
 use std::collections::{BTreeSet, VecDeque};
+use syncs::PendingSync;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -43,8 +45,10 @@ pub(super) struct Leader {
     /// ours. It could not propose itself in the election, and we may need it for a quorum.
     ahead: Option<Candidate>,
     last_proposed: Zxid,
-    /// Pending proposals that syncs wait for, oldest first.
-    sync_points: VecDeque<Zxid>,
+    /// Oldest first.
+    syncs: VecDeque<PendingSync>,
+    /// The last round of [`LeaderMessage::Confirm`].
+    round: i64,
     counter_max: i64,
     /// When the current phase times out.
     deadline: NowMs,
@@ -68,7 +72,8 @@ impl Leader {
             learners: Learners::default(),
             ahead: None,
             last_proposed: core.history.end(),
-            sync_points: VecDeque::new(),
+            syncs: VecDeque::new(),
+            round: 0,
             counter_max: core.settings.counter_max,
             deadline: now.plus(core.settings.init_limit_ms()),
             next_ping: now,
@@ -106,7 +111,9 @@ impl Leader {
     }
 
     pub(super) fn next_deadline(&self) -> NowMs {
-        if self.is_broadcasting() {
+        if self.is_round_due() {
+            NowMs(0)
+        } else if self.is_broadcasting() {
             let next = self.next_ping.min(self.next_check);
             self.hand_over_deadline.map_or(next, |at| next.min(at))
         } else {
@@ -152,6 +159,13 @@ impl Leader {
                 self.epoch_acked(core, now, conn, last_logged, current_epoch, out)
             }
             LearnerMessage::Ack { zxid } => self.acked(core, now, conn, zxid, out),
+            LearnerMessage::Confirmed { round } => {
+                if let Some(learner) = self.learners.get_mut(conn) {
+                    learner.confirmed_round = round.min(self.round);
+                }
+                self.complete_confirmed_syncs(core, out);
+                Next::Stay
+            }
         }
     }
 
@@ -257,6 +271,10 @@ impl Leader {
                 self.following.len()
             ));
         }
+        // Repeated for followers that have joined since the last round.
+        if self.is_round_due() || now >= self.next_ping {
+            self.request_confirmations(core, out);
+        }
         if now >= self.next_ping {
             // Twice a tick. Source: `Leader.java` lead.
             self.next_ping = now.plus(core.settings.tick_ms / 2);
@@ -277,7 +295,7 @@ impl Leader {
             return self.resign(core);
         }
         if self.is_broadcasting() && now >= self.next_check {
-            self.next_check = now.plus(core.settings.tick_ms);
+            self.next_check = now.plus(core.settings.tick_ms / 2);
             let me = core.settings.me;
             let is_synced = |id| self.synced_followers().any(|(synced, _)| synced == id);
             if !core.configs.is_quorum_of(|id| id == me || is_synced(id)) {

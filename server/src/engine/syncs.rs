@@ -1,0 +1,110 @@
+//! Syncs, and the revalidations of sessions, which are answered like syncs. Source: `Leader.java`
+//! processSync, `FollowerZooKeeperServer.java`.
+
+use super::EngineError;
+use super::run_loop::Engine;
+use super::sessions::{Revalidation, RevalidationOrigin};
+use bytes::Bytes;
+use std::sync::mpsc;
+use tokio::sync::OwnedSemaphorePermit;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{ConnId, ServerId, SessionId};
+use zk_protocol::txn::{Request, TxnEntry};
+use zk_tree::sessions::Password;
+use zk_zab::wire::FromLeader;
+use zk_zab::{Input, LearnerConn};
+
+/// Where a sync came from.
+pub(super) enum SyncOrigin {
+    Client {
+        conn: ConnId,
+        number: u64,
+        /// See [`zk_frontend::WriteRequest::permit`].
+        _permit: Option<OwnedSemaphorePermit>,
+    },
+    Learner(LearnerConn),
+    /// This server follows each large write with a sync, which holds the write's permit until the
+    /// write has been processed. Waiting for the transaction instead could take forever: the leader
+    /// creates none if the session has moved.
+    LargeWrite(#[expect(dead_code, reason = "held, not read")] OwnedSemaphorePermit),
+    /// This server has to know all sessions and passwords before it checks this one.
+    Password(Revalidation, Password),
+    /// A refusal waits too: a leader that was replaced may have expired the session in vain.
+    Revalidation {
+        origin: RevalidationOrigin,
+        session: SessionId,
+        is_open: bool,
+    },
+    /// See [`super::hold`].
+    Fence,
+    Archiver(mpsc::Sender<()>),
+}
+
+impl Engine {
+    /// Answers a sync when everything that was proposed before it is applied, and nothing later.
+    pub(super) fn sync(
+        &mut self,
+        request: &Request,
+        origin: SyncOrigin,
+    ) -> Result<(), EngineError> {
+        self.propose_prepared()?;
+        if !self.serving {
+            return Ok(());
+        }
+        self.syncs.push_back(origin);
+        match self.mode.link() {
+            Some(link) => link.forward(request),
+            None => self.step(Input::Sync)?,
+        }
+        Ok(())
+    }
+
+    pub(super) fn sync_without_session(&mut self, origin: SyncOrigin) -> Result<(), EngineError> {
+        self.sync(&Request::internal(SessionId(0), OpCode::SYNC, Bytes::new()), origin)
+    }
+
+    /// Answers the oldest syncs.
+    pub(super) fn complete_syncs(&mut self, count: usize) -> Result<(), EngineError> {
+        self.flush()?;
+        for origin in self.syncs.drain(..count.min(self.syncs.len())) {
+            match origin {
+                SyncOrigin::Client { conn, number, .. } => {
+                    self.frontend.complete_sync(conn, number)
+                }
+                SyncOrigin::Learner(conn) => self.mode.send_to_learner(conn, FromLeader::Sync),
+                SyncOrigin::LargeWrite(_) => {}
+                SyncOrigin::Password(Revalidation { conn, session, .. }, password) => {
+                    self.frontend.check_password(conn, session, &password);
+                }
+                SyncOrigin::Revalidation { origin, session, is_open } => {
+                    self.sessions.answer_revalidation(&self.mode, origin, session, is_open);
+                }
+                SyncOrigin::Fence => self.hold.iter_mut().for_each(|hold| hold.is_fenced = true),
+                SyncOrigin::Archiver(done) => _ = done.send(()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves a session to `owner`, on a leader or a standalone server. The old connection ends with a
+    /// transaction, and the new one opens directly after it. So the history shows each member which
+    /// transactions can belong to its connection, even after a change of the leader.
+    pub(super) fn resume_session(
+        &mut self,
+        origin: RevalidationOrigin,
+        session: SessionId,
+        timeout_ms: i32,
+        owner: ServerId,
+    ) -> Result<(), EngineError> {
+        let is_open = self.sessions.set_owner(session, timeout_ms, owner);
+        if is_open && self.mode.member().is_some() {
+            let Some(zxid) = self.next_zxid()? else {
+                return Ok(());
+            };
+            self.writes
+                .prepared
+                .push(zxid, &TxnEntry::session_resumed(session, zxid, zk_os::now()));
+        }
+        self.sync_without_session(SyncOrigin::Revalidation { origin, session, is_open })
+    }
+}
