@@ -130,6 +130,8 @@ pub(crate) struct MemberStatus {
     pub(crate) learners: Vec<LearnerStatus>,
     /// On the leader: members that were asked to shut down.
     pub(crate) shutdown_permissions: ShutdownPermissions,
+    /// It closes its clients' connections, and then stops.
+    pub(crate) is_stopping: bool,
     /// Why the member does not participate for now, for example a full disk: a sentence for people.
     pub(crate) fault: Option<String>,
     /// `None` until the disks are measured.
@@ -146,7 +148,7 @@ pub(crate) struct MemberStatus {
     pub(crate) heartbeat: Instant,
     /// When it last began to serve.
     pub(crate) serving_since: Instant,
-    /// On the leader: syncs that wait for a commit.
+    /// On the leader: syncs and revalidations that wait for a quorum.
     pub(crate) pending_syncs: usize,
     /// Bytes of the committed transactions that are kept in memory for learners.
     pub(crate) commit_log_bytes: usize,
@@ -170,6 +172,7 @@ impl Default for MemberStatus {
             successor: None,
             learners: Vec::new(),
             shutdown_permissions: ShutdownPermissions::default(),
+            is_stopping: false,
             fault: None,
             disk: None,
             memory: None,

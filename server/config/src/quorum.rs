@@ -12,11 +12,11 @@ section! {
         init_limit_ticks: i32 =
             number("initLimit", 0, 1_000_000, 0).default_text("none; required in an ensemble");
         /// Ticks after which a leader disconnects a follower that sends nothing or acknowledges no
-        /// proposal, and after which a follower leaves a silent leader.
+        /// proposal, and after which a follower leaves a leader that sends nothing but heartbeats.
         sync_limit_ticks: i32 =
             number("syncLimit", 0, 1_000_000, 0).default_text("none; required in an ensemble");
-        /// Milliseconds without a heartbeat after which a leader and a learner disconnect. With
-        /// Apache's servers among the learners, or as the leader, only `syncLimit` applies.
+        /// Milliseconds without a heartbeat after which a learner leaves its leader. A leader steps down
+        /// if it misses the heartbeats of a quorum. Beside Apache's voters, only `syncLimit` applies.
         leader_timeout_ms: u32 = number("leaderTimeoutMs", 100, 3_600_000, 1_250).only_here();
         /// Ticks in which a learner must connect to the leader.
         connect_to_learner_master_limit_ticks: i32 =

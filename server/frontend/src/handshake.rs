@@ -174,7 +174,7 @@ impl Frontend {
     }
 
     /// Assigns the session to the connection, and closes the session's previous connection. Returns
-    /// false if the connection was closed, or if [`Frontend::stop_serving`] has interrupted it.
+    /// false if the connection was closed, or if the loss of the leader has interrupted it.
     fn bind(&self, connection: &Arc<Connection>, session: SessionId) -> bool {
         let older = {
             let mut registry = self.connections.lock();
@@ -224,7 +224,7 @@ impl Frontend {
         };
         let connection = {
             let registry = self.connections.lock();
-            // The answer may belong to an attempt that `stop_serving` has interrupted.
+            // The answer may belong to an attempt that the loss of the leader has interrupted.
             let is_bound = registry.by_session(session).is_some_and(|it| it.id == conn);
             registry.get(conn).filter(|_| is_bound || !valid).cloned()
         };

@@ -268,7 +268,7 @@ metrics! {
         synced_non_voting_followers: Polled(Gauge)
             "On the leader: synchronised followers that the active configuration gives no vote."
         synced_observers: Polled(Gauge) "Synchronised observers that learn from this member."
-        pending_syncs: Polled(Gauge) "On the leader: syncs that wait for a commit."
+        pending_syncs: Polled(Gauge) "On the leader: syncs and resumed sessions that wait for a quorum."
         leader_uptime: Polled(Gauge) "On the leader: milliseconds since it began to serve."
         looking_count: Number(Counter) "Times that this member began to look for a leader."
         election_time: Series(Summary) "Milliseconds until a leader was elected."

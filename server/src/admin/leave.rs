@@ -192,10 +192,10 @@ fn decide(
     is_recorded: bool,
 ) -> LeaveResponse {
     let now = handler.started.elapsed();
-    if handler.context.frontend.serving().is_none() {
+    let mut status = handler.context.status.write();
+    if handler.context.frontend.serving().is_none() && !status.is_stopping {
         return LeaveResponse::unknown("the leader is not serving yet");
     }
-    let mut status = handler.context.status.write();
     if status.state != MemberState::Leading {
         return LeaveResponse::unknown("the member that received the request is not the leader");
     }
@@ -220,14 +220,14 @@ fn decide(
     }
 }
 
-/// The leader and its followers that are in sync.
+/// The leader unless it stops, and its followers that are in sync.
 fn serving_voters(status: &MemberStatus) -> BTreeSet<ServerId> {
     status
         .learners
         .iter()
         .filter(|learner| status.is_in_sync(learner) && learner.role == Role::Participant)
         .map(|learner| learner.id)
-        .chain([status.server_id])
+        .chain((!status.is_stopping).then_some(status.server_id))
         .collect()
 }
 

@@ -68,7 +68,7 @@ impl Leave {
             let sent = Instant::now();
             let response = post_leave(security, server, "/leave").await;
             if sent.elapsed() >= client::TIMEOUT {
-                // The leader may have lost power. Its followers notice that only after syncLimit, and
+                // The leader may have lost power. Its followers may notice that only after syncLimit, and
                 // one more request may time out then.
                 patience.unknown_max = sync_limit + client::TIMEOUT + UNKNOWN_MAX;
             }

@@ -113,7 +113,10 @@ impl Dump {
                 format_time(header.time),
                 header.client_id,
                 header.cxid.0,
-                describe(header.op, &entry.txn)
+                match entry.is_session_resumed() {
+                    true => "resumed on another connection".to_owned(),
+                    false => describe(header.op, &entry.txn),
+                }
             ),
             Output::Json => {
                 let mut line = json!({

@@ -43,9 +43,9 @@ pub(super) struct Route {
 pub(super) struct Hold {
     lost: Route,
     last_contact: Instant,
-    lease_end: Instant,
+    pub(super) lease_end: Instant,
     /// When to close connections next.
-    next_check: Instant,
+    pub(super) next_check: Instant,
     deferred_bytes: usize,
     /// Of the large writes that have arrived meanwhile.
     pub(super) permits: Vec<OwnedSemaphorePermit>,
@@ -64,7 +64,9 @@ impl Engine {
     pub(super) fn current_route(&self) -> Option<Route> {
         let zab = self.mode.zab()?;
         let has_masters = self.config.borrow().quorum.observer_master_port != 0;
-        (self.programs.of_leader(&self.mode).program == Program::Ours).then(|| Route {
+        // The consensus may already be in its next role.
+        let leads = self.mode.link().is_none();
+        (leads || self.programs.of_leader(&self.mode).program == Program::Ours).then(|| Route {
             epoch: zab.accepted_epoch(),
             is_relayed: has_masters && zab.role() == Role::Observer,
         })
@@ -91,6 +93,7 @@ impl Engine {
                 permits: Vec::new(),
                 is_fenced: false,
             });
+            self.close_overdue_connections();
         } else {
             self.close_connections();
         }
@@ -128,19 +131,22 @@ impl Engine {
 
     /// Closes the held connections unless the new leader's history shows the result of their writes.
     pub(super) fn check_new_route(&mut self) {
-        let Some(Hold { lost, .. }) = self.hold else {
+        let (Some(Hold { lost, .. }), Some(zab)) = (&self.hold, self.mode.zab()) else {
             return;
         };
-        self.close_held_connections(match self.current_route() {
+        let are_all_ours =
+            zab.config().membership.voters().iter().all(|id| self.programs.is_ours(*id));
+        let reason = match self.current_route() {
             None => "the leader is Apache's server",
-            Some(new) if new.epoch > lost.epoch.next() && self.programs.includes_apache() => {
+            Some(new) if new.epoch > lost.epoch.next() && !are_all_ours => {
                 "Apache's server may have led meanwhile"
             }
             Some(new) if new.epoch == lost.epoch && (lost.is_relayed || new.is_relayed) => {
                 "a follower may still relay their writes"
             }
             Some(_) => return,
-        });
+        };
+        self.close_held_connections(reason);
     }
 
     /// Starts step 3. The leader's history must be applied.
@@ -161,6 +167,11 @@ impl Engine {
         if let Some(hold) = self.hold.take_if(|hold| hold.is_fenced) {
             return self.submit_again(hold);
         }
+        self.close_overdue_connections();
+        Ok(())
+    }
+
+    fn close_overdue_connections(&mut self) {
         if let Some(hold) = &mut self.hold
             && let now = Instant::now()
             && now >= hold.next_check
@@ -173,7 +184,6 @@ impl Engine {
                 _ => self.close_held_connections("no leader was found in time"),
             }
         }
-        Ok(())
     }
 
     fn submit_again(&mut self, hold: Hold) -> Result<(), EngineError> {

@@ -36,14 +36,10 @@ impl Engine {
             }
             Output::Deliver(batch) => self.deliver(batch),
             Output::SyncsComplete { count } => self.complete_syncs(count)?,
-            Output::ToLearner { conn, message: message @ LeaderMessage::UpToDate } => {
-                self.sessions.send_first_ping(&self.mode, conn);
-                self.mode.send_to_learner(conn, FromLeader::Zab(message));
-                if let Some(peers) = self.mode.peers() {
-                    peers.learners.start_heartbeats(conn);
-                }
-            }
             Output::ToLearner { conn, message } => {
+                if matches!(message, LeaderMessage::UpToDate) {
+                    self.sessions.send_first_ping(&self.mode, conn);
+                }
                 self.mode.send_to_learner(conn, FromLeader::Zab(message));
             }
             Output::ToLeader(message) => {
@@ -203,7 +199,8 @@ impl Engine {
         member.last_link += 1;
         let observes = member.zab.role() == Role::Observer;
         let (peers, link) = (&mut member.peers, member.last_link);
-        member.link = Some(peers.connect_to_leader(leader, observes, link));
+        member.link =
+            Some(peers.connect_to_leader(leader, self.programs.is_ours(leader), observes, link));
     }
 
     pub(super) fn start_serving(&mut self) -> Result<(), EngineError> {

@@ -42,8 +42,9 @@ impl Programs {
         }
     }
 
-    pub(super) fn includes_apache(&self) -> bool {
-        self.known.values().any(|program| *program != Program::Ours)
+    /// False if the member has sent nothing since this server started.
+    pub(super) fn is_ours(&self, member: ServerId) -> bool {
+        member == self.me || self.known.get(&member) == Some(&Program::Ours)
     }
 
     /// What a learner may forward.

@@ -25,8 +25,11 @@ impl Engine {
         self.flush()?;
         warn!(%to, reload, "truncating the log: the leader does not have the later transactions");
         let disk = &mut self.disk;
-        if let Truncation::HistoryUnusable = run_with_heartbeat(&self.status, || disk.truncate(to))?
-        {
+        // While the engine waits for the disk, it can't close connections in time.
+        self.hold.iter().for_each(|hold| self.frontend.answer_until(hold.next_check));
+        let truncation = run_with_heartbeat(&self.status, || disk.truncate(to))?;
+        self.hold.iter().for_each(|hold| self.frontend.answer_until(hold.lease_end));
+        if let Truncation::HistoryUnusable = truncation {
             self.counts_as_empty = true;
             return self.step(Input::HistoryUnusable);
         }

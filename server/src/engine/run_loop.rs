@@ -11,7 +11,7 @@ use super::measurements::{Measurements, record_queue};
 use super::membership::read_config_node;
 use super::programs::Programs;
 use super::recovery::{FullDiskBackoff, WaitResult};
-use super::sessions::{Revalidation, RevalidationOrigin, Sessions};
+use super::sessions::{Revalidation, Sessions};
 use super::shortages::Shortages;
 use super::syncs::SyncOrigin;
 use super::writes::Writes;
@@ -309,6 +309,7 @@ impl Engine {
                     .try_for_each(|message| self.receive_from_learner(conn, message))
             }
             PeerEvent::LearnerActive { conn } => self.step(Input::LearnerActive { conn }),
+            PeerEvent::LearnerSilent { conn } => self.step(Input::LearnerSilent { conn }),
             PeerEvent::TransferSent { conn, zxid } => self.step(Input::TransferSent { conn, zxid }),
             PeerEvent::LearnerDisconnected { conn } => {
                 self.remove_learner(conn);
@@ -465,18 +466,13 @@ impl Engine {
             // A leader accepts revalidations only once this member follows it. The connection's
             // task repeats its request then.
             LeaderRequest::Revalidate(..) if !self.serving => Ok(()),
-            LeaderRequest::Revalidate(request, None) => {
-                let origin = RevalidationOrigin::Client(request.conn);
-                match self.sessions.revalidate(&self.mode, request) {
-                    Some(ms) => self.resume_session(origin, request.session, ms, self.me),
-                    None => Ok(()),
-                }
-            }
+            // The client may have resumed its session at another member. It must not move back.
             LeaderRequest::Revalidate(request, _)
                 if !self.frontend.connections.contains(request.conn) =>
             {
                 Ok(())
             }
+            LeaderRequest::Revalidate(request, None) => self.revalidate(request),
             LeaderRequest::Revalidate(request, Some(password)) => {
                 let sync = Request::internal(request.session, OpCode::SYNC, Bytes::new());
                 self.sync(&sync, SyncOrigin::Password(request, password))
@@ -507,17 +503,12 @@ impl Engine {
         Ok(())
     }
 
-    /// When [`Input::Tick`] is due.
-    fn next_tick(&self) -> Instant {
-        match &self.mode {
-            Mode::Member(member) => self.clock.instant_at(member.zab.next_deadline().0),
-            Mode::Standalone(_) => Instant::now() + HEARTBEAT,
-        }
-    }
-
     /// When [`Engine::complete_batch`] next has periodic work.
     fn next_deadline(&self) -> Instant {
-        let consensus = self.next_tick();
+        let consensus = match &self.mode {
+            Mode::Member(member) => self.clock.instant_at(member.zab.next_deadline().0),
+            Mode::Standalone(_) => Instant::now() + HEARTBEAT,
+        };
         let containers = self.containers.next_deadline().unwrap_or(consensus);
         let read_only = self.mode.member().and_then(|member| member.read_only.next_deadline());
         let read_only = read_only.unwrap_or(consensus);
@@ -568,6 +559,7 @@ impl Engine {
             // After an old vote on a new connection, the next election would wait for this member.
             peers.election.discard_notifications();
         }
+        self.status.write().is_stopping = self.serving;
         let (mut open, mut draining) = (self.frontend.stop_accepting(), Vec::new());
         let (count, started) = (open.len(), Instant::now());
         while self.serving && open.len() + draining.len() > 0 && started.elapsed() < PATIENCE {

@@ -86,6 +86,23 @@ impl Engine {
         Ok(())
     }
 
+    /// Resumes the session of one of this server's clients.
+    pub(super) fn revalidate(&mut self, request: Revalidation) -> Result<(), EngineError> {
+        let (origin, session) = (RevalidationOrigin::Client(request.conn), request.session);
+        // The client gets no longer timeout than its first one.
+        let first_ms = self.sessions.first_timeout_ms(session);
+        let timeout_ms = request.timeout_ms.min(first_ms.unwrap_or(i32::MAX));
+        if self.sessions.touch_local(session, timeout_ms) {
+            // It can't move, but the writes of its last connection must be applied first.
+            self.sync_without_session(SyncOrigin::Revalidation { origin, session, is_open: true })
+        } else if self.mode.link().is_some() {
+            self.sessions.forward_revalidation(&self.mode, origin, session, timeout_ms);
+            Ok(())
+        } else {
+            self.resume_session(origin, session, timeout_ms, self.me)
+        }
+    }
+
     /// Moves a session to `owner`, on a leader or a standalone server. The old connection ends with a
     /// transaction, and the new one opens directly after it. So the history shows each member which
     /// transactions can belong to its connection, even after a change of the leader.
@@ -101,9 +118,9 @@ impl Engine {
             let Some(zxid) = self.next_zxid()? else {
                 return Ok(());
             };
-            self.writes
-                .prepared
-                .push(zxid, &TxnEntry::session_resumed(session, zxid, zk_os::now()));
+            let digest = self.writes.preparer.digest(&self.frontend.replica.read());
+            let entry = TxnEntry::session_resumed(session, zxid, zk_os::now());
+            self.writes.prepared.push(zxid, &TxnEntry { digest, ..entry });
         }
         self.sync_without_session(SyncOrigin::Revalidation { origin, session, is_open })
     }

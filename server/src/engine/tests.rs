@@ -325,7 +325,7 @@ async fn a_large_write_releases_its_permit_once_it_is_applied() {
 }
 
 #[tokio::test]
-async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_sessions_are_cleared() {
+async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_the_role_ends() {
     let mut server = SteppedServer::start().await;
     let permits = Arc::new(Semaphore::new(1));
     let write_and_sync = |server: &mut SteppedServer, write: WriteRequest| {
@@ -338,6 +338,6 @@ async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_sessions_ar
     write_and_sync(&mut server, create_session_request(1, 60_000));
     server.apply_until(|_| permits.available_permits() == 1);
     write_and_sync(&mut server, create_node_request(1, "/a"));
-    server.engine.sessions.clear();
+    server.engine.discard_requests();
     assert_eq!(permits.available_permits(), 1);
 }

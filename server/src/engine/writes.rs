@@ -192,7 +192,7 @@ impl Engine {
     /// Turns a request into a transaction of the next batch. Queues a closeSession instead.
     fn propose(&mut self, request: &Request, owner: ServerId) -> Result<(), EngineError> {
         if !self.mode.orders_transactions() {
-            // This member is no longer the leader, so it stops serving the request's connection.
+            // This member is no longer the leader, so the connection is closed or submits it again.
             return Ok(());
         }
         if request.op == OpCode::CLOSE_SESSION {

@@ -115,7 +115,7 @@ struct Outgoing {
     queue: OnceLock<SendQueue<PeerWriteHalf>>,
     early_ack: Mutex<EarlyAck>,
     leader_checks_keyed: AtomicBool,
-    leader_sends_heartbeats: AtomicBool,
+    sends_heartbeats: AtomicBool,
 }
 
 impl Drop for LeaderLink {
@@ -280,7 +280,12 @@ async fn read_all(
 ) -> io::Result<Infallible> {
     let progress_sink = Arc::clone(sink);
     let report = move || progress_sink(PeerEvent::LeaderActive { link });
-    let read = MonitoredReader::new(read, ProgressReporter::new(report));
+    let silence_sink = Arc::clone(sink);
+    let read = MonitoredReader::new(read, ProgressReporter::new(report), move |timeout| {
+        let reason = format!("no heartbeat for {} ms (leaderTimeoutMs)", timeout.as_millis());
+        silence_sink(PeerEvent::LeaderDisconnected { link, reason });
+    });
+    let mut is_up_to_date = false;
     let mut input: Input = BufReader::with_capacity(256 * 1024, read);
     let mut epoch_start = None;
     let expect_ack = |epoch_start| *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
@@ -295,6 +300,7 @@ async fn read_all(
                     outgoing.leader_checks_keyed.store(checks_keyed, Ordering::Relaxed);
                 }
                 PacketType::DIFF | PacketType::TRUNC => expect_ack(epoch_start),
+                PacketType::UP_TO_DATE => is_up_to_date = true,
                 _ => {}
             }
             FromLeader::decode(packet)
@@ -307,7 +313,9 @@ async fn read_all(
         };
         let mut messages = read_packets(&mut input, settings.data_max, decode, read_batch).await?;
         kilobytes += batch_kilobytes;
-        outgoing.leader_sends_heartbeats.store(input.get_ref().has_timeout(), Ordering::Relaxed);
+        // Earlier, a heartbeat could land between the bytes of the `EarlyAck`.
+        let is_due = is_up_to_date && input.get_ref().has_timeout();
+        outgoing.sends_heartbeats.store(is_due, Ordering::Relaxed);
         let snapshot_zxid = match messages.last() {
             Some(&FromLeader::Zab(LeaderMessage::Snap { zxid })) => messages.pop().map(|_| zxid),
             _ => None,
@@ -366,7 +374,7 @@ async fn send_heartbeats(
     let mut is_announced = false;
     loop {
         sleep(heartbeat_interval(timeout)).await;
-        let continues = outgoing.leader_sends_heartbeats.load(Ordering::Relaxed);
+        let continues = outgoing.sends_heartbeats.load(Ordering::Relaxed);
         if std::mem::replace(&mut is_announced, continues) || continues {
             queue.push(&heartbeat(continues.then_some(timeout)));
             queue.flush();

@@ -24,6 +24,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::server_list::Role;
 use zk_tls::HandshakeError;
 use zk_tree::hash::HashMap;
 use zk_zab::wire::{FromLeader, FromLearner, PacketType, write_proposal};
@@ -70,8 +71,7 @@ struct Conn {
     address: SocketAddr,
     /// Whether the learner runs this server.
     is_ours: bool,
-    /// UPTODATE is queued. Before, a transfer may wait for the disk, and heartbeats behind it.
-    is_up_to_date: bool,
+    role: Role,
     /// Whether the last heartbeat has announced another one.
     expects_heartbeat: bool,
     checks_keyed_passwords: bool,
@@ -88,6 +88,15 @@ struct Conn {
 }
 
 impl Conn {
+    /// Without a timeout, only withdraws the last announcement.
+    fn send_heartbeat(&mut self, timeout: Option<Duration>) {
+        let announces = self.is_ours && timeout.is_some();
+        if std::mem::replace(&mut self.expects_heartbeat, announces) || announces {
+            self.queue.push(&heartbeat(timeout));
+            self.queue.flush();
+        }
+    }
+
     /// Queues a message. Returns the number of queued bytes.
     fn push(&mut self, message: FromLeader, marks_keyed_passwords: bool) -> usize {
         if let FromLeader::Zab(LeaderMessage::Proposals(batch)) = &message
@@ -194,34 +203,22 @@ impl LearnerNet {
         };
         let accepting = tokio::spawn(net.clone().accept(listener, Port::Quorum));
         net.shared.acceptor.replace_task(accepting);
-        let sender = net.clone();
-        tokio::spawn(async move {
-            loop {
-                sleep(heartbeat_interval(settings.heartbeat_timeout)).await;
-                sender.send_heartbeats();
-            }
-        });
+        tokio::spawn(net.clone().send_heartbeats());
         net
     }
 
-    /// Sends heartbeats to a learner from now on. Call it after UPTODATE is queued.
-    pub fn start_heartbeats(&self, conn: LearnerConn) {
-        if let Some(conn) = self.shared.conns.lock().get_mut(&conn) {
-            conn.is_up_to_date = true;
-        }
-        self.send_heartbeats();
+    /// `None` beside Apache's followers, which would stay with a leader that the others have left.
+    fn heartbeat_timeout(&self, conns: &HashMap<LearnerConn, Conn>) -> Option<Duration> {
+        let are_followers_ours = conns.values().all(|it| it.is_ours || it.role == Role::Observer);
+        are_followers_ours.then_some(self.shared.settings.heartbeat_timeout)
     }
 
-    fn send_heartbeats(&self) {
-        let mut conns = self.shared.conns.lock();
-        // Apache's learners would stay with a leader that the others have left.
-        let are_all_ours = conns.values().all(|conn| conn.is_ours);
-        let packet = heartbeat(are_all_ours.then_some(self.shared.settings.heartbeat_timeout));
-        for conn in conns.values_mut().filter(|conn| conn.is_up_to_date) {
-            if std::mem::replace(&mut conn.expects_heartbeat, are_all_ours) || are_all_ours {
-                conn.queue.push(&packet);
-                conn.queue.flush();
-            }
+    async fn send_heartbeats(self) {
+        loop {
+            sleep(heartbeat_interval(self.shared.settings.heartbeat_timeout)).await;
+            let mut conns = self.shared.conns.lock();
+            let timeout = self.heartbeat_timeout(&conns);
+            conns.values_mut().for_each(|conn| conn.send_heartbeat(timeout));
         }
     }
 
@@ -277,6 +274,11 @@ impl LearnerNet {
     /// Queues a transfer like a message. [`PeerEvent::TransferSent`] reports its end.
     pub fn queue_transfer(&self, conn: LearnerConn, transfer: Transfer) {
         if let Some(conn) = self.shared.conns.lock().get(&conn) {
+            if conn.expects_heartbeat {
+                // The next ones wait behind the transfer, which may wait for the disk.
+                let timeout = CHUNK_TIMEOUT + self.shared.settings.heartbeat_timeout;
+                conn.queue.push(&heartbeat(Some(timeout)));
+            }
             conn.queue.push_transfer(transfer);
         }
     }
@@ -394,9 +396,7 @@ impl LearnerNet {
             return;
         };
         let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));
-        let Introduction { member, message, checks_keyed_passwords } = introduction;
-        let is_ours =
-            matches!(message, FromLearner::Zab(LearnerMessage::Info { is_cumulative: true, .. }));
+        let Introduction { member, role, is_ours, message, checks_keyed_passwords } = introduction;
         let queue = Arc::new(SendQueue::for_learner(write, member));
         let closing = CancellationToken::new();
         let mut conns = self.shared.conns.lock();
@@ -413,9 +413,9 @@ impl LearnerNet {
         let received = Arc::default();
         let reader = tokio::spawn(self.clone().read(conn, read, Arc::clone(&received)));
         let writer = self.clone().write(conn, Arc::clone(&queue), closing.clone());
-        let conn_ends = Conn {
+        let mut conn_ends = Conn {
             is_ours,
-            is_up_to_date: false,
+            role,
             expects_heartbeat: false,
             member,
             address,
@@ -429,11 +429,14 @@ impl LearnerNet {
             last_zxid_sent: -1,
             received,
         };
+        conn_ends.send_heartbeat(self.heartbeat_timeout(&conns));
         conns.insert(conn, conn_ends);
     }
 
     async fn read(self, conn: LearnerConn, read: PeerReadHalf, received: Arc<Mutex<Received>>) {
-        let read = MonitoredReader::new(read, self.progress_reporter(conn));
+        let sink = Arc::clone(&self.shared.sink);
+        let report_silence = move |_| sink(PeerEvent::LearnerSilent { conn });
+        let read = MonitoredReader::new(read, self.progress_reporter(conn), report_silence);
         let mut input = BufReader::with_capacity(64 * 1024, read);
         let reason = loop {
             let data_max = self.shared.settings.data_max;
@@ -554,6 +557,8 @@ impl Conn {
 /// A learner's first packet.
 struct Introduction {
     member: ServerId,
+    role: Role,
+    is_ours: bool,
     message: FromLearner,
     checks_keyed_passwords: bool,
 }
@@ -566,8 +571,8 @@ async fn read_learner_info(read: &mut PeerReadHalf) -> Option<Introduction> {
     let checks_keyed_passwords = packet.is_marked_keyed_passwords();
     let message = FromLearner::decode(packet).ok()?;
     match message {
-        FromLearner::Zab(LearnerMessage::Info { id, .. }) => {
-            Some(Introduction { member: id, message, checks_keyed_passwords })
+        FromLearner::Zab(LearnerMessage::Info { id, role, is_cumulative: is_ours, .. }) => {
+            Some(Introduction { member: id, role, is_ours, message, checks_keyed_passwords })
         }
         _ => None,
     }

@@ -1,14 +1,14 @@
 //! Shows whether the other end of a connection between a leader and a learner is alive.
 //!
 //! The consensus has Apache's timeouts, `initLimit` and `syncLimit`. It learns here of the progress of
-//! large transfers. Members of this server also exchange heartbeats, and end a silent connection after
+//! large transfers. Members of this server also exchange heartbeats, and report a silence after
 //! `leaderTimeoutMs`. The connections' tasks do that alone, so neither a busy engine nor a slow disk
 //! looks like a failure. Only `syncLimit` detects an engine that hangs.
 
-use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
+use std::{io, mem};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 use zk_zab::wire::{PacketType, QuorumPacket};
@@ -45,10 +45,12 @@ impl ProgressReporter {
     }
 }
 
-/// A reader that reports progress, and fails if announced bytes don't arrive.
+/// A reader that reports progress, and announced bytes that don't arrive.
 pub(super) struct MonitoredReader<R> {
     inner: R,
     progress: ProgressReporter,
+    /// Gets the timeout.
+    report_silence: Box<dyn Fn(Duration) + Send + Sync>,
     /// The next bytes may be a heartbeat, which is no progress.
     expects_heartbeat: bool,
     /// From the last heartbeat.
@@ -65,12 +67,25 @@ enum Silence {
     /// The last interval of the timeout has its own timer. After a pause of this process or machine,
     /// it leaves the time to receive a heartbeat.
     LastInterval,
+    Reported,
 }
 
 impl<R> MonitoredReader<R> {
-    pub(super) fn new(inner: R, progress: ProgressReporter) -> Self {
+    pub(super) fn new(
+        inner: R,
+        progress: ProgressReporter,
+        report_silence: impl Fn(Duration) + Send + Sync + 'static,
+    ) -> Self {
         let (silence, timer) = (Silence::None, Box::pin(sleep(Duration::ZERO)));
-        MonitoredReader { inner, progress, expects_heartbeat: false, timeout: None, silence, timer }
+        MonitoredReader {
+            inner,
+            progress,
+            report_silence: Box::new(report_silence),
+            expects_heartbeat: false,
+            timeout: None,
+            silence,
+            timer,
+        }
     }
 
     pub(super) fn has_timeout(&self) -> bool {
@@ -79,7 +94,10 @@ impl<R> MonitoredReader<R> {
 
     pub(super) fn record_heartbeat(&mut self, packet: &QuorumPacket) {
         let timeout_ms = u32::try_from(packet.zxid).ok().filter(|ms| *ms > 0);
-        self.timeout = timeout_ms.map(|ms| Duration::from_millis(ms.into()));
+        let timeout = timeout_ms.map(|ms| Duration::from_millis(ms.into()));
+        if mem::replace(&mut self.timeout, timeout) != timeout {
+            self.timer.as_mut().reset(Instant::now());
+        }
     }
 
     /// To be called before the first read of a packet.
@@ -87,23 +105,23 @@ impl<R> MonitoredReader<R> {
         self.expects_heartbeat = self.has_timeout();
     }
 
-    fn poll_timeout(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
+    fn measure_silence(&mut self, context: &mut Context<'_>) {
         let Some(timeout) = self.timeout else {
-            return Poll::Pending;
+            return;
         };
-        let interval = heartbeat_interval(timeout);
-        if let Silence::None = self.silence {
-            self.silence = Silence::Since(Instant::now());
+        match self.silence {
+            Silence::None => self.silence = Silence::Since(Instant::now()),
+            Silence::Since(_) | Silence::LastInterval => {}
+            Silence::Reported => return,
         }
         // The timer is moved only when it fires, not with every read.
-        loop {
-            ready!(self.timer.as_mut().poll(context));
+        while self.timer.as_mut().poll(context).is_ready() {
             let Silence::Since(since) = self.silence else {
-                let reason =
-                    format!("no heartbeat for {} ms (leaderTimeoutMs)", timeout.as_millis());
-                return Poll::Ready(io::Error::new(io::ErrorKind::TimedOut, reason));
+                self.silence = Silence::Reported;
+                return (self.report_silence)(timeout);
             };
-            let (now, mut next) = (Instant::now(), since + (timeout - interval));
+            let (now, interval) = (Instant::now(), heartbeat_interval(timeout));
+            let mut next = since + (timeout - interval);
             if next <= now {
                 (self.silence, next) = (Silence::LastInterval, now + interval);
             }
@@ -120,10 +138,13 @@ impl<R: AsyncRead + Unpin> AsyncRead for MonitoredReader<R> {
     ) -> Poll<io::Result<()>> {
         let before = out.filled().len();
         let Poll::Ready(result) = Pin::new(&mut self.inner).poll_read(context, out) else {
-            return self.poll_timeout(context).map(Err);
+            self.measure_silence(context);
+            return Poll::Pending;
         };
-        self.silence = Silence::None;
-        if out.filled().len() > before && !std::mem::take(&mut self.expects_heartbeat) {
+        if let Silence::Reported = mem::replace(&mut self.silence, Silence::None) {
+            (self.progress.report)();
+        }
+        if out.filled().len() > before && !mem::take(&mut self.expects_heartbeat) {
             self.progress.report_if_due();
         }
         Poll::Ready(result)

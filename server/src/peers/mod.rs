@@ -66,6 +66,11 @@ pub enum PeerEvent {
         /// The learner's connection.
         conn: LearnerConn,
     },
+    /// A learner's heartbeat is overdue. [`PeerEvent::LearnerActive`] follows if it arrives.
+    LearnerSilent {
+        /// The learner's connection.
+        conn: LearnerConn,
+    },
     /// A [`Transfer`] was sent completely.
     TransferSent {
         /// The learner's connection.
@@ -118,7 +123,7 @@ pub enum PeerEvent {
         /// The disk's error.
         error: StorageError,
     },
-    /// The connection to the leader ended, or could not be established.
+    /// The connection to the leader ended, fell silent, or could not be established.
     LeaderDisconnected {
         /// The link's number.
         link: u64,
@@ -141,6 +146,7 @@ impl PeerEvent {
             PeerEvent::Notification { .. }
             | PeerEvent::FromLearner { .. }
             | PeerEvent::LearnerActive { .. }
+            | PeerEvent::LearnerSilent { .. }
             | PeerEvent::TransferSent { .. }
             | PeerEvent::LearnerDisconnected { .. } => None,
         }

@@ -160,25 +160,27 @@ mod tests {
     use zk_protocol::jute::Record as _;
 
     fn monitored<R>(inner: R) -> MonitoredReader<R> {
-        MonitoredReader::new(inner, ProgressReporter::new(|| {}))
+        MonitoredReader::new(inner, ProgressReporter::new(|| {}), drop)
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_times_out_only_while_a_heartbeat_is_announced_and_awaited() {
-        let limit = Duration::from_secs(1);
+    async fn silence_counts_only_while_a_heartbeat_is_announced_and_awaited() {
+        let (started, second) = (Instant::now(), Duration::from_secs(1));
+        let (sender, reports) = std::sync::mpsc::channel();
+        let report = move |what| sender.send((started.elapsed().as_secs(), what)).unwrap();
+        let progress = report.clone();
+        let progress = ProgressReporter::new(move || progress("active"));
         let (mut socket, read) = tokio::io::duplex(64);
-        let progress = ProgressReporter::new(|| panic!("a heartbeat would hide a hung engine"));
-        let mut input = BufReader::new(MonitoredReader::new(read, progress));
-        for announced in [Some(limit), Some(limit), None] {
+        let read = MonitoredReader::new(read, progress, move |_| report("silent"));
+        let mut input = BufReader::new(read);
+        for announced in [Some(60 * second), Some(second), None] {
             socket.write_all(&heartbeat(announced).to_vec()).await.unwrap();
             assert_eq!(read_packets(&mut input, 0, Ok, |_| None).await.unwrap(), []);
             // As if this member waited for its disk.
-            sleep(5 * limit).await;
-            let started = Instant::now();
-            let read = timeout(5 * limit, read_packets(&mut input, 0, Ok, |_| None)).await;
-            let failure = read.ok().map(|read| (read.unwrap_err().kind(), started.elapsed()));
-            assert_eq!(failure, announced.map(|_| (io::ErrorKind::TimedOut, limit)));
+            sleep(5 * second).await;
+            timeout(5 * second, read_packets(&mut input, 0, Ok, |_| None)).await.unwrap_err();
         }
+        assert_eq!(Vec::from_iter(reports.try_iter()), [(16, "silent"), (20, "active")]);
     }
 
     #[tokio::test]

@@ -128,7 +128,7 @@ fn a_follower_waits_until_a_silent_leader_is_replaced() {
 #[test]
 fn a_follower_waits_for_the_election_if_requests_to_its_silent_leader_fail_at_once() {
     // The AdminServers have different ports, so the leader's host refuses the requests.
-    let mut ensemble = configure("SSS", "tickTime=1000\nsyncLimit=6\n");
+    let mut ensemble = configure("SSS", "tickTime=1000\nsyncLimit=6\nleaderTimeoutMs=6000\n");
     use_own_addresses(&ensemble);
     ensemble.start_all().unwrap();
     let leader = ensemble.leader().unwrap();

@@ -103,7 +103,7 @@ async fn logs_with_large_batches_on_a_real_disk_survive_kills_and_synchronise_a_
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
     // A real disk can stall, so the timeouts are long.
-    let config = "initLimit=240\nsyncLimit=240\nmaxSessionTimeout=600000\n\
+    let config = "initLimit=240\nsyncLimit=240\nleaderTimeoutMs=120000\nmaxSessionTimeout=600000\n\
         commitLogCount=0\nsnapshotSizeFactor=0\n";
     let mut ensemble = Ensemble::configure_in(dir, &programs, "SSS", config).unwrap();
     ensemble.start_all().unwrap();

@@ -1,7 +1,7 @@
 //! Limits orphaned writes: those that are still outstanding after their connection has ended.
 //!
-//! They stay in memory until they are applied, but no longer count for any connection. Resuming a
-//! session needs no commit, so a client could otherwise add writes without limit by reconnecting.
+//! They stay in memory until they are applied, but no longer count for any connection. Under Apache's
+//! leader, resuming a session needs no commit, so a client could add writes without limit.
 
 use crate::connection::{Queued, RequestQueue};
 use std::sync::Arc;

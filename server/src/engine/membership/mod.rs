@@ -225,6 +225,7 @@ impl Peers {
     pub(super) fn connect_to_leader(
         &mut self,
         leader: ServerId,
+        is_leader_ours: bool,
         observes: bool,
         link: u64,
     ) -> LeaderLink {
@@ -236,7 +237,12 @@ impl Peers {
             return LeaderLink::without_address(&self.runtime, link, sink);
         };
         info!(%leader, at = %first.address, "following");
-        let settings = self.link_settings.clone();
+        let mut settings = self.link_settings.clone();
+        if is_leader_ours && !observes {
+            // This server always listens, so it has probably stopped. Apache's first loads its data.
+            settings.total_dial_timeout =
+                settings.total_dial_timeout.min(settings.heartbeat_timeout);
+        }
         LeaderLink::start(&self.runtime, link, destinations, settings, sink)
     }
 

@@ -29,7 +29,7 @@ const LEASE_TICKS_MIN: i32 = 2;
 
 /// The lease of this member. It outlasts a change of the leader, because the next one waits for it.
 pub(super) struct Lease {
-    /// syncLimit, like the timeout after which members consider each other dead.
+    /// syncLimit.
     pub(super) length_ms: i64,
     pub(super) end_ms: i64,
     /// Until then, this member has certainly had contact to its leader, or to a quorum.

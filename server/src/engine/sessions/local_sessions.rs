@@ -40,7 +40,7 @@ impl LocalSessions {
         })
     }
 
-    /// Ends all local sessions, because this member stops serving. Clients can't resume them.
+    /// Ends all local sessions, because their connections are closed. Clients can't resume them.
     pub(super) fn clear(&mut self) {
         self.tracker = SessionTracker::new(self.tick_ms);
         self.unreported.clear();
@@ -147,6 +147,11 @@ impl Sessions {
 
     pub(crate) fn is_local(&self, session: SessionId) -> bool {
         self.local.as_ref().is_some_and(|local| local.tracker.contains(session))
+    }
+
+    /// Renews a session, and returns true, if it is local.
+    pub(crate) fn touch_local(&mut self, session: SessionId, timeout_ms: i32) -> bool {
+        self.local.as_mut().is_some_and(|it| it.touch(session, timeout_ms, self.clock.now_ms()))
     }
 
     pub(crate) fn end_local_sessions(&mut self) {

@@ -24,34 +24,13 @@ pub(crate) enum RevalidationOrigin {
 }
 
 impl Sessions {
-    /// Answers or forwards the request. Returns the session's new timeout if this server has to move it.
-    pub(crate) fn revalidate(&mut self, mode: &Mode, request: Revalidation) -> Option<i32> {
-        let (conn, session, timeout_ms) = (request.conn, request.session, request.timeout_ms);
-        if !self.frontend.connections.contains(conn) {
-            // The client may have resumed its session at another member. It must not move back.
-            return None;
-        }
-        // The client gets no longer timeout than its first one.
-        let timeout_ms = self.first_timeout_ms(session).map_or(timeout_ms, |ms| ms.min(timeout_ms));
-        let now_ms = self.clock.now_ms();
-        let local = self.local.as_mut();
-        if local.is_some_and(|local| local.touch(session, timeout_ms, now_ms)) {
-            self.frontend.complete_revalidation(conn, session, true);
-        } else if mode.link().is_none() {
-            return Some(timeout_ms);
-        } else {
-            self.forward_revalidation(mode, RevalidationOrigin::Client(conn), session, timeout_ms);
-        }
-        None
-    }
-
     /// `None` unless the session is in this member's tree.
-    fn first_timeout_ms(&self, session: SessionId) -> Option<i32> {
+    pub(crate) fn first_timeout_ms(&self, session: SessionId) -> Option<i32> {
         self.frontend.replica.read().sessions().get(&session).copied()
     }
 
     /// Asks the leader to revalidate a session.
-    pub(super) fn forward_revalidation(
+    pub(crate) fn forward_revalidation(
         &mut self,
         mode: &Mode,
         origin: RevalidationOrigin,

@@ -210,7 +210,8 @@ impl Preparer {
     }
 
     /// The tree's digest after all proposed changes.
-    fn digest(&self, db: &Database) -> Option<TxnDigest> {
+    #[must_use]
+    pub fn digest(&self, db: &Database) -> Option<TxnDigest> {
         self.settings.digest.then(|| TxnDigest {
             version: DIGEST_VERSION,
             tree_digest: self.changes.digest(&db.tree),

@@ -187,12 +187,6 @@ impl SessionTracker {
         self.sessions.contains_key(&session)
     }
 
-    /// Whether the session's end is proposed or about to be.
-    #[must_use]
-    pub fn is_closing(&self, session: SessionId) -> bool {
-        self.sessions.get(&session).is_some_and(|known| known.closing)
-    }
-
     /// The session's timeout in milliseconds.
     #[must_use]
     pub fn timeout_ms(&self, session: SessionId) -> Option<i32> {

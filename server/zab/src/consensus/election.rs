@@ -297,6 +297,12 @@ impl Election {
                     self.begin_round(core, now, best, out);
                 } else if vote.rank() > self.proposal.rank() {
                     self.support(core, now, vote, out);
+                } else if vote.rank() < self.proposal.rank()
+                    && self.out_of_election.contains_key(&from)
+                {
+                    // It had a leader when our vote arrived, and would wait for the next resend.
+                    let notification = Box::new(self.own_notification(core, PeerState::Looking));
+                    out.push(Output::Notify { to: from, notification });
                 }
                 self.received.insert(from, (vote, PeerState::Looking));
                 self.count_votes(core, now);

@@ -34,6 +34,12 @@ pub enum Input {
         /// Its connection.
         conn: LearnerConn,
     },
+    /// A learner's heartbeat is overdue. It stays connected, but until it is active again, it keeps no
+    /// leader from stepping down, and does not take over.
+    LearnerSilent {
+        /// Its connection.
+        conn: LearnerConn,
+    },
     /// A learner's connection ended.
     LearnerDisconnected {
         /// Its connection.

@@ -83,6 +83,8 @@ pub(super) struct LearnerState {
     pub(super) unacked_since: Option<NowMs>,
     /// Its last [`LearnerMessage::Confirmed`](super::LearnerMessage::Confirmed).
     pub(super) confirmed_round: i64,
+    /// See [`Input::LearnerSilent`](super::Input::LearnerSilent).
+    pub(super) is_silent: bool,
     last_activity: NowMs,
 }
 
@@ -102,6 +104,7 @@ impl LearnerState {
             acked: Zxid::ZERO,
             unacked_since: None,
             confirmed_round: 0,
+            is_silent: false,
             last_activity: now,
         }
     }
@@ -231,7 +234,7 @@ impl Learners {
 
     pub(super) fn restart_timeout(&mut self, now: NowMs, conn: LearnerConn) {
         if let Some(learner) = self.by_conn.get_mut(&conn) {
-            learner.last_activity = now;
+            (learner.last_activity, learner.is_silent) = (now, false);
         }
     }
 

@@ -192,6 +192,12 @@ impl Zab {
                 }
                 Next::Stay
             }
+            Input::LearnerSilent { conn } => {
+                if let Some(learner) = self.learners_mut().and_then(|it| it.get_mut(conn)) {
+                    learner.is_silent = true;
+                }
+                Next::Stay
+            }
             Input::LearnerDisconnected { conn } => {
                 if let Some(learners) = self.learners_mut() {
                     learners.remove(conn);

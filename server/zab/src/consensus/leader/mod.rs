@@ -249,11 +249,12 @@ impl Leader {
         }
     }
 
-    /// Synchronised participants and the last position that each has acknowledged.
+    /// Synchronised participants that are not silent, and the last position that each has acknowledged.
     fn synced_followers(&self) -> impl Iterator<Item = (ServerId, Zxid)> {
         self.learners
             .values()
             .filter(|learner| learner.role == Role::Participant && learner.stage == Stage::Synced)
+            .filter(|learner| !learner.is_silent)
             .map(|learner| (learner.id, learner.acked))
     }
 
