@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: builds the servers and the package `benchmark`, which measures them.
+//! `cargo xtask bench`: builds the image's server and the package `benchmark`, which measures it.
 
 use std::ffi::OsString;
 use std::process::Command;
@@ -8,6 +8,7 @@ use local_cluster::prerequisites::{debian, ensure_installed};
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
+use crate::image::{Platform, build_programs};
 use crate::programs::S3_SERVER;
 use crate::{cargo, java};
 
@@ -18,19 +19,16 @@ const WITHOUT_MEASURING: [&str; 3] = ["--report", "--help", "-h"];
 pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsString]) -> Result<()> {
     let log = project.logs().join("bench.log");
     let mut build = cargo::command(project, &["build", "--release", "--locked"]);
-    build.args(["--package", "benchmark", "--package", "zookeeper-server"]);
-    progress
-        .step("Build the server and the benchmark", |step| cargo::build(&mut build, &log, step))?;
-    let programs = project.target.join("release");
-    let mut benchmark = Command::new(programs.join("benchmark"));
-    benchmark
-        .args(arguments)
-        .current_dir(&project.root)
-        .env("BENCHMARK_SERVER", programs.join("zookeeper-server"));
+    build.args(["--package", "benchmark"]);
+    progress.step("Build the benchmark", |step| cargo::build(&mut build, &log, step))?;
+    let mut benchmark = Command::new(project.target.join("release/benchmark"));
+    benchmark.args(arguments).current_dir(&project.root);
     let has = |wanted: &str| arguments.iter().any(|argument| argument == wanted);
     if WITHOUT_MEASURING.into_iter().any(has) {
         return run(&mut benchmark);
     }
+    let programs = build_programs(project, progress, Platform::host()?)?;
+    benchmark.env("BENCHMARK_SERVER", programs.join("zookeeper-server"));
     // Two runs would share the CPUs and the directory of the data.
     let _lock = progress.step("Wait for other benchmarks", |_| project.lock("bench"))?;
     if std::env::var_os("TMPDIR").is_none() {

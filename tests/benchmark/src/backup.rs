@@ -4,6 +4,7 @@ use crate::ensemble::{self, Servers};
 use crate::figures::{Figure, Figures, count, line, medians, number};
 use crate::load::{Load, Requests, WARM_UP};
 use crate::options::{Options, no_match};
+use crate::topics::Topic;
 use crate::tree;
 use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Context, Outcome, Programs, S3, Server, wait_until};
@@ -23,7 +24,8 @@ const LAG_INTERVAL: Duration = Duration::from_millis(200);
 /// Measures and prints the results.
 pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
     let is_selected = |name: &str| name.contains(options.only.as_deref().unwrap_or_default());
-    let length = Duration::from_secs(options.seconds.max(SECONDS_MIN));
+    let length = options.length(Topic::Backup).max(Duration::from_secs(SECONDS_MIN));
+    let last_round = options.rounds(Topic::Backup);
     let trees =
         [1_000_000, 10_000_000].map(|nodes| (nodes, format!("{} nodes", count(nodes as u64))));
     let mut names = Vec::from(LOADS.map(|load| load.to_string()));
@@ -33,10 +35,10 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
     }
     for load in LOADS.into_iter().filter(|load| is_selected(&load.to_string())) {
         let mut results = [("without", Vec::new()), ("with", Vec::new())];
-        for round in 1..=options.rounds {
+        for round in 1..=last_round {
             for ((name, rounds), archives) in results.iter_mut().zip([false, true]) {
                 let figures = measure_load(programs, load, archives, length)?;
-                eprintln!("[{round} of {}] {name}: {}", options.rounds, line(&figures));
+                eprintln!("[{round} of {last_round}] {name}: {}", line(&figures));
                 rounds.push(figures);
             }
         }
@@ -110,7 +112,7 @@ fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<String> {
     let s3 = S3::start()?;
     let mut ensemble = ensemble::start(programs, "S", &config(&s3))?;
     let member = &mut ensemble.members[0];
-    tree::fill(member, nodes)?;
+    tree::fill(member, nodes, b"")?;
     let nodes = member.metric("zk_znode_count")?;
     let backup = tree::time(|| {
         tree::take_snapshot(member)?;

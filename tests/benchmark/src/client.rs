@@ -59,18 +59,19 @@ impl ReconnectingClient {
         self.ask_ok(op::CREATE, body.int(create_mode::PERSISTENT))
     }
 
-    /// Creates `count` nodes without data, named by numbers.
+    /// Creates `count` nodes, named by numbers.
     pub(crate) fn create_children(
         &mut self,
         parent: &str,
         count: usize,
+        data: &[u8],
         create_mode: i32,
     ) -> Outcome {
         for first in (0..count).step_by(NODES_PER_MULTI) {
             let mut body = Encoder::default();
             for child in first..count.min(first + NODES_PER_MULTI) {
                 body.multi_header(op::CREATE);
-                body.string(&format!("{parent}/{child}")).buffer(b"");
+                body.string(&format!("{parent}/{child}")).buffer(data);
                 body.open_acl().int(create_mode);
             }
             self.ask_ok(op::MULTI, body.multi_end())?;

@@ -1,9 +1,9 @@
 //! The servers that are measured. They run on the loopback interface and on a real disk.
 
 use crate::floor::ReferenceServer;
-use crate::load::Target;
-use crate::topics::{Setup, TlsFor};
-use crate::tree;
+use crate::load::{DATA_BYTES, Target};
+use crate::topics::{Config, Setup};
+use crate::{operator, tree};
 use harness::http::SUPER_DIGEST;
 use harness::pki::Authority;
 use harness::{Context, Ensemble, Outcome, Programs, free_ports};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 /// Members of most ensembles.
 pub(crate) const MEMBERS: usize = 3;
-/// Lines of every `zoo.cfg`. A benchmark's own lines take their place.
+/// Lines of every `zoo.cfg` but the operator's. A benchmark's own lines take their place.
 const CONFIG: [&str; 8] = [
     // As in Apache's sample configuration.
     "tickTime=2000",
@@ -65,23 +65,25 @@ impl Candidate {
         let (voter, observer) = if self.is_apache { ("J", "j") } else { ("S", "s") };
         let layout = setup.layout.replace('x', voter).replace('o', observer);
         let secure_port = free_ports(1)[0];
-        let mut config = match setup.tls {
-            None => String::new(),
-            Some(TlsFor::Clients) => client_tls_config(secure_port, self.is_apache),
-            Some(TlsFor::Members) => MEMBER_TLS_CONFIG.into(),
+        let mut config = match setup.config {
+            Config::Plain | Config::Operator => String::new(),
+            Config::ClientTls => client_tls_config(secure_port, self.is_apache),
+            Config::MemberTls => MEMBER_TLS_CONFIG.into(),
         };
         if setup.layout.contains('o') {
             config += tree::CONFIG;
             config += SUPER_DIGEST;
         }
         let mut ensemble = configure(programs, &layout, &config)?;
-        if let Some(tls) = setup.tls {
+        if setup.config == Config::Operator {
+            operator::configure(&mut ensemble)?;
+        } else if setup.config != Config::Plain {
             let authority = Arc::new(Authority::new("benchmark"));
             for member in &ensemble.members {
                 authority.write_stores(&member.dir).context("write the certificates")?;
             }
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, secure_port));
-            servers.secure = (tls == TlsFor::Clients).then_some((address, authority));
+            servers.secure = (setup.config == Config::ClientTls).then_some((address, authority));
         }
         if self.is_apache {
             for member in &mut ensemble.members {
@@ -92,6 +94,9 @@ impl Candidate {
             }
         }
         ensemble.start_all()?;
+        if setup.config == Config::Operator {
+            tree::fill(&ensemble.members[ensemble.leader()?], operator::NODES, &[7; DATA_BYTES])?;
+        }
         servers.ensemble = Some(ensemble);
         Ok(servers)
     }

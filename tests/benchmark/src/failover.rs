@@ -1,12 +1,14 @@
-//! How long clients can't write when a leader ends.
+//! What the clients of the other members notice when a leader ends.
 
 use crate::ensemble::clients_except;
 use crate::figures::{Figure, Figures};
+use crate::tree;
 use crate::writers::Writers;
 use harness::{Ensemble, Outcome};
 use nix::sys::signal::Signal;
 use std::time::Duration;
 
+const WRITERS_PER_MEMBER: usize = 4;
 /// How long the writers write before the leader ends.
 const BEFORE: Duration = Duration::from_millis(1_500);
 /// How long they write under the new leader, where gaps can follow.
@@ -16,18 +18,19 @@ const AFTER: Duration = Duration::from_millis(2_500);
 /// the member again.
 pub(crate) fn measure(ensemble: &mut Ensemble, signal: Signal) -> Outcome<Figures> {
     let leader = ensemble.leader()?;
-    let writers = Writers::start(&clients_except(ensemble, Some(leader)));
+    let writers =
+        Writers::start(&clients_except(ensemble, Some(leader)).repeat(WRITERS_PER_MEMBER));
     writers.wait_for_writes(BEFORE)?;
     let ended_at = writers.now();
-    if signal == Signal::SIGTERM {
-        ensemble.members[leader].terminate()?;
-    } else {
-        ensemble.members[leader].kill();
-    }
+    ensemble.members[leader].signal(signal)?;
     ensemble.leader_except(Some(leader))?;
     writers.wait_for_writes(AFTER)?;
-    let gap = writers.stop(ended_at)?.longest_gap_of_all();
-    ensemble.members[leader].start()?;
+    let record = writers.stop(ended_at)?;
+    ensemble.members[leader].kill();
+    tree::start(&mut ensemble.members[leader])?;
     ensemble.wait_until_all_serve()?;
-    Ok(Figures::from([(Figure::GapMs, gap.as_secs_f64() * 1e3)]))
+    Ok(Figures::from([
+        (Figure::GapMs, record.longest_gap_of_all().as_secs_f64() * 1e3),
+        (Figure::ClosedPercent, record.reconnected_share() * 100.0),
+    ]))
 }

@@ -13,8 +13,10 @@ pub(crate) enum Figure {
     GapDuringSnapshotMs,
     MedianMs,
     P99Ms,
+    P999Ms,
     CpuUs,
     GapMs,
+    ClosedPercent,
     LastEventMs,
     OpenedPerSecond,
     IdleCpuPercent,
@@ -35,8 +37,10 @@ impl Figure {
             Figure::GapDuringSnapshotMs => "time without writes during a snapshot",
             Figure::MedianMs => "median",
             Figure::P99Ms => "p99",
+            Figure::P999Ms => "p99.9",
             Figure::CpuUs => "CPU per request",
             Figure::GapMs => "time without writes",
+            Figure::ClosedPercent => "closed connections to other members",
             Figure::LastEventMs => "last event after",
             Figure::OpenedPerSecond => "sessions opened per second",
             Figure::IdleCpuPercent => "CPU while idle",
@@ -56,11 +60,12 @@ impl Figure {
             | Figure::OpenedPerSecond => "",
             Figure::MedianMs
             | Figure::P99Ms
+            | Figure::P999Ms
             | Figure::GapMs
             | Figure::GapDuringSnapshotMs
             | Figure::LastEventMs => " ms",
             Figure::CpuUs => " µs",
-            Figure::IdleCpuPercent => " %",
+            Figure::IdleCpuPercent | Figure::ClosedPercent => " %",
             Figure::MemoryMib => " MiB",
             Figure::SnapshotS | Figure::RestartS | Figure::CatchUpS | Figure::LagS => " s",
         }
@@ -111,7 +116,7 @@ pub(crate) fn count(value: u64) -> String {
 /// A measured value with at least three digits.
 pub(crate) fn number(value: f64) -> String {
     match value {
-        100.0.. => count(value.round() as u64),
+        0.0 | 100.0.. => count(value.round() as u64),
         10.0.. => format!("{value:.1}"),
         _ => format!("{value:.2}"),
     }

@@ -44,9 +44,11 @@ pub(crate) struct Target {
 pub(crate) enum Requests {
     /// setData
     Writes,
-    /// setData all over a tree with [`TREE_CHILDREN`] numbered nodes below each numbered parent.
-    ScatteredWrites {
+    /// getData and setData all over a tree with [`TREE_CHILDREN`] numbered nodes below each
+    /// numbered parent.
+    Scattered {
         nodes: usize,
+        read_percent: u8,
     },
     /// getData
     Reads,
@@ -73,7 +75,7 @@ impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.requests {
             Requests::Writes => "writes",
-            Requests::ScatteredWrites { .. } => "writes to random nodes",
+            Requests::Scattered { .. } => "requests for random nodes",
             Requests::Reads => "reads",
             Requests::Mix => "90 % reads, 10 % writes",
             Requests::Creates => "creates",
@@ -216,7 +218,7 @@ impl Load {
         let mut batch = Vec::new();
         let paths_vary = matches!(
             self.requests,
-            Requests::Creates | Requests::Deletes | Requests::ScatteredWrites { .. }
+            Requests::Creates | Requests::Deletes | Requests::Scattered { .. }
         );
         loop {
             if batch.is_empty() || paths_vary {
@@ -261,7 +263,7 @@ impl Load {
         let numbers = match self.requests {
             Requests::Creates => existing_children(&mut client, &path)?.end..usize::MAX,
             Requests::Deletes => existing_children(&mut client, &path)?,
-            Requests::ScatteredWrites { .. } => number << 32..usize::MAX,
+            Requests::Scattered { .. } => number << 32..usize::MAX,
             _ => 0..usize::MAX,
         };
         Ok(Requester {
@@ -330,11 +332,17 @@ impl Requester {
                 body.string(&self.path).buffer(&self.data).int(-1);
                 op::SET_DATA
             }
-            Requests::ScatteredWrites { nodes } => {
-                let node = Rng::with_seed(number as u64).usize(..nodes);
-                let path = format!("/{}/{}", node / TREE_CHILDREN, node % TREE_CHILDREN);
-                body.string(&path).buffer(&self.data).int(-1);
-                op::SET_DATA
+            Requests::Scattered { nodes, read_percent } => {
+                let mut random = Rng::with_seed(number as u64);
+                let node = random.usize(..nodes);
+                body.string(&format!("/{}/{}", node / TREE_CHILDREN, node % TREE_CHILDREN));
+                if random.u8(..100) < read_percent {
+                    body.boolean(false);
+                    op::GET_DATA
+                } else {
+                    body.buffer(&self.data).int(-1);
+                    op::SET_DATA
+                }
             }
             Requests::Creates => {
                 let path = format!("{}/{number}", self.path);
@@ -371,14 +379,18 @@ fn read_reply(input: &mut impl Read, body: &mut Vec<u8>) -> io::Result<()> {
     }
 }
 
-/// The median and the 99th percentile.
+/// The median, and the 99th and 99.9th percentile.
 pub(crate) fn latency_figures(latencies_us: &mut [u32]) -> Figures {
     latencies_us.sort_unstable();
     let ms = |share: f64| {
         let index = (latencies_us.len() as f64 * share) as usize;
         f64::from(latencies_us.get(index).copied().unwrap_or_default()) / 1e3
     };
-    Figures::from([(Figure::MedianMs, ms(0.5)), (Figure::P99Ms, ms(0.99))])
+    Figures::from([
+        (Figure::MedianMs, ms(0.5)),
+        (Figure::P99Ms, ms(0.99)),
+        (Figure::P999Ms, ms(0.999)),
+    ])
 }
 
 /// The CPU time that the members have used.

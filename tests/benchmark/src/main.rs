@@ -12,6 +12,7 @@ mod figures;
 mod floor;
 mod hostile;
 mod load;
+mod operator;
 mod options;
 mod plan;
 mod plot;
@@ -52,9 +53,9 @@ fn main() -> ExitCode {
 }
 
 fn run(options: &Options) -> Outcome {
-    let results = options.page.with_file_name(report::DIRECTORY).join("results.json");
+    let results = options.root.join(report::RESULTS);
     if options.report {
-        return report::write(&options.page, &results::read(&results)?);
+        return report::write(&options.root, &results::read(&results)?);
     }
     sessions::raise_descriptor_limit()?;
     let server = std::env::var("BENCHMARK_SERVER");
@@ -97,7 +98,7 @@ fn run(options: &Options) -> Outcome {
         if is_experiment {
             return Ok(());
         }
-        report::write(&options.page, &results::merge(&results, samples)?)
+        report::write(&options.root, &results::merge(&results, samples)?)
     };
     println!("{}", report::tables(&measure(options, &runs, save)?));
     Ok(())
@@ -110,7 +111,6 @@ fn measure(
     runs: &[Run<'_>],
     save: impl Fn(&[Sample]) -> Outcome,
 ) -> Outcome<Vec<Sample>> {
-    let length = Duration::from_secs(options.seconds);
     let date = jiff::Timestamp::now().to_string();
     let date = date.get(..10).unwrap_or_default();
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
@@ -125,15 +125,18 @@ fn measure(
         .into(),
         date: date.into(),
         cpus,
-        seconds: options.seconds,
+        seconds: options.length(topic).as_secs(),
         figures,
     };
-    let turns = runs.iter().flat_map(|run| &run.turns);
-    let count = turns.clone().count();
-    let total: Duration = turns.map(|turn| turn.expected_length(length)).sum();
+    let expected_lengths = runs.iter().flat_map(|run| {
+        run.turns.iter().map(|turn| turn.expected_length(options.length(run.topic)))
+    });
+    let count = expected_lengths.clone().count();
+    let total: Duration = expected_lengths.sum();
     let (begun, mut past) = (Instant::now(), Duration::ZERO);
     let mut samples = Vec::new();
     for (index, run) in runs.iter().enumerate() {
+        let length = options.length(run.topic);
         let mut running = BTreeMap::new();
         for turn in &run.turns {
             // Corrects the estimate by how wrong it has been so far. The added minute keeps a short

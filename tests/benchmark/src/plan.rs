@@ -7,10 +7,11 @@ use crate::ensemble::Candidate;
 use crate::load::{Requests, WARM_UP};
 use crate::options::Options;
 use crate::results::{NOTHING, THIS};
-use crate::topics::{Setup, Step, TlsFor, Topic, Work};
+use crate::topics::{Config, Setup, Step, Topic, Work};
 use harness::Programs;
 use std::time::Duration;
 
+const APACHE: &str = "Apache";
 const NETTY: &str = "Apache, Netty";
 const NETTY_OPTION: &str =
     "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory";
@@ -33,7 +34,7 @@ pub(crate) fn candidates(options: &Options, server: String) -> Vec<Candidate> {
             is_apache: true,
             jvm_options: jvm_options(&NO_WORKERS),
             ..candidate(
-                "Apache",
+                APACHE,
                 Some(Programs {
                     server: server.clone().into(),
                     classpath: std::env::var("BENCHMARK_JAVA_CLASSPATH").ok(),
@@ -75,7 +76,7 @@ impl Turn<'_> {
         let is_apache = self.candidate.is_apache;
         match self.step.work {
             Work::Load(_) | Work::SecureLoad(_) | Work::Disk => self.warm_up + length,
-            Work::FailOver(_) => Duration::from_secs(if is_apache { 8 } else { 5 }),
+            Work::FailOver(_) => Duration::from_secs(if is_apache { 20 } else { 6 }),
             Work::Tree { nodes } => {
                 let nodes_per_second = if is_apache { 30_000.0 } else { 100_000.0 };
                 self.warm_up + Duration::from_secs_f64(10.0 + nodes as f64 / nodes_per_second)
@@ -103,9 +104,9 @@ pub(crate) fn plan<'a>(
             });
             // Two processes of one build differ, too. So each pair of builds gets new processes.
             if topic.shares_ensembles() && options.baseline.is_none() {
-                runs.push(Run::new(topic, &setup, candidates, options.rounds));
+                runs.push(Run::new(topic, &setup, candidates, options.rounds(topic)));
             } else {
-                let alone = (0..options.rounds).flat_map(|_| candidates.chunks(1));
+                let alone = (0..options.rounds(topic)).flat_map(|_| candidates.chunks(1));
                 runs.extend(alone.map(|candidate| Run::new(topic, &setup, candidate, 1)));
             }
         }
@@ -147,8 +148,9 @@ fn is_measured(candidate: &Candidate, topic: Topic, setup: &Setup, work: Work) -
             topic == Topic::Throughput
                 && matches!(work, Work::Load(load) if load.requests == Requests::Reads)
         }
-        // Most of a fail-over's time is the election, and TLS for clients always uses Netty.
-        (NETTY, _) => topic != Topic::Failover && setup.tls != Some(TlsFor::Clients),
+        // A port with TLS for clients needs Netty.
+        (APACHE, _) => setup.config != Config::Operator,
+        (NETTY, _) => setup.config != Config::ClientTls,
         _ => true,
     }
 }

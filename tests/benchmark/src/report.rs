@@ -1,4 +1,4 @@
-//! The page of the book with all tables and plots.
+//! The page of the book with all tables and plots, and the README's tables.
 
 use crate::figures::{Figure, Figures, count, medians, number};
 use crate::plot::{self, Panel};
@@ -10,8 +10,14 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-/// The directory beside the page that has the plots and `results.json`.
-pub(crate) const DIRECTORY: &str = "performance";
+pub(crate) const RESULTS: &str = "docs/inside/performance/results.json";
+const PAGE: &str = "docs/inside/measurements.md";
+/// The directory beside the page that has the plots.
+const DIRECTORY: &str = "performance";
+const README: &str = "README.md";
+/// The lines around the generated part of the README.
+const README_MARKERS: [&str; 2] =
+    ["<!-- `cargo xtask bench` generates these tables. -->\n", "<!-- End of the tables. -->\n"];
 
 const INTRODUCTION: &str = "\
 <!-- `cargo xtask bench --report` generates this page from performance/results.json. -->
@@ -98,7 +104,7 @@ fn table(samples: &[Sample], topic: Topic) -> String {
                 let compared = others.clone().filter_map(|(_, values)| values.get(figure));
                 let ratio =
                     compared.map(|other| figure.ratio(*value, *other)).min_by(f64::total_cmp);
-                if let Some(ratio) = ratio.filter(|_| *server == THIS) {
+                if let Some(ratio) = ratio.filter(|ratio| *server == THIS && ratio.is_finite()) {
                     let _ = write!(cell, " ({ratio:.1} ×)");
                 }
                 cells.push(cell);
@@ -134,8 +140,39 @@ fn conditions(samples: &[Sample], topic: Topic) -> String {
     )
 }
 
-/// Writes the page, and its plots to [`DIRECTORY`].
-pub(crate) fn write(page: &Path, samples: &[Sample]) -> Outcome {
+/// A table with two figures of Apache's server and of this one side by side.
+fn summary(samples: &[Sample], topic: Topic, figures: [Figure; 2]) -> String {
+    let [first, second] = figures.map(Figure::heading);
+    let mut text = format!("| | {first} | Apache | {second} | Apache |\n");
+    text += "| --- | --- | --- | --- | --- |\n";
+    for mut row in rows(samples, topic) {
+        row.servers.sort_by_key(|(server, _)| *server != THIS);
+        let _ = write!(text, "| {} |", row.name);
+        for figure in figures {
+            for (_, values) in &row.servers {
+                let value = values.get(&figure).copied().map(number).unwrap_or_default();
+                let _ = write!(text, " {value}{} |", figure.unit());
+            }
+        }
+        text.push('\n');
+    }
+    text
+}
+
+fn update_readme(path: &Path, samples: &[Sample]) -> Outcome {
+    let text = fs::read_to_string(path).context(path.display())?;
+    let [start, end] = README_MARKERS;
+    let parts = text.split_once(start).zip(text.split_once(end));
+    let ((before, _), (_, after)) = parts.ok_or(format!("{README} lacks {README_MARKERS:?}"))?;
+    let loads = summary(samples, Topic::Operator, [Figure::PerSecond, Figure::P999Ms]);
+    let fail_overs = summary(samples, Topic::Failover, [Figure::GapMs, Figure::ClosedPercent]);
+    fs::write(path, format!("{before}{start}\n{loads}\n{fail_overs}\n{end}{after}"))
+        .context(path.display())
+}
+
+/// Writes the page, its plots and the README's tables below `root`.
+pub(crate) fn write(root: &Path, samples: &[Sample]) -> Outcome {
+    let page = root.join(PAGE);
     let dir = page.with_file_name(DIRECTORY);
     fs::create_dir_all(&dir).context(dir.display())?;
     let mut text = INTRODUCTION.to_owned();
@@ -150,7 +187,8 @@ pub(crate) fn write(page: &Path, samples: &[Sample]) -> Outcome {
             table(samples, topic)
         );
     }
-    fs::write(page, text).context(page.display())
+    fs::write(&page, text).context(page.display())?;
+    update_readme(&root.join(README), samples)
 }
 
 /// Curves over the size, or bars if the topic has no sizes.
@@ -164,8 +202,9 @@ fn plot(samples: &[Sample], topic: Topic) -> String {
     }
     let figures = rows.iter().flat_map(|row| &row.servers);
     let figures = figures.flat_map(|(_, figures)| figures.keys());
-    let is_plotted =
-        |figure: &&Figure| !matches!(figure, Figure::MedianMs | Figure::P99Ms | Figure::CpuUs);
+    let is_plotted = |figure: &&Figure| {
+        !matches!(figure, Figure::MedianMs | Figure::P99Ms | Figure::P999Ms | Figure::CpuUs)
+    };
     let figures = figures.filter(is_plotted).collect::<BTreeSet<_>>();
     let mut panels = Vec::new();
     for name in &names {
@@ -238,16 +277,18 @@ mod tests {
     }
 
     #[test]
-    fn the_page_and_the_plots_in_the_book_are_those_of_the_results() {
-        let book = Path::new("../../docs/inside");
-        let samples = crate::results::read(&book.join(DIRECTORY).join("results.json"));
+    fn the_page_the_plots_and_the_readme_are_those_of_the_results() {
+        let root = Path::new("../..");
+        let samples = crate::results::read(&root.join(RESULTS));
         let dir = tempfile::TempDir::new().expect("a directory");
-        write(&dir.path().join("measurements.md"), &samples.expect("results")).expect("a report");
-        let plots = fs::read_dir(dir.path().join(DIRECTORY)).expect("plots").flatten();
-        let plots = plots.map(|plot| Path::new(DIRECTORY).join(plot.file_name()));
-        for file in plots.chain(["measurements.md".into()]) {
+        fs::copy(root.join(README), dir.path().join(README)).expect("a README");
+        write(dir.path(), &samples.expect("results")).expect("a report");
+        let plot_dir = Path::new(PAGE).with_file_name(DIRECTORY);
+        let plots = fs::read_dir(dir.path().join(&plot_dir)).expect("plots").flatten();
+        let plots = plots.map(|plot| plot_dir.join(plot.file_name()));
+        for file in plots.chain([PAGE.into(), README.into()]) {
             let is_current =
-                fs::read(dir.path().join(&file)).ok() == fs::read(book.join(&file)).ok();
+                fs::read(dir.path().join(&file)).ok() == fs::read(root.join(&file)).ok();
             assert!(is_current, "{} is stale: run `cargo xtask bench --report`", file.display());
         }
     }

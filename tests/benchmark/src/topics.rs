@@ -3,7 +3,8 @@
 use crate::figures::count;
 use crate::floor::RECORD_BYTES;
 use crate::load::Load;
-use crate::load::Requests::{Creates, Deletes, Mix, Multis, Reads, Writes};
+use crate::load::Requests::{Creates, Deletes, Mix, Multis, Reads, Scattered, Writes};
+use crate::operator::NODES;
 use clap::ValueEnum;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
@@ -16,10 +17,12 @@ const FAIL_OVERS: usize = 2;
 )]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Topic {
-    /// Requests per second, latency and CPU time
-    Throughput,
-    /// The time without writes after the leader's end
+    /// Reads, writes and inserts with the operator's zoo.cfg and a million nodes
+    Operator,
+    /// Such an ensemble loses its leader: the time without writes, and closed connections
     Failover,
+    /// Each kind of request, with few nodes and without snapshots or TLS
+    Throughput,
     /// Values of 100 bytes to 100 KB
     Values,
     /// Ensembles of one, three and five members
@@ -79,12 +82,16 @@ impl Step {
     }
 }
 
-/// The connections that can use TLS.
+/// How an ensemble is configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TlsFor {
-    /// On a second port of a single server.
-    Clients,
-    Members,
+pub(crate) enum Config {
+    /// Without snapshots or TLS.
+    Plain,
+    /// With TLS on a second port of a single server.
+    ClientTls,
+    MemberTls,
+    /// As by the operator, and filled with [`NODES`].
+    Operator,
 }
 
 /// An ensemble and the measurements that run on it one after the other.
@@ -92,13 +99,13 @@ pub(crate) enum TlsFor {
 pub(crate) struct Setup {
     /// A letter for each member: `x` is a voter, `o` an observer.
     pub(crate) layout: &'static str,
-    pub(crate) tls: Option<TlsFor>,
+    pub(crate) config: Config,
     pub(crate) steps: Vec<Step>,
 }
 
 impl Setup {
     fn new(layout: &'static str, steps: Vec<Step>) -> Self {
-        Setup { layout, tls: None, steps }
+        Setup { layout, config: Config::Plain, steps }
     }
 }
 
@@ -122,10 +129,11 @@ fn sized(layout: &'static str, steps: impl IntoIterator<Item = (String, usize, W
 
 impl Topic {
     /// What a benchmark without arguments measures.
-    pub(crate) const DEFAULT: [Topic; 2] = [Topic::Throughput, Topic::Failover];
+    pub(crate) const DEFAULT: [Topic; 2] = [Topic::Operator, Topic::Failover];
 
     pub(crate) fn title(self) -> &'static str {
         match self {
+            Topic::Operator => "As the operator runs it",
             Topic::Throughput => "Throughput and latency",
             Topic::Failover => "Fail-over",
             Topic::Values => "Length of values",
@@ -149,12 +157,17 @@ impl Topic {
             Topic::Tree => "nodes",
             Topic::Watches => "watches",
             Topic::Sessions => "sessions",
-            Topic::Throughput | Topic::Failover | Topic::Tls | Topic::Hostile | Topic::Backup => "",
+            Topic::Operator
+            | Topic::Throughput
+            | Topic::Failover
+            | Topic::Tls
+            | Topic::Hostile
+            | Topic::Backup => "",
         }
     }
 
     /// Whether all rounds use the same ensembles. The other topics measure the memory or the start
-    /// of new servers, or leave sessions that would expire during another server's turn.
+    /// of new servers, or leave sessions or snapshots that would disturb another server's turn.
     pub(crate) fn shares_ensembles(self) -> bool {
         matches!(
             self,
@@ -165,15 +178,20 @@ impl Topic {
     pub(crate) fn setups(self) -> Vec<Setup> {
         match self {
             Topic::Throughput => throughput_setups(),
+            Topic::Operator => {
+                let mix = |read_percent| Scattered { nodes: NODES, read_percent };
+                // Inserts come last, because they leave the faster server with the larger tree.
+                let steps =
+                    [("50 % reads", mix(50)), ("95 % reads", mix(95)), ("inserts", Creates)];
+                operator_setups(&steps.map(|(name, it)| (name, Work::Load(Load::new(it, 30, 32)))))
+            }
             Topic::Failover => {
-                let step = |signal| Step {
-                    name: format!("{signal} of the leader"),
-                    size: None,
-                    work: Work::FailOver(signal),
-                };
-                let steps = [Signal::SIGKILL, Signal::SIGTERM].map(step);
-                let steps = std::iter::repeat_n(steps, FAIL_OVERS).flatten();
-                vec![Setup::new("xxx", steps.collect())]
+                let steps = [
+                    ("the leader is stopped in order", Work::FailOver(Signal::SIGTERM)),
+                    ("the leader is killed", Work::FailOver(Signal::SIGKILL)),
+                    ("the leader goes silent", Work::FailOver(Signal::SIGSTOP)),
+                ];
+                operator_setups(&steps.repeat(FAIL_OVERS))
             }
             Topic::Values => {
                 let sizes = [100, 1_000, 10_000, 100_000].into_iter();
@@ -243,6 +261,11 @@ fn writes_and_reads(clients: usize, outstanding: usize) -> [Load; 2] {
     [Writes, Reads].map(|requests| Load::new(requests, clients, outstanding))
 }
 
+fn operator_setups(steps: &[(&str, Work)]) -> Vec<Setup> {
+    let steps = steps.iter().map(|&(name, work)| Step { name: name.into(), size: None, work });
+    vec![Setup { config: Config::Operator, ..Setup::new("xxx", steps.collect()) }]
+}
+
 fn throughput_setups() -> Vec<Setup> {
     vec![
         Setup::new(
@@ -284,7 +307,7 @@ fn tls_setups() -> Vec<Setup> {
         step(format!("{load}, TLS between three members"), Work::Load(load))
     });
     vec![
-        Setup { tls: Some(TlsFor::Clients), ..Setup::new("x", steps.collect()) },
-        Setup { tls: Some(TlsFor::Members), ..Setup::new("xxx", between_members.into()) },
+        Setup { config: Config::ClientTls, ..Setup::new("x", steps.collect()) },
+        Setup { config: Config::MemberTls, ..Setup::new("xxx", between_members.into()) },
     ]
 }

@@ -1,12 +1,12 @@
 //! What a large tree costs: memory, snapshots, and the time until a member serves again.
 
-use crate::client::ReconnectingClient;
+use crate::client::{LONG_TIMEOUT, ReconnectingClient};
 use crate::figures::{Figure, Figures};
 use crate::load::{Load, Requests, TREE_CHILDREN, Target};
 use crate::writers::Writers;
 use harness::http::{Request, SUPERUSER};
 use harness::wire::create_mode;
-use harness::{Context, Ensemble, Memory, Outcome, Server, wait_for};
+use harness::{Client, Connect, Context, Ensemble, Memory, Outcome, Server, wait_for};
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -35,7 +35,7 @@ pub(crate) fn measure(
     let [leader, observer] = ensemble.members.as_mut_slice() else {
         return Err("a voter and an observer are needed".into());
     };
-    fill(leader, nodes)?;
+    fill(leader, nodes, b"")?;
     let mut figures = Figures::new();
     collect_garbage(leader)?;
     let memory = leader.memory_bytes(Memory::Resident)?;
@@ -47,7 +47,7 @@ pub(crate) fn measure(
         figures.get(&Figure::PerSecond).copied().ok_or(format!("{load} had no result"))
     };
     let scattered =
-        Load { data_bytes: 0, ..Load::new(Requests::ScatteredWrites { nodes }, 30, 32) };
+        Load { data_bytes: 0, ..Load::new(Requests::Scattered { nodes, read_percent: 0 }, 30, 32) };
     figures.insert(Figure::ScatteredPerSecond, per_second(scattered, warm_up, length)?);
     figures.insert(Figure::PerSecond, per_second(LOAD, warm_up / 5, length)?);
     let alone = time(|| take_snapshot(leader))?;
@@ -81,14 +81,17 @@ fn time_beside_writer(leader: &Server, work: impl FnOnce() -> Outcome) -> Outcom
     Ok((took, gap.as_secs_f64() * 1e3))
 }
 
-/// Creates nodes without data.
-pub(crate) fn fill(leader: &Server, nodes: usize) -> Outcome {
+/// Creates the tree of [`Requests::Scattered`].
+pub(crate) fn fill(leader: &Server, nodes: usize, data: &[u8]) -> Outcome {
     let mut client = ReconnectingClient::new(leader.client);
+    // Without the usual limit for a response, which a garbage collection can exceed.
+    let session = Client::connect(leader.client, &Connect::new_session(LONG_TIMEOUT));
+    client.connection = Some(session.context("open a session")?);
     for parent in 0..nodes.div_ceil(TREE_CHILDREN) {
         let path = format!("/{parent}");
         client.create(&path, b"")?;
         let children = TREE_CHILDREN.min(nodes - parent * TREE_CHILDREN);
-        client.create_children(&path, children, create_mode::PERSISTENT)?;
+        client.create_children(&path, children, data, create_mode::PERSISTENT)?;
     }
     Ok(())
 }

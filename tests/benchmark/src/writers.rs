@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 /// A writer's pause after each write and before each attempt to connect.
 const PAUSE: Duration = Duration::from_millis(3);
-/// A writer reconnects after this time without a reply.
-const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
+/// A writer reconnects after this time without a session.
+const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 /// Longer than any fail-over.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -21,6 +21,8 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 struct Write {
     writer: usize,
+    /// Each connection has its own session.
+    session: i64,
     /// When it was acknowledged, since the start of the writers.
     at: Duration,
     latency: Duration,
@@ -58,7 +60,7 @@ impl Writers {
             let (shared, server) = (Arc::clone(&shared), *server);
             std::thread::spawn(move || {
                 while !shared.stop.load(Ordering::Relaxed) {
-                    // A member closes its connections when it loses its leader.
+                    // A member may close its connections when it loses its leader.
                     let _disconnected = write(&shared, writer, server);
                     sleep(PAUSE);
                 }
@@ -134,6 +136,15 @@ impl Record {
         longest.max(self.end - last)
     }
 
+    /// The share of the writers that have written on more than one connection.
+    pub(crate) fn reconnected_share(&self) -> f64 {
+        let has_reconnected = |writer: &usize| {
+            let writes = self.writes.iter().filter(|write| write.writer == *writer);
+            BTreeSet::from_iter(writes.map(|write| write.session)).len() > 1
+        };
+        (0..self.writers).filter(has_reconnected).count() as f64 / self.writers as f64
+    }
+
     /// The 99th percentile of the latencies.
     pub(crate) fn p99(&self) -> Duration {
         let writes = self.writes.iter().filter(|write| write.at >= self.since);
@@ -147,7 +158,9 @@ impl Record {
 /// Writes on one connection until the writers stop or the connection is lost.
 fn write(shared: &Shared, writer: usize, server: SocketAddr) -> io::Result<()> {
     let mut client =
-        Client::connect_timeout(server, &Connect::new_session(SESSION_TIMEOUT), RESPONSE_LIMIT)?;
+        Client::connect_timeout(server, &Connect::new_session(SESSION_TIMEOUT), CONNECT_LIMIT)?;
+    // As Apache's client. Source: `ClientCnxn.java` readTimeout.
+    client.stream.set_read_timeout(Some(SESSION_TIMEOUT * 2 / 3))?;
     let mut body = Encoder::default();
     body.string("/").buffer(b"0123456789").int(-1);
     while !shared.stop.load(Ordering::Relaxed) {
@@ -157,7 +170,12 @@ fn write(shared: &Shared, writer: usize, server: SocketAddr) -> io::Result<()> {
             return Err(io::Error::other(format!("error {error}")));
         }
         let at = shared.started.elapsed();
-        shared.writes().push(Write { writer, at, latency: at - sent_at });
+        shared.writes().push(Write {
+            writer,
+            session: client.session.id,
+            at,
+            latency: at - sent_at,
+        });
         sleep(PAUSE);
     }
     client.close().map(drop)

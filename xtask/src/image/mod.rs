@@ -83,7 +83,11 @@ impl Pair {
 }
 
 /// Builds the server, the operator and the plugin, and returns their directory.
-fn build_programs(project: &Project, progress: &Progress, platform: Platform) -> Result<PathBuf> {
+pub(crate) fn build_programs(
+    project: &Project,
+    progress: &Progress,
+    platform: Platform,
+) -> Result<PathBuf> {
     platform.install_prerequisites(project, progress)?;
     let step = format!("Build the server and the operator for {}", platform.name());
     let log = project.logs().join("image.log");

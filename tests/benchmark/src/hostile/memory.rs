@@ -72,7 +72,7 @@ pub(crate) fn leave_data_unread(trial: &mut Trial) -> Outcome<Connections> {
 pub(crate) fn leave_lists_unread(trial: &mut Trial) -> Outcome<Connections> {
     let mut client = ReconnectingClient::new(trial.leader().client);
     client.create("/hostile", b"")?;
-    client.create_children("/hostile", CHILDREN, create_mode::PERSISTENT)?;
+    client.create_children("/hostile", CHILDREN, b"", create_mode::PERSISTENT)?;
     trial.measure()?;
     leave_replies_unread(trial, op::GET_CHILDREN)
 }

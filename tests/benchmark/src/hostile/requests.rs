@@ -78,7 +78,7 @@ pub(crate) fn send_long_access_lists(trial: &mut Trial) -> Outcome<Connections> 
 pub(crate) fn list_in_a_loop(trial: &mut Trial) -> Outcome<Connections> {
     let mut client = ReconnectingClient::new(trial.leader().client);
     client.create("/hostile", b"")?;
-    client.create_children("/hostile", CHILDREN, create_mode::PERSISTENT)?;
+    client.create_children("/hostile", CHILDREN, b"", create_mode::PERSISTENT)?;
     trial.measure()?;
     let mut body = Encoder::default();
     body.string("/hostile").boolean(false);

@@ -54,7 +54,7 @@ pub(crate) fn lose_their_member(trial: &mut Trial) -> Outcome<Connections> {
 pub(crate) fn close_with_many_nodes(trial: &mut Trial) -> Outcome<Connections> {
     let mut client = ReconnectingClient::new(trial.follower().client);
     client.create("/hostile", b"")?;
-    client.create_children("/hostile", NODES, create_mode::EPHEMERAL)?;
+    client.create_children("/hostile", NODES, b"", create_mode::EPHEMERAL)?;
     trial.measure()?;
     client.ask_ok(op::CLOSE_SESSION, &Encoder::default())?;
     wait_for_the_end(trial);
