@@ -31,7 +31,7 @@ section! {
         /// 0: only by what is written.
         pre_alloc_bytes: u64 = kibibytes("preAllocSize", 0, 16 << 20, 65_536);
         /// Transactions between two snapshots, at least 2. If it is not set, a member with a large
-        /// tree also pauses after each snapshot, for up to ten times as long as that took.
+        /// tree also pauses after each snapshot, for up to 40 times as long as that took.
         snap_count: Option<u32> =
             number("snapCount", 0, COUNT_MAX, 0).optional().default_text("100000");
         /// KiB of log between two snapshots. 0 or less sets no limit.

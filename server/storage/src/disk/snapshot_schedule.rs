@@ -3,17 +3,15 @@
 //!
 //! By Apache's rule alone, a busy member with a large tree writes snapshots without a pause. They
 //! take most of its disk's bandwidth, and hardly shorten the next start. So unless `snapCount` is
-//! set, a pause follows each snapshot.
+//! set, a pause follows each snapshot. It ends early once the new log is about as large as the
+//! tree, which limits what a start must replay.
 
 use std::time::Instant;
 
 /// Source: `ZooKeeperServer.java` DEFAULT_SNAP_COUNT.
 const DEFAULT_SNAP_COUNT: u32 = 100_000;
 /// The longest pause after a snapshot, as a multiple of the snapshot's duration.
-const PAUSE_FACTOR: f64 = 10.0;
-/// A pause ends early if the log since the snapshot exceeds this share of the tree's size. That
-/// limits what a start must replay.
-const PAUSE_LOG_SHARE: f64 = 0.25;
+const PAUSE_FACTOR: f64 = 40.0;
 /// A log file ends after this many bytes of transactions. With their checksums, they almost fill
 /// the default `preAllocSize`.
 const FILE_BYTES: u64 = 48 << 20;
@@ -74,7 +72,7 @@ impl SnapshotSchedule {
             return true;
         }
         self.exceeds_snap_count()
-            && (self.exceeds(self.bytes, self.tree_bytes as f64 * PAUSE_LOG_SHARE)
+            && (self.exceeds(self.bytes, self.tree_bytes as f64)
                 || self.pause_end.is_none_or(|end| end <= now()))
     }
 
@@ -161,9 +159,9 @@ mod tests {
     #[test]
     fn a_pause_delays_only_frequent_snapshots_of_a_large_tree() {
         for (case, snap_count, snap_bytes, per_second, tree_bytes, seconds) in [
-            ("a full pause", None, 0, 20_000, GB, 60..=110),
-            ("few writes", None, 0, 250, GB, 200..=400),
-            ("a smaller tree", None, 0, 20_000, GB / 5 * 2, 25..=50),
+            ("a full pause", None, 0, 20_000, GB, 210..=410),
+            ("few writes", None, 0, 200, GB, 250..=500),
+            ("a smaller tree", None, 0, 20_000, GB / 10, 25..=50),
             ("snapCount", Some(100_000), 0, 20_000, GB, 10..=10),
             ("snapSizeLimitInKb", None, GB / 25, 20_000, GB, 10..=20),
         ] {
@@ -185,7 +183,7 @@ mod tests {
 
     #[test]
     fn the_intervals_differ_between_members_and_between_snapshots() {
-        let intervals = |seed| run(SnapshotSchedule::new(None, 0, seed), 20_000, GB).0;
+        let intervals = |seed| run(SnapshotSchedule::new(None, 0, seed), 20_000, GB / 4).0;
         assert_ne!(intervals(0), intervals(1));
         assert!(BTreeSet::from_iter(intervals(0)).len() > 10);
     }
