@@ -8,7 +8,8 @@ use harness::{Ensemble, Outcome};
 use nix::sys::signal::Signal;
 use std::time::Duration;
 
-const WRITERS_PER_MEMBER: usize = 4;
+/// More writers would slow the election down with their attempts to connect.
+const WRITERS_PER_MEMBER: usize = 2;
 /// How long the writers write before the leader ends.
 const BEFORE: Duration = Duration::from_millis(1_500);
 /// How long they write under the new leader, where gaps can follow.
