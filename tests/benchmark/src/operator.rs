@@ -7,8 +7,13 @@ use std::fs;
 
 /// The nodes that such an ensemble has before it is measured.
 pub(crate) const NODES: usize = 1_000_000;
-/// A heap that grows would cost Apache's server full garbage collections.
-const JVM_OPTIONS: [&str; 2] = ["-Xms3g", "-Xmx3g"];
+const JVM_OPTIONS: [&str; 3] = [
+    // A heap that grows would cost full garbage collections.
+    "-Xms3g",
+    "-Xmx3g",
+    // Closing a TLS connection to a silent leader would take `syncLimit` again.
+    "-Dzookeeper.learner.closeSocketAsync=true",
+];
 /// The operator's test `the_objects_are_as_recorded` keeps this file current.
 const OBJECTS: &str = include_str!(
     "../../reconcile/snapshots/operator__reconcile__objects__the_objects_are_as_recorded.snap"
