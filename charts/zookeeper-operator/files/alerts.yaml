@@ -198,7 +198,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} has elected {{ $value }} leaders in 30 minutes"
-          description: "Each election disconnects all clients. The log line `looking for a leader` has the reason."
+          description: "Each election delays writes. The log line `looking for a leader` has the reason."
       - alert: ZooKeeperDataDiffers
         expr: |-
           max by (namespace, name, pod) (digest_mismatches_count{job="zookeeper-members"}) > 0

@@ -77,7 +77,8 @@ async fn leader_with_a_learner() -> (LearnerNet, LearnerConn, TcpStream, Events)
         role: Role::Participant,
         accepted_epoch: Epoch(1),
         config_version: 0,
-        is_cumulative: true,
+        // It gets no heartbeats.
+        is_cumulative: false,
     };
     let info = FromLearner::Zab(info).encode().to_vec();
     learner.write_all(&info).await.unwrap();

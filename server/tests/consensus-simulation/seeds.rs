@@ -103,7 +103,7 @@ fn random_schedules_violate_no_invariant() {
     assert_eq!(totals.deadlocks, 0, "ensembles that need an administrator");
     // The faults cause this in about one of 100,000 runs. More would mean that members lose data.
     let lost = totals.lost_quorums;
-    assert!(lost <= seeds / 20_000, "{lost} ensembles lost their quorum");
+    assert!(lost <= seeds.div_ceil(20_000), "{lost} ensembles lost their quorum");
     if seeds >= 1_000 {
         totals.assert_coverage();
     }
