@@ -118,6 +118,15 @@ struct Outgoing {
     sends_heartbeats: AtomicBool,
 }
 
+impl Outgoing {
+    fn send_heartbeat(&self, timeout: Option<Duration>) {
+        if let Some(queue) = self.queue.get() {
+            queue.push(&heartbeat(timeout));
+            queue.flush();
+        }
+    }
+}
+
 impl Drop for LeaderLink {
     fn drop(&mut self) {
         self.task.abort();
@@ -265,7 +274,7 @@ async fn run_connection(
         ended = read_all(link, read, settings, sink, outgoing) => ended,
         ended = send_all(queue) => ended,
         never = keep_alive(queue, &outgoing.early_ack, settings.init_limit / 2) => match never {},
-        never = send_heartbeats(queue, outgoing, settings.heartbeat_timeout) => match never {},
+        never = send_heartbeats(outgoing, settings.heartbeat_timeout) => match never {},
     }
 }
 
@@ -315,7 +324,9 @@ async fn read_all(
         kilobytes += batch_kilobytes;
         // Earlier, a heartbeat could land between the bytes of the `EarlyAck`.
         let is_due = is_up_to_date && input.get_ref().has_timeout();
-        outgoing.sends_heartbeats.store(is_due, Ordering::Relaxed);
+        if outgoing.sends_heartbeats.swap(is_due, Ordering::Relaxed) != is_due {
+            outgoing.send_heartbeat(is_due.then_some(settings.heartbeat_timeout));
+        }
         let snapshot_zxid = match messages.last() {
             Some(&FromLeader::Zab(LeaderMessage::Snap { zxid })) => messages.pop().map(|_| zxid),
             _ => None,
@@ -366,18 +377,11 @@ async fn send_all(queue: &SendQueue<PeerWriteHalf>) -> io::Result<Infallible> {
 }
 
 /// Sends heartbeats for as long as the leader does.
-async fn send_heartbeats(
-    queue: &SendQueue<PeerWriteHalf>,
-    outgoing: &Outgoing,
-    timeout: Duration,
-) -> Infallible {
-    let mut is_announced = false;
+async fn send_heartbeats(outgoing: &Outgoing, timeout: Duration) -> Infallible {
     loop {
         sleep(heartbeat_interval(timeout)).await;
-        let continues = outgoing.sends_heartbeats.load(Ordering::Relaxed);
-        if std::mem::replace(&mut is_announced, continues) || continues {
-            queue.push(&heartbeat(continues.then_some(timeout)));
-            queue.flush();
+        if outgoing.sends_heartbeats.load(Ordering::Relaxed) {
+            outgoing.send_heartbeat(Some(timeout));
         }
     }
 }

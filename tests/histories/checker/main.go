@@ -24,6 +24,9 @@ const timeout = 60 * time.Second
 // nodes is the number of registers of a group.
 const nodes = 2
 
+// clientsMax limits the clients' numbers.
+const clientsMax = 16
+
 // Source: KeeperException.java Code.
 const (
 	noNode     = -101
@@ -59,6 +62,8 @@ type operation struct {
 	Return  *int64    `json:"return"`
 	Ops     []microOp `json:"ops"`
 	Outcome outcome   `json:"outcome"`
+	// position counts the client's earlier answered operations on the group.
+	position int32
 }
 
 type register struct {
@@ -68,14 +73,18 @@ type register struct {
 }
 
 // state is the state of a group.
-type state [nodes]register
+type state struct {
+	registers [nodes]register
+	// answered counts each client's answered operations. They take effect in order, also in a pipeline.
+	answered [clientsMax]int32
+}
 
 // apply returns the state after an operation and its results. If a micro-operation fails, the state
 // does not change, and apply returns its index and error.
 func apply(before state, ops []microOp) (after state, results []result, at, code int) {
 	after = before
 	for i, op := range ops {
-		r := &after[op.Node]
+		r := &after.registers[op.Node]
 		switch {
 		case op.Kind == "get" && r.exists:
 			results = append(results, result{"value", r.value, r.version})
@@ -105,6 +114,12 @@ func apply(before state, ops []microOp) (after state, results []result, at, code
 
 // step returns whether an operation can have its outcome in a state, and the next state.
 func step(before state, op operation) (bool, state) {
+	if op.Return != nil {
+		if before.answered[op.Client] != op.position {
+			return false, before
+		}
+		before.answered[op.Client]++
+	}
 	after, results, at, code := apply(before, op.Ops)
 	switch op.Outcome.Kind {
 	case "indeterminate":
@@ -125,6 +140,9 @@ var model = porcupine.Model{
 
 // validate returns an error if the model does not know an operation.
 func validate(op operation) error {
+	if op.Client < 0 || op.Client >= clientsMax {
+		return fmt.Errorf("unknown client %d", op.Client)
+	}
 	for _, part := range op.Ops {
 		switch part.Kind {
 		case "create", "set", "delete", "check", "get":
@@ -171,11 +189,13 @@ func read(input io.Reader) (map[uint64][]operation, int, error) {
 
 func check(ops []operation) porcupine.CheckResult {
 	history := make([]porcupine.Operation, 0, len(ops))
+	var answered [clientsMax]int32
 	for _, op := range ops {
 		// An indeterminate operation may take effect at any later time.
 		end := int64(math.MaxInt64)
 		if op.Return != nil {
-			end = *op.Return
+			end, op.position = *op.Return, answered[op.Client]
+			answered[op.Client]++
 		}
 		history = append(history, porcupine.Operation{
 			ClientId: op.Client, Input: op, Call: op.Call, Return: end,

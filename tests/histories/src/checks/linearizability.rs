@@ -46,8 +46,12 @@ fn line(operation: &Operation, all: &[Operation], has_apache: bool) -> Option<St
         return None;
     }
     let outcome = match operation.response() {
-        // It has no effect, and would only slow down the search.
-        None if matches!(ops[..], [MicroOp::Set { version: WRONG_VERSION, .. }]) => return None,
+        // A pipeline has many of these. They have no effect, and each would double the search.
+        None | Some((_, Response::Failed { .. }))
+            if matches!(ops[..], [MicroOp::Set { version: WRONG_VERSION, .. }]) =>
+        {
+            return None;
+        }
         None => json!({"kind": "indeterminate"}),
         Some((_, Response::Failed { at, error })) => {
             json!({"kind": "failed", "at": at, "error": error})
