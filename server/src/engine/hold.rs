@@ -23,7 +23,7 @@ use zk_protocol::ids::Epoch;
 use zk_protocol::program::Program;
 use zk_protocol::server_list::Role;
 use zk_tree::sessions::SessionPasswords;
-use zk_zab::Batch;
+use zk_zab::{Batch, History, Zab};
 
 /// Memory for delivered transactions that are not applied.
 const DEFERRED_BYTES_MAX: usize = 32 << 20;
@@ -167,8 +167,23 @@ impl Engine {
         if let Some(hold) = self.hold.take_if(|hold| hold.is_fenced) {
             return self.submit_again(hold);
         }
+        if self.measure_log_stall() > self.sessions.lease_length() / 2 {
+            // It can't join a leader, and other members may well serve.
+            self.close_held_connections("this member's disk is slow or hangs");
+        }
         self.close_overdue_connections();
         Ok(())
+    }
+
+    /// For how long the log has had appends, but finished none.
+    fn measure_log_stall(&mut self) -> Duration {
+        let history = self.mode.zab().map(Zab::history).filter(|it| it.durable() < it.end());
+        let durable = history.map(History::durable);
+        match self.log_stall {
+            Some((zxid, since)) if Some(zxid) == durable => return since.elapsed(),
+            _ => self.log_stall = durable.map(|zxid| (zxid, Instant::now())),
+        }
+        Duration::ZERO
     }
 
     fn close_overdue_connections(&mut self) {

@@ -28,7 +28,7 @@ use zk_config::ServerConfig;
 use zk_frontend::{Frontend, WriteRequest};
 use zk_metrics::METRICS;
 use zk_protocol::client::OpCode;
-use zk_protocol::ids::ServerId;
+use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::HostPort;
 use zk_protocol::txn::Request;
 use zk_storage::{Disk, DiskEvent};
@@ -84,6 +84,8 @@ pub(super) struct Engine {
     /// Set while this member serves and could hold its connections.
     pub(super) route: Option<Route>,
     pub(super) hold: Option<Hold>,
+    /// The last durable transaction, and since when the next one has waited for the disk.
+    pub(super) log_stall: Option<(Zxid, Instant)>,
     pub(super) sessions: Sessions,
     pub(super) containers: Containers,
     pub(super) measurements: Measurements,

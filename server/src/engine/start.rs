@@ -362,6 +362,7 @@ pub(super) async fn prepare(
         syncs: VecDeque::new(),
         route: None,
         hold: None,
+        log_stall: None,
         containers: Containers::new(&config.container, clock.started),
         client_address: watch::Sender::new(config.client.address.clone()),
         events,

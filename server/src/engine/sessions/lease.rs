@@ -17,7 +17,7 @@
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_config::ServerConfig;
 use zk_protocol::ids::ServerId;
@@ -74,6 +74,10 @@ impl Sessions {
     /// Call this after a message from Apache's leader.
     pub(crate) fn renew_lease_without_grant(&mut self) {
         self.lease.extend(self.clock.now_ms(), self.lease.length_ms);
+    }
+
+    pub(crate) fn lease_length(&self) -> Duration {
+        Duration::from_millis(self.lease.length_ms.unsigned_abs())
     }
 
     pub(crate) fn last_contact_and_lease_end(&self) -> (Instant, Instant) {

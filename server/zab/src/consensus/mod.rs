@@ -271,6 +271,10 @@ impl Zab {
             },
         };
         self.transition(now, next, out);
+        self.finish_step(out);
+    }
+
+    fn finish_step(&mut self, out: &mut Vec<Output>) {
         let serving = match &self.phase {
             Phase::Looking => false,
             Phase::Learning(learner) => learner.is_serving(),

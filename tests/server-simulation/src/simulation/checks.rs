@@ -87,7 +87,7 @@ pub(super) fn check_replies(
 /// No session with a lock ends before its timeout has passed since its last answered packet. None
 /// lasts longer than its timeout, a lease and a tick after its last packet or the last election.
 pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -> Vec<String> {
-    let terms = terms(plan, &records.writes);
+    let (terms, hold_ends) = (terms(plan, &records.writes), super::timeline::hold_ends());
     let mut violations = Vec::new();
     for Lock { session, process, renewed_at, resumed_at, refused_at } in &records.locks {
         let (id, timeout) = (session.id, Duration::from_millis(session.timeout_ms as u64));
@@ -101,7 +101,10 @@ pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -
             ));
         }
         let bound = timeout + plan.lease() + plan.tick;
-        let active_at = process.last_read_at().max(*resumed_at);
+        let read_at = process.last_read_at().max(*resumed_at);
+        // A member without a leader reports the packet when it has one again.
+        let hold_end = hold_ends.iter().rfind(|(_, at)| *at < read_at + plan.lease());
+        let active_at = hold_end.map_or(read_at, |(_, at)| read_at.max(*at));
         // The leader allows for clocks that drift, and its own may be slow.
         let due = |term: &Term| term.start.max(active_at) + bound + bound / 50;
         if let Some(term) = terms.iter().find(|term| due(term) < term.end)

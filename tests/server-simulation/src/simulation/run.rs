@@ -105,14 +105,14 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
 }
 
 fn count_held(history: &History, ensemble: &Ensemble) -> usize {
-    let starts = timeline::serving_starts();
+    let ends = timeline::hold_ends();
     let answered = history.operations().filter(|it| it.completion.is_some());
     let held = answered.filter(|it| {
         // The history's start is rounded down by up to this time.
         let [from, to] = [it.invoked_at, it.completed_at()]
             .map(|at| true_time(history, at) + Duration::from_millis(1));
         let host = ensemble.members[it.member].host;
-        starts.iter().any(|start| start.0 == host && (from..to).contains(&start.1))
+        ends.iter().any(|end| end.0 == host && (from..to).contains(&end.1))
     });
     held.count()
 }

@@ -14,7 +14,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 static LINES: Mutex<String> = Mutex::new(String::new());
 static ERRORS: Mutex<Vec<(Host, String)>> = Mutex::new(Vec::new());
-static SERVING_STARTS: Mutex<Vec<(Host, Duration)>> = Mutex::new(Vec::new());
+static HOLD_ENDS: Mutex<Vec<(Host, Duration)>> = Mutex::new(Vec::new());
 static EXPIRIES: Mutex<Expiries> = Mutex::new(Expiries::new());
 
 /// Adds the members' log lines up to `level` from now on.
@@ -45,9 +45,9 @@ pub(super) fn errors() -> Vec<(Host, String)> {
     ERRORS.lock().clone()
 }
 
-/// When members began to serve under a leader, also under the same one again.
-pub(super) fn serving_starts() -> Vec<(Host, Duration)> {
-    SERVING_STARTS.lock().clone()
+/// When members continued on connections that they had held without a leader.
+pub(super) fn hold_ends() -> Vec<(Host, Duration)> {
+    HOLD_ENDS.lock().clone()
 }
 
 struct Logs(Level);
@@ -72,10 +72,8 @@ impl<S: Subscriber> Layer<S> for Logs {
         if level <= self.0 || expired.is_some() {
             record(format_args!("{level:5} {text}"));
         }
-        if text.starts_with("serving clients") {
-            SERVING_STARTS
-                .lock()
-                .extend(Host::current().map(|host| (host, simulated_linux::now())));
+        if text.starts_with("continuing on the clients' connections") {
+            HOLD_ENDS.lock().extend(Host::current().map(|host| (host, simulated_linux::now())));
         }
         if level == Level::ERROR {
             ERRORS.lock().extend(Host::current().map(|host| (host, text)));
