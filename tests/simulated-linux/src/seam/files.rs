@@ -99,6 +99,10 @@ pub(super) fn write(fd: Fd, at: Option<u64>, bytes: &[u8]) -> Result<isize> {
 }
 
 fn open(start: Fd, path: &str, flags: c_int) -> Result<Fd> {
+    // The kernel's own files don't wait for a disk that hangs.
+    if path.starts_with("/proc/") {
+        return Err(libc::ENOENT);
+    }
     let has = |flag| flags & flag != 0;
     let mut kernel = begin(if has(libc::O_CREAT) { Access::Write } else { Access::Read });
     let start = kernel.start(start)?;
