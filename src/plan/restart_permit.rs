@@ -10,6 +10,7 @@ use super::quorum::Ensemble;
 use super::retention::ClaimChange;
 use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE};
 use super::stale::RestartReason;
+use super::storage::can_lose_volumes;
 use crate::reasons::Predicate;
 use crate::spec::{ClusterMember, is_log_volume};
 use zk_protocol::server_list::Role;
@@ -96,7 +97,8 @@ pub(super) fn check(
     }
     let has_old_volumes = context.replaced.contains(pod);
     // Whether or not its server runs, the member's disk may be needed for the next quorum.
-    let replaces = has_old_volumes && context.ensemble.has_quorum_without(candidate.member.id);
+    let replaces = has_old_volumes
+        && can_lose_volumes(observed, context.ensemble, context.roster, candidate.member);
     if has_old_volumes && !replaces && context.loses_log(candidate) {
         return Err(vec![no_quorum_without(context.ensemble, candidate.member)]);
     }

@@ -5,6 +5,7 @@ use super::observed::{Observed, PodView};
 use super::quorum::Ensemble;
 use super::recovery::Recovery;
 use super::rollout::IDLE_GRACE;
+use super::storage::can_lose_volumes;
 use crate::spec::ClusterMember;
 use std::fmt;
 use zk_admin_api::member::MemberState;
@@ -80,7 +81,9 @@ pub(crate) fn stale_pods(
             Some(RestartReason::Recovery)
         } else if has_old_addresses(observed, ensemble, member, pod) {
             Some(RestartReason::AddressesChanged)
-        } else if replaced.contains(&member.pod) && ensemble.has_quorum_without(member.id) {
+        } else if replaced.contains(&member.pod)
+            && can_lose_volumes(observed, ensemble, roster, member)
+        {
             // Without that quorum, the pod would hold up the repair of the others.
             Some(RestartReason::VolumesChanged)
         } else {

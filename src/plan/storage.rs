@@ -150,6 +150,23 @@ pub(super) fn replaced_pods(
     replaced.map(|it| it.member.pod.clone()).collect()
 }
 
+/// Whether a quorum keeps its data if this member loses its volumes. A voter whose claim is being
+/// deleted still serves, but loses its data with its pod.
+pub(super) fn can_lose_volumes(
+    observed: &Observed,
+    ensemble: &Ensemble,
+    roster: &Roster,
+    member: &ClusterMember,
+) -> bool {
+    let is_losing = |it: &ClusterMember| observed.terminating_claim(&it.pod).is_some();
+    let keeps_data = |it: &&ClusterMember| {
+        it.id != member.id && ensemble.synced_voters.contains(&it.id) && !is_losing(it)
+    };
+    ensemble.has_quorum_without(member.id)
+        && (is_losing(member)
+            || roster.members.iter().filter(keeps_data).count() >= ensemble.majority())
+}
+
 /// A log volume that the spec no longer has, and that the members of this role keep. A member without
 /// its log has no vote, so only a serving ensemble gives the volumes up.
 pub(super) fn kept_log_volume(

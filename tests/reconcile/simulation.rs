@@ -311,6 +311,20 @@ async fn an_ensemble_that_formed_unobserved_and_lost_its_pod_does_not_bootstrap_
     run_history(&mut new_cluster(1, 0), &events).await;
 }
 
+/// The operator crashes between the deletions of a claim and of its pod.
+#[tokio::test]
+async fn a_voter_whose_claim_is_being_deleted_does_not_count_for_the_next_replacement() {
+    use Event::{Pod, Reconcile, ShrinkVolumes, Tick};
+    let pass = |age, writes| Reconcile { age, writes };
+    let mut events = vec![Tick(1), ShrinkVolumes, pass(0, None), pass(0, None), Tick(1)];
+    events.extend([ShrinkVolumes, pass(0, Some(1)), pass(2, None), Tick(3), pass(0, None)]);
+    events.extend([Pod(PodEvent::CrashSidecar, 0), Tick(8), pass(0, None)]);
+    events.extend([Pod(PodEvent::Disconnect, 12), Tick(12), Pod(PodEvent::Reconnect, 93)]);
+    events.extend([Pod(PodEvent::CrashSidecar, 187), pass(4, None), pass(0, None), Tick(14)]);
+    events.extend([pass(0, None), ShrinkVolumes, pass(1, Some(3))]);
+    run_history(&mut new_cluster(4, 1), &events).await;
+}
+
 #[tokio::test]
 async fn a_roll_without_faults_restarts_each_member_once_and_the_leader_last() {
     for voters in 1..8 {
