@@ -81,7 +81,7 @@ fn run(golden: &str) -> BTreeMap<&'static str, usize> {
     let flags: Vec<bool> = first.split(' ').skip(1).map(|flag| flag == "true").collect();
     let settings = PrepareSettings {
         extended_types: flags[0],
-        enforced_quota_root: flags[1].then(|| "/".to_owned()),
+        enforce_quota: flags[1],
         schemes: Schemes::default(),
         ..PrepareSettings::default()
     };

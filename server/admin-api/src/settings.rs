@@ -16,7 +16,6 @@ pub const LIVE_KEYS: &[&str] = &[
     "autopurge.snapRetainCount",
     "connection_throttle_*",
     "enforceQuota",
-    "enforceQuotaBelow",
     "globalOutstandingLimit",
     "limit.*",
     "logLevel",

@@ -2,8 +2,8 @@
 
 use crate::error::ConfigError;
 use crate::key::{
-    COUNT_MAX, Key, computed, eighth_of_memory, flag, fraction, node_path, number, protection,
-    section, text, words,
+    COUNT_MAX, Key, computed, eighth_of_memory, flag, fraction, number, protection, section, text,
+    words,
 };
 use crate::settings::RawSettings;
 use zk_protocol::server_list::HostPort;
@@ -98,9 +98,6 @@ section! {
         limits: Vec<Limit> = computed(Vec::new());
         /// Refuses writes above a quota, instead of logging a warning.
         enforce_quota: bool = protection("enforceQuota", false);
-        /// Refuses writes above the quotas of this node and of the nodes below it, without
-        /// `enforceQuota`. Quotas elsewhere, which any client may set, still refuse nothing.
-        enforce_quota_below: Option<String> = node_path("enforceQuotaBelow").optional().only_here();
         /// Refuses clients without TLS, unless they connect over the loopback interface, as
         /// `kubectl port-forward` does.
         require_tls: bool = flag("client.requireTls", false).only_here();

@@ -8,7 +8,6 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
-use zk_protocol::paths;
 
 /// The maximum of most counts. The sum of two fits in a `u32`, and their product in a `u64`.
 pub(crate) const COUNT_MAX: u32 = i32::MAX as u32;
@@ -290,14 +289,6 @@ pub(crate) fn text(name: &'static str, default: &str) -> Key<String> {
 /// The path of a file or directory.
 pub(crate) fn path(name: &'static str) -> Key<PathBuf> {
     Key::new(name, PathBuf::new(), "", "path", |text| Ok((!text.is_empty()).then(|| text.into())))
-}
-
-/// The path of a node.
-pub(crate) fn node_path(name: &'static str) -> Key<String> {
-    Key::new(name, String::new(), "", "path of a node", |text| {
-        let valid = paths::validate(text).map(|()| Some(text.to_owned()));
-        valid.map_err(|_| InvalidValue("must be the path of a node, such as /app".to_owned()))
-    })
 }
 
 /// Words separated by commas.

@@ -20,9 +20,10 @@ use zk_protocol::client::reply::{FRAME_PREFIX, Frame, write_bare_reply};
 use zk_protocol::client::{ErrorCode, OpCode, Perms};
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::jute::Reader;
+use zk_protocol::tenant::Access;
 use zk_protocol::txn::{Request, Txn, TxnEntry};
 use zk_tree::sessions::SessionPasswords;
-use zk_tree::{Applied, Database, EventKind, EventSink, FiredEvent, write_reply};
+use zk_tree::{Applied, Database, EventKind, EventSink, FiredEvent, Tenants, write_reply};
 
 /// Operations applied before the locks are released, unless a single transaction has more.
 pub const OPERATIONS_PER_LOCK: usize = 64;
@@ -133,6 +134,7 @@ impl Frontend {
                 origin: &mut origin,
                 wake: answers.wake,
                 events: &mut events,
+                tenants: db.tree.tenants().cloned(),
             };
             let applied = db.apply(entry, &mut delivery, watches.lock());
             // Pings report this without a lock: only after the events, but before the reply.
@@ -447,6 +449,7 @@ struct Delivery<'a, 'registry> {
     wake: &'a mut Vec<Arc<Connection>>,
     /// Counts the events.
     events: &'a mut usize,
+    tenants: Option<Arc<Tenants>>,
 }
 
 impl EventSink for Delivery<'_, '_> {
@@ -472,12 +475,13 @@ impl EventSink for Delivery<'_, '_> {
         if !state.is_open() {
             return;
         }
-        let is_visible = frontend.config.auth.skip_acl
-            || fired
-                .acl
-                .as_deref()
-                .is_none_or(|list| list.allows(Perms::READ, state.identities.all()));
-        if !is_visible {
+        let (ids, path) = (state.identities.all(), &fired.event.path);
+        let is_readable = frontend.config.auth.skip_acl
+            || fired.acl.as_deref().is_none_or(|list| list.allows(Perms::READ, ids));
+        // A watch may be on an ancestor, or older than the end of a grant.
+        let is_isolated =
+            self.tenants.as_ref().is_some_and(|it| !it.allows(ids, path, Access::Read));
+        if !is_readable || is_isolated {
             return;
         }
         let sample = frontend.load.sample(&mut state.sampler);

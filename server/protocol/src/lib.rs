@@ -9,6 +9,7 @@
 //! | [`txn`] | transactions, and writes on their way to the leader |
 //! | [`paths`], [`ephemeral`] | the rules for a node's path and owner |
 //! | [`quota`] | the nodes below `/zookeeper/quota` |
+//! | [`tenant`] | the users of a shared ensemble, and their settings |
 //! | [`server_list`], [`properties`] | the `server.N` lines and their quorums; Java's properties files |
 //! | [`program`] | the servers that can share an ensemble |
 //! | [`moment`] | points of a history, as people write them |
@@ -37,4 +38,5 @@ pub mod program;
 pub mod properties;
 pub mod quota;
 pub mod server_list;
+pub mod tenant;
 pub mod txn;

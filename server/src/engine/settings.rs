@@ -56,10 +56,7 @@ pub(super) fn keyed_passwords_delay_ms(config: &ServerConfig) -> Option<i64> {
 pub(super) fn preparer_settings(config: &ServerConfig) -> PrepareSettings {
     PrepareSettings {
         skip_acl: config.auth.skip_acl,
-        enforced_quota_root: match config.client.enforce_quota {
-            true => Some("/".to_owned()),
-            false => config.client.enforce_quota_below.clone(),
-        },
+        enforce_quota: config.client.enforce_quota,
         limits: config.client.limits.clone(),
         extended_types: config.container.extended_types_enabled,
         digest: config.storage.digest_enabled,

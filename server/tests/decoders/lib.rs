@@ -117,7 +117,7 @@ pub fn transactions(input: &[u8]) {
     let mut database = Database::with_extended_types(choice % 4 == 0);
     let mut preparer = Preparer::new(PrepareSettings {
         extended_types: choice % 4 == 0,
-        enforced_quota_root: (choice % 8 == 0).then(|| "/".to_owned()),
+        enforce_quota: choice % 8 == 0,
         ..PrepareSettings::default()
     });
     let mut zxid = Zxid(0x1_0000_0000);

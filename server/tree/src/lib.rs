@@ -6,7 +6,7 @@
 //!
 //! | module | content |
 //! | --- | --- |
-//! | `database` | [`Database`]: nodes, access lists, quotas, [`Watches`] and snapshots. Begin with `read` and `apply` |
+//! | `database` | [`Database`]: nodes, access lists, quotas, [`Tenants`], [`Watches`] and snapshots. Begin with `read` and `apply` |
 //! | [`prepare`] | turns requests into transactions |
 //! | [`sessions`] | the ids, passwords and timeouts of sessions |
 //! | `limit` | a [`Limit`] for a user or a subtree |

@@ -3,15 +3,17 @@
 use crate::admission::watches::WatchLimits;
 use crate::admission::{RESULTS_BYTES_MAX, ReadBudget};
 use crate::connection::{Wait, user_name};
-use crate::replica::LazyWatches;
+use crate::replica::{LazyWatches, WATCHES_AT_ONCE};
 use zk_metrics::METRICS;
 use zk_protocol::client::describe::cut;
 use zk_protocol::client::multi::{MultiHeader, MultiRead};
 use zk_protocol::client::record;
 use zk_protocol::client::watches::{SetWatches, WatchedRead, read_path, read_watched_path};
-use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Perms};
+use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Perms, Stat};
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::jute::{JuteError, Reader, Record, Writer};
+use zk_protocol::paths::is_same_or_below;
+use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, Usage};
 use zk_tree::{
     Database, FrozenDatabase, NodeRef, PreviousWatches, WatchEvent, WatchMode, WatcherType,
     Watches, WatchesFull,
@@ -154,6 +156,7 @@ impl<'a> ReadContext<'a, '_, '_> {
                     WatchMode::PersistentRecursive => WatcherType::PersistentRecursive,
                     _ => WatcherType::Persistent,
                 };
+                self.check_isolation(&path)?;
                 self.add_watch(&path, kind)?;
                 out.int(0);
             }
@@ -165,6 +168,8 @@ impl<'a> ReadContext<'a, '_, '_> {
                 let path = read_watched_path(&mut input)?;
                 let kind = WatcherType::from_request(input.int()?)
                     .ok_or(ReadError::Bare(ErrorCode::MARSHALLING_ERROR))?;
+                // The end of a one-time watch would reveal a change of the node.
+                self.check_isolation(&path)?;
                 let watches = self.watches.lock();
                 let found = if op == OpCode::CHECK_WATCHES {
                     watches.contains(&path, self.conn, kind)
@@ -212,13 +217,36 @@ impl<'a> ReadContext<'a, '_, '_> {
         Err(ErrorCode::NO_AUTH)
     }
 
+    #[inline]
+    fn check_isolation(&mut self, path: &str) -> Result<(), ErrorCode> {
+        if is_isolated(self.db, self.auth, path) {
+            self.refused.get_or_insert_with(|| cut(path));
+            return Err(ErrorCode::NO_AUTH);
+        }
+        Ok(())
+    }
+
+    /// Every read finds its node here, so that no error reveals another tenant's nodes.
+    #[inline]
+    fn find(&mut self, path: &str) -> Result<Option<NodeRef<'a>>, ErrorCode> {
+        self.check_isolation(path)?;
+        Ok(self.db.tree.get(path))
+    }
+
+    /// Whether the client knows anyway that the node exists.
+    fn is_known_ancestor(&self, path: &str) -> bool {
+        match Principal::of(self.auth) {
+            Principal::Tenant(tenant) => is_same_or_below(&tenant.path(), path),
+            _ => path == "/",
+        }
+    }
+
     fn readable(&mut self, path: &str) -> Result<NodeRef<'a>, ReadError> {
         self.find_readable(path).map_err(ReadError::Bare)
     }
 
     fn find_readable(&mut self, path: &str) -> Result<NodeRef<'a>, ErrorCode> {
-        let db: &'a Database = self.db;
-        let node = db.tree.get(path).ok_or(ErrorCode::NO_NODE)?;
+        let node = self.find(path)?.ok_or(ErrorCode::NO_NODE)?;
         self.check(path, &node, Perms::READ)?;
         Ok(node)
     }
@@ -227,8 +255,13 @@ impl<'a> ReadContext<'a, '_, '_> {
         if request.path.contains('\0') {
             return Err(ReadError::Bare(ErrorCode::BAD_ARGUMENTS));
         }
-        let db: &'a Database = self.db;
-        let node = db.tree.get(&request.path);
+        // Health checks ask for `/`, and clients without a chroot for each parent of a new node. The
+        // real stat would count other tenants.
+        if is_isolated(self.db, self.auth, &request.path) && self.is_known_ancestor(&request.path) {
+            Stat::default().write(out);
+            return Ok(());
+        }
+        let node = self.find(&request.path)?;
         if let Some(node) = &node {
             self.check(&request.path, node, Perms::READ)?;
         }
@@ -242,10 +275,23 @@ impl<'a> ReadContext<'a, '_, '_> {
     }
 
     fn get_data(&mut self, path: &str, watch: bool, out: &mut Writer) -> Result<(), ReadError> {
-        write_data(&self.readable(path)?, out);
+        match self.find_readable(path) {
+            Ok(node) => write_data(&node, out),
+            Err(ErrorCode::NO_NODE) => return self.get_usage(path, out),
+            Err(err) => return Err(err.into()),
+        }
         if watch {
             self.add_watch(path, WatcherType::Data)?;
         }
+        Ok(())
+    }
+
+    /// Answers the getData of a missing node, which may be a [`Tenant::usage_path`].
+    fn get_usage(&self, path: &str, out: &mut Writer) -> Result<(), ReadError> {
+        let tenant = self.db.tree.tenants().and_then(|_| Tenant::of_usage_path(path));
+        let Usage { nodes, bytes } = self.db.tree.usage(&tenant.ok_or(ErrorCode::NO_NODE)?.path());
+        out.string(&format!(r#"{{"nodes":{nodes},"bytes":{bytes}}}"#));
+        Stat::default().write(out);
         Ok(())
     }
 
@@ -274,6 +320,10 @@ impl<'a> ReadContext<'a, '_, '_> {
 
     fn count_descendants(&mut self, path: &str, out: &mut Writer) -> Result<Answer, ReadError> {
         let node = self.readable(path)?;
+        if is_same_or_below(SETTINGS_ROOT, path) {
+            // The count includes other tenants.
+            self.check_isolation(SETTINGS_ROOT)?;
+        }
         let count = match path {
             "/" => self.db.tree.node_count() - 1,
             // Java's table has the root as "" and as "/", and the former counts the latter.
@@ -296,8 +346,7 @@ impl<'a> ReadContext<'a, '_, '_> {
     }
 
     fn get_acl(&mut self, path: &str, out: &mut Writer) -> Result<(), ReadError> {
-        let db: &'a Database = self.db;
-        let node = db.tree.get(path).ok_or(ErrorCode::NO_NODE)?;
+        let node = self.find(path)?.ok_or(ErrorCode::NO_NODE)?;
         self.check(path, &node, Perms(Perms::READ.0 | Perms::ADMIN.0))?;
         // Only clients that may change the list see the hashes in it.
         let whole = self.allows(&node, Perms::ADMIN);
@@ -325,6 +374,8 @@ impl<'a> ReadContext<'a, '_, '_> {
         out: &mut Writer,
     ) -> Result<Answer, ReadError> {
         let session = self.session;
+        // A session can be resumed without its login.
+        let isolation = self.db.tree.tenants().map(|it| (it.clone(), self.auth.to_vec()));
         let prefix = input.string_or_null()?.unwrap_or_default();
         let write = move |view: &FrozenDatabase, out: &mut Writer| {
             let all = matches!(prefix.trim(), "" | "/");
@@ -332,7 +383,9 @@ impl<'a> ReadContext<'a, '_, '_> {
             out.int(count);
             for node in view.ephemerals(session) {
                 let path = node.path();
-                if all || path.starts_with(&prefix) {
+                let is_visible =
+                    isolation.as_ref().is_none_or(|(it, ids)| it.allows(ids, &path, Access::Read));
+                if is_visible && (all || path.starts_with(&prefix)) {
                     out.string(&path);
                     count += 1;
                 }
@@ -398,6 +451,12 @@ impl<'a> ReadContext<'a, '_, '_> {
     }
 }
 
+/// Whether the ensemble is shared, and keeps the client from reading `path`.
+#[inline]
+fn is_isolated(db: &Database, auth: &[Id], path: &str) -> bool {
+    db.tree.tenants().is_some_and(|tenants| !tenants.allows(auth, path, Access::Read))
+}
+
 /// What a read would cost now, in nodes. Permissions are ignored, because they may still change.
 pub(super) fn estimate_cost(db: &Database, op: OpCode, body: &[u8]) -> usize {
     let cost = |op, path: &str| cost_of_node(op, db.tree.get(path).as_ref());
@@ -426,7 +485,7 @@ fn cost_of_node(op: OpCode, node: Option<&NodeRef<'_>>) -> usize {
     })
 }
 
-/// Restores the first `count` watches of a request and removes them from it. Returns the events
+/// Restores the first watches of a request and removes them from it. Returns the events
 /// that the client has missed.
 ///
 /// # Errors
@@ -435,10 +494,15 @@ pub(super) fn restore_watches(
     db: &Database,
     watches: &mut Watches,
     conn: ConnId,
+    auth: &[Id],
+    skip_acl: bool,
     request: &mut SetWatches,
-    count: usize,
 ) -> Result<Vec<WatchEvent>, WatchesFull> {
-    let part = request.take(count);
+    let mut part = request.take(WATCHES_AT_ONCE);
+    let SetWatches { data, exist, child, persistent, persistent_recursive, .. } = &mut part;
+    for paths in [data, exist, child, persistent, persistent_recursive] {
+        paths.retain(|path| !is_isolated(db, auth, path));
+    }
     let lost = PreviousWatches {
         data: &part.data,
         exist: &part.exist,
@@ -446,7 +510,9 @@ pub(super) fn restore_watches(
         persistent: &part.persistent,
         persistent_recursive: &part.persistent_recursive,
     };
-    watches.restore(&db.tree, conn, request.relative_zxid, lost)
+    watches.restore(&db.tree, conn, request.relative_zxid, lost, |list| {
+        skip_acl || list.allows(Perms::READ, auth)
+    })
 }
 
 fn write_count(count: usize, out: &mut Writer) {

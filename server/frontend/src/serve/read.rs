@@ -8,7 +8,7 @@ use crate::connection::{CloseReason, ConnState, Connection, Queued, Wait, WatchR
 use crate::frontend::Frontend;
 use crate::load::{LARGE_BYTES, LoadSample, one_request};
 use crate::measurements::record_read;
-use crate::replica::{LazyWatches, WATCHES_AT_ONCE};
+use crate::replica::LazyWatches;
 use crate::request::{ClientRequest, is_set_watches};
 use std::sync::Arc;
 use std::time::Instant;
@@ -262,10 +262,10 @@ impl Turn<'_> {
         };
         let (conn, lost, watches) = (self.connection.id, &mut restoring.watches, watches.lock());
         let (before, sample) = (watches.len(), LoadSample::start(1));
-        let restored = restore_watches(db, watches, conn, lost, WATCHES_AT_ONCE);
+        let (auth, skip_acl) = (self.state.identities.all(), self.frontend.config.auth.skip_acl);
+        let restored = restore_watches(db, watches, conn, auth, skip_acl, lost);
         let counts = Counts { watches: (watches.len() - before) as u64, ..Counts::default() };
         self.record_load(Some(sample), restoring.op, &[], counts);
-        let auth = self.state.identities.all();
         let exceeds_limit = !self.state.session.is_reconnecting(restoring.at)
             && WatchLimits { conn, auth }.are_exceeded(watches);
         let err = match restored {

@@ -16,13 +16,19 @@ const SCANNED_MAX: usize = 16;
 pub struct AccessList {
     entries: Box<[Acl]>,
     index: Option<Box<Index>>,
-    allows_everything: bool,
+    is_open: bool,
+    memory_bytes: usize,
 }
 
 impl AccessList {
-    /// Whether one entry gives everyone all permissions.
-    pub(crate) fn allows_everything(&self) -> bool {
-        self.allows_everything
+    /// Whether its only entry gives everyone all permissions.
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    /// Its estimated memory, which is the same on all members.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     /// Whether the identities `ids` have any of the permissions `wanted`. An empty list allows
@@ -42,10 +48,13 @@ impl AccessList {
 
 impl From<&[Acl]> for AccessList {
     fn from(entries: &[Acl]) -> Self {
+        const OVERHEAD_BYTES: usize = 100;
+        let entry_bytes = |acl: &Acl| OVERHEAD_BYTES + acl.id.scheme.len() + acl.id.id.len();
         let index = entries.len() > SCANNED_MAX;
         AccessList {
             index: index.then(|| Box::new(Index::of(entries))),
-            allows_everything: entries.iter().any(|acl| acl.perms == Perms::ALL && is_open(acl)),
+            is_open: matches!(entries, [only] if only.perms == Perms::ALL && is_open(only)),
+            memory_bytes: OVERHEAD_BYTES + entries.iter().map(entry_bytes).sum::<usize>(),
             entries: entries.into(),
         }
     }

@@ -81,15 +81,8 @@ pub(super) struct AclTable {
     hasher: RandomState,
     free: Vec<u32>,
     last_id: i64,
-    /// The sum of [`list_bytes`].
+    /// The sum of [`AccessList::memory_bytes`].
     pub(super) bytes: usize,
-}
-
-/// Estimated memory of a stored list.
-fn list_bytes(list: &[Acl]) -> usize {
-    const OVERHEAD_BYTES: usize = 100;
-    let entry = |acl: &Acl| OVERHEAD_BYTES + acl.id.scheme.len() + acl.id.id.len();
-    OVERHEAD_BYTES + list.iter().map(entry).sum::<usize>()
 }
 
 impl AclTable {
@@ -182,7 +175,7 @@ impl AclTable {
     fn put(&mut self, id: i64, list: &[Acl], hash: u32, missing: bool) -> u32 {
         let entry = Entry { id, list: Arc::new(list.into()), missing };
         let usage = Usage { nodes: 0, hash };
-        self.bytes += list_bytes(list);
+        self.bytes += entry.list.memory_bytes();
         let lists = &mut self.lists.0;
         let place = if let Some(place) = self.free.pop() {
             *lists.get_mut(place as usize) = Some(entry);
@@ -235,7 +228,7 @@ impl AclTable {
                 listed.remove();
             }
             self.by_id.remove(&entry.id);
-            self.bytes -= list_bytes(&entry.list);
+            self.bytes -= entry.list.memory_bytes();
             self.free.push(place);
         }
     }

@@ -27,6 +27,7 @@ mod shared;
 mod slab;
 mod snapshot;
 mod store;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod watch_memory;
@@ -50,6 +51,8 @@ pub use shared::SessionMap;
 pub use snapshot::{SnapshotCounts, SnapshotError, read_snapshot, read_snapshot_with};
 pub use snapshot::{SnapshotPart, read_leader_snapshot, scan_snapshot};
 pub use store::Tree;
+pub use tenants::Tenants;
+pub(crate) use tenants::{UsageTable, node_usage, usage_roots};
 pub use watch_memory::{WatchLimits, WatchesFull};
 pub use watches::{
     EventKind, EventSink, FiredEvent, PreviousWatches, WatchEvent, WatchMode, WatcherType, Watches,

@@ -11,12 +11,14 @@ use super::recount::Recounts;
 use super::secret::Secret;
 use super::shared::SessionMap;
 use super::slab::Slab;
+use super::tenants::{Tenants, UsageTable, node_usage};
 use std::sync::Arc;
 use zk_protocol::client::{Acl, ErrorCode, Stat};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_protocol::paths::{CONFIG_NODE, canonical, java_length, split};
 use zk_protocol::quota::{self, StatsTrack};
+use zk_protocol::tenant::Usage;
 
 /// The tree of nodes.
 #[derive(Debug)]
@@ -30,6 +32,9 @@ pub struct Tree {
     pub(super) ttls: OwnedList,
     pub(super) quotas: Quotas,
     pub(super) recounts: Recounts,
+    pub(super) tenants: Option<Arc<Tenants>>,
+    /// Counted also while the ensemble is not shared, so that sharing needs no recount.
+    pub(super) usage: UsageTable,
     pub(super) secret: Option<Secret>,
     pub(super) extended_types: bool,
     /// Wrapping sum of the nodes' digests.
@@ -75,6 +80,8 @@ impl Tree {
             ttls: OwnedList::default(),
             quotas: Quotas::default(),
             recounts: Recounts::default(),
+            tenants: None,
+            usage: UsageTable::default(),
             secret: None,
             extended_types,
             digest: 0,
@@ -161,7 +168,18 @@ impl Tree {
             self.data_size += node_size("/", data);
         }
         self.link_owned(slot, stat.ephemeral_owner);
+        self.count_usage(path, slot, |usage| usage);
+        self.update_tenants(path);
         Some(slot)
+    }
+
+    /// Adds a node to its tenant's usage, or subtracts it, as `sign` says.
+    #[inline]
+    fn count_usage(&mut self, path: &str, slot: Slot, sign: fn(Usage) -> Usage) {
+        self.usage.add(path, || {
+            let node = self.slab.get(slot);
+            sign(node_usage(path, node.data_length(), Some(self.acls.list(node.acl))))
+        });
     }
 
     fn owned_mut(&mut self, owner: SessionId) -> Option<&mut OwnedList> {
@@ -264,9 +282,11 @@ impl Tree {
         let parent = self.slot(parent_path).ok_or(ErrorCode::NO_NODE)?;
         let acl = self.acls.intern(new.acl);
         if let Some(existing) = self.slot(new.path) {
+            self.count_usage(new.path, existing, |usage| -usage);
             let node = self.slab.get_mut(existing);
             let old = std::mem::replace(&mut node.acl, acl);
             self.acls.release(old);
+            self.count_usage(new.path, existing, |usage| usage);
             return Err(ErrorCode::NODE_EXISTS);
         }
         let stat = StatPersisted::created(new.zxid, new.time, new.owner);
@@ -359,6 +379,7 @@ impl Tree {
     /// Removes a leaf; returns the length of its data.
     fn detach(&mut self, slot: Slot, path: &str) -> i64 {
         let parent = self.slab.get(slot).parent;
+        self.count_usage(path, slot, |usage| -usage);
         self.unlink(parent, slot);
         self.index.remove(&self.slab, slot);
         let node = self.slab.remove(slot);
@@ -366,6 +387,7 @@ impl Tree {
         self.data_size -= node_size(path, node.data());
         self.acls.release(node.acl);
         self.unlink_owned(&node.extra());
+        self.update_tenants(path);
         bytes_of(node.data())
     }
 
@@ -396,6 +418,8 @@ impl Tree {
         let is_owned = EphemeralKind::of(stored.ephemeral_owner, self.extended_types).is_session();
         let stat = stored.to_client(is_owned, node.data_length(), node.num_children());
         self.add_to_quota_counts(path, 0, more);
+        self.usage.add(path, || Usage { nodes: 0, bytes: more });
+        self.update_tenants(path);
         Ok((slot, stat))
     }
 
@@ -407,6 +431,7 @@ impl Tree {
         version: i32,
     ) -> Result<Slot, ErrorCode> {
         let slot = self.slot(path).ok_or(ErrorCode::NO_NODE)?;
+        self.count_usage(path, slot, |usage| -usage);
         // Released first, as in Java: a list that only this node has gets a new id even if it is
         // set again.
         self.acls.release(self.slab.get(slot).acl);
@@ -415,6 +440,7 @@ impl Tree {
             node.acl = acl;
             node.extra_mut().aversion = version;
         });
+        self.count_usage(path, slot, |usage| usage);
         Ok(slot)
     }
 

@@ -211,7 +211,7 @@ fn a_reconnected_client_gets_missed_events_and_its_other_watches_are_restored() 
         persistent: &persistent,
         persistent_recursive: &[],
     };
-    let missed = world.watches.restore(&world.db.tree, ConnId(1), Zxid(9), lost).unwrap();
+    let missed = world.watches.restore(&world.db.tree, ConnId(1), Zxid(9), lost, |_| true).unwrap();
     let missed: Vec<(EventKind, &str)> = missed.iter().map(|e| (e.kind, &*e.path)).collect();
     assert_eq!(
         missed,

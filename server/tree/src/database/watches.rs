@@ -545,8 +545,11 @@ impl Watches {
     }
 
     /// Restores the watches of a reconnected client. Returns the events that it missed since
-    /// `relative_zxid`; their watches are not set again. As in Java, the events have no zxid and
-    /// are not filtered by access lists. Source: `DataTree.java` setWatches.
+    /// `relative_zxid`; their watches are not set again. As in Java, the events have no zxid.
+    /// Source: `DataTree.java` setWatches.
+    ///
+    /// A node whose access list fails `may_read` counts as unchanged (CVE-2026-59739). Only dropping its
+    /// event would not be enough: checkWatches would show whether the watch was set.
     ///
     /// # Errors
     /// [`WatchesFull`], with only some watches restored.
@@ -556,15 +559,19 @@ impl Watches {
         conn: ConnId,
         relative_zxid: Zxid,
         lost: PreviousWatches<'_>,
+        may_read: impl Fn(&AccessList) -> bool,
     ) -> Result<Vec<WatchEvent>, WatchesFull> {
         let mut missed = Vec::new();
         let mut add_missed = |kind, path: &str| {
             missed.push(WatchEvent { kind, path: path.into(), zxid: Zxid(-1) });
         };
         for path in lost.data {
-            match tree.get(path).map(|node| node.stat_persisted().mzxid) {
+            match tree.get(path) {
                 None => add_missed(EventKind::NodeDeleted, path),
-                Some(mzxid) if mzxid > relative_zxid => {
+                Some(node)
+                    if node.stat_persisted().mzxid > relative_zxid
+                        && may_read(node.access_list()) =>
+                {
                     add_missed(EventKind::NodeDataChanged, path)
                 }
                 Some(_) => self.add_data(path, conn)?,
@@ -572,14 +579,19 @@ impl Watches {
         }
         for path in lost.exist {
             match tree.get(path) {
-                Some(_) => add_missed(EventKind::NodeCreated, path),
-                None => self.add_data(path, conn)?,
+                Some(node) if may_read(node.access_list()) => {
+                    add_missed(EventKind::NodeCreated, path)
+                }
+                _ => self.add_data(path, conn)?,
             }
         }
         for path in lost.child {
-            match tree.get(path).map(|node| node.stat_persisted().pzxid) {
+            match tree.get(path) {
                 None => add_missed(EventKind::NodeDeleted, path),
-                Some(pzxid) if pzxid > relative_zxid => {
+                Some(node)
+                    if node.stat_persisted().pzxid > relative_zxid
+                        && may_read(node.access_list()) =>
+                {
                     add_missed(EventKind::NodeChildrenChanged, path)
                 }
                 Some(_) => self.add_child(path, conn)?,

@@ -13,6 +13,7 @@ use zk_protocol::jute::Reader;
 use zk_protocol::paths;
 use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::quota;
+use zk_protocol::tenant::{Access, Usage};
 use zk_protocol::txn::Txn;
 
 /// The version after a change. Source: checkAndIncVersion; 3.9.5 wraps from the largest number to
@@ -53,14 +54,14 @@ impl<'r> PrepareContext<'_, 'r> {
     pub(super) fn delete(&mut self, path: Cow<'r, str>, version: i32) -> Prepared<'r> {
         self.check_session()?;
         let parent_path = parent_of_deletable(&path)?;
-        let parent = self.state(parent_path)?;
+        let parent = self.state_for(parent_path, Access::ReadWrite)?;
         self.check_acl(&parent, Perms::DELETE)?;
-        let node = self.state(&path)?;
+        let node = self.state_for(&path, Access::ReadWrite)?;
         next_version(node.stat().version, version)?;
         if node.num_children > 0 {
             return Err(ErrorCode::NOT_EMPTY);
         }
-        self.push_deletion(parent_path, parent, &path, &node);
+        self.push_deletion(parent_path, parent, &path, &node)?;
         Ok(Txn::Delete { path })
     }
 
@@ -93,8 +94,7 @@ impl<'r> PrepareContext<'_, 'r> {
         let parent_path = parent_of_deletable(path)?;
         let parent = self.state(parent_path)?;
         let node = self.state(path)?;
-        self.push_deletion(parent_path, parent, path, &node);
-        Ok(())
+        self.push_deletion(parent_path, parent, path, &node)
     }
 
     /// Adds the changes to a deleted node and to its parent.
@@ -104,11 +104,13 @@ impl<'r> PrepareContext<'_, 'r> {
         mut parent: NodeState,
         path: &str,
         node: &NodeState,
-    ) {
+    ) -> Result<(), ErrorCode> {
+        self.charge(path, || -node.usage(path))?;
         parent.change_stat(|stat| stat.pzxid = self.zxid);
         parent.num_children = parent.num_children.saturating_sub(1);
         self.push(parent_path, parent);
         self.changes.push_deletion(&self.db.tree, self.zxid, path, node);
+        Ok(())
     }
 
     pub(super) fn set_data_request(&mut self) -> Prepared<'r> {
@@ -122,14 +124,17 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_session()?;
         let SetData { path, data, version } = request;
         validate_path(&path)?;
-        let mut node = self.state(&path)?;
+        let mut node = self.state_for(&path, Access::ReadWrite)?;
         self.check_acl(&node, Perms::WRITE)?;
+        self.check_settings(&path, data)?;
         let length = data.map_or(0, <[u8]>::len);
         if self.small_writes.is_some() && length >= node.data_length {
             return Err(REFUSED);
         }
-        self.check_quota(&path, 0, to_i64(length) - to_i64(node.data_length))?;
+        let bytes = to_i64(length) - to_i64(node.data_length);
+        self.check_quota(&path, 0, bytes)?;
         let version = next_version(node.stat().version, version)?;
+        self.charge(&path, || Usage { nodes: 0, bytes })?;
         node.set_data(&path, data, version, self.zxid, self.now);
         self.push(&path, node);
         Ok(Txn::SetData { path, data: data.map(Cow::Borrowed), version })
@@ -144,7 +149,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_session()?;
         validate_path(&path)?;
         self.check_list(acl.identities())?;
-        let mut node = self.state(&path)?;
+        let mut node = self.state_for(&path, Access::ReadWrite)?;
         self.check_acl(&node, Perms::ADMIN)?;
         self.check_expected(&path, self.restore_options(input.rest())?.first())?;
         let acl = self.fix_up(&acl)?;
@@ -153,9 +158,11 @@ impl<'r> PrepareContext<'_, 'r> {
             budget.spend(&path, 0, &acl)?;
         }
         node.change_stat(|stat| stat.aversion = version);
+        let released = -node.usage(&path);
         // Later requests are checked against the new list, as the order of transactions demands.
         // Java uses the old one until the change is applied.
         node.acl = Some(self.db.tree.shared_list(&acl));
+        self.charge(&path, || node.usage(&path) + released)?;
         self.push(&path, node);
         Ok(Txn::SetAcl { path, acl, version })
     }
@@ -163,7 +170,7 @@ impl<'r> PrepareContext<'_, 'r> {
     pub(super) fn check(&mut self, path: Cow<'r, str>, version: i32) -> Prepared<'r> {
         self.check_session()?;
         validate_path(&path)?;
-        let node = self.state(&path)?;
+        let node = self.state_for(&path, Access::Read)?;
         self.check_acl(&node, Perms::READ)?;
         let version = next_version(node.stat().version, version)?;
         Ok(Txn::Check { path, version })

@@ -2,8 +2,8 @@
 //! outstandingChanges, ChangeRecord.
 
 use crate::database::{
-    AccessList, StatPersisted, Tree, digest_with_stat, is_outside_digest, node_digest,
-    replace_in_sum,
+    AccessList, StatPersisted, Tree, UsageTable, digest_with_stat, is_outside_digest, node_digest,
+    node_usage, replace_in_sum,
 };
 use crate::hash::{HashMap, RandomState};
 use crate::sparse_tables::ShrinkIfSparse as _;
@@ -14,6 +14,7 @@ use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
 use zk_protocol::ids::{SessionId, WallMs, Zxid};
+use zk_protocol::tenant::Usage;
 
 /// The part of a node that preparing needs.
 #[derive(Clone, Debug)]
@@ -21,7 +22,7 @@ pub(super) struct NodeState {
     /// Private, because `digest` depends on it.
     stat: StatPersisted,
     pub(crate) num_children: u32,
-    /// `None` allows everything. Most nodes do, and then need no reference count.
+    /// `None` is the open list. Most nodes have it, and then need no reference count.
     pub(crate) acl: Option<Arc<AccessList>>,
     /// For quotas.
     pub(crate) data_length: usize,
@@ -51,6 +52,10 @@ impl NodeState {
 
     pub(super) fn stat(&self) -> &StatPersisted {
         &self.stat
+    }
+
+    pub(super) fn usage(&self, path: &str) -> Usage {
+        node_usage(path, self.data_length, self.acl.as_deref())
     }
 
     pub(super) fn set_data(
@@ -103,6 +108,10 @@ pub(super) struct Changes {
     /// By owner, the changes after which a node has that owner, oldest first. The end of a session
     /// must not search all changes.
     owned: HashMap<SessionId, VecDeque<u64>>,
+    /// What the changes add to tenants' subtrees, with the root of each, oldest first.
+    usage_changes: VecDeque<(Zxid, Box<str>, Usage)>,
+    /// Their sums.
+    usage: UsageTable,
 }
 
 /// The paths of all changes in their order, in one allocation.
@@ -167,7 +176,7 @@ impl Changes {
             stat: node.stat_persisted(),
             // A tree has fewer than 2^32 nodes.
             num_children: u32::try_from(node.num_children()).unwrap_or(u32::MAX),
-            acl: Some(node.access_list()).filter(|acl| !acl.allows_everything()).cloned(),
+            acl: Some(node.access_list()).filter(|acl| !acl.is_open()).cloned(),
             data_length: node.data().map_or(0, <[u8]>::len),
             digest: node.digest(),
             counted_digest: node.digest(),
@@ -243,8 +252,22 @@ impl Changes {
         });
     }
 
+    /// [`Tree::usage`] after all changes.
+    pub(super) fn usage(&self, tree: &Tree, root: &str) -> Usage {
+        tree.usage(root) + self.usage.get(root)
+    }
+
+    /// Adds to the usage of the tenant with this root. A change of a node by `zxid` must follow.
+    pub(super) fn push_usage(&mut self, zxid: Zxid, root: &str, change: Usage) {
+        self.usage.add(root, || change);
+        self.usage_changes.push_back((zxid, root.into(), change));
+    }
+
     /// Removes all changes of a refused request.
     pub(super) fn roll_back(&mut self, zxid: Zxid) {
+        while let Some((_, root, change)) = self.usage_changes.pop_back_if(|it| it.0 == zxid) {
+            self.usage.add(&root, || -change);
+        }
         while let Some(change) = self.queue.pop_back_if(|change| change.zxid == zxid) {
             self.remove_from_owner(owner(change.state.as_ref()), VecDeque::pop_back);
             self.paths.truncate(change.path.start);
@@ -272,6 +295,9 @@ impl Changes {
             self.paths.release_before(self.queue[count - 1].path.end);
             self.queue.drain(..count);
             self.first += count as u64;
+            while let Some((_, root, change)) = self.usage_changes.pop_front_if(|it| it.0 <= zxid) {
+                self.usage.add(&root, || -change);
+            }
         }
     }
 
@@ -298,6 +324,8 @@ impl Changes {
         self.paths = Paths::default();
         self.latest.clear();
         self.owned.clear();
+        self.usage_changes.clear();
+        self.usage = UsageTable::default();
     }
 
     /// Paths where a change has left a node of the session. Later changes may have deleted it.

@@ -12,6 +12,7 @@ use zk_protocol::ephemeral::{CONTAINER_OWNER, EphemeralKind, ttl_owner};
 use zk_protocol::ids::SessionId;
 use zk_protocol::jute::Reader;
 use zk_protocol::paths;
+use zk_protocol::tenant::Access;
 use zk_protocol::txn::{SessionCheck, Txn};
 
 impl<'r> PrepareContext<'_, 'r> {
@@ -40,7 +41,7 @@ impl<'r> PrepareContext<'_, 'r> {
         let (parent_path, _) =
             paths::split(&path).filter(|_| !path.contains('\0')).ok_or(ErrorCode::BAD_ARGUMENTS)?;
         self.check_list(acl.identities())?;
-        let mut parent = self.state(parent_path)?;
+        let mut parent = self.state_for(parent_path, Access::ReadWrite)?;
         self.check_acl(&parent, Perms::CREATE)?;
         let acl = self.fix_up(&acl)?;
 
@@ -55,6 +56,8 @@ impl<'r> PrepareContext<'_, 'r> {
         if is_reserved(&path) {
             return Err(ErrorCode::NO_AUTH);
         }
+        self.check_isolation(&path, Access::ReadWrite)?;
+        self.check_settings(&path, data)?;
         if self.changes.exists(&self.db.tree, &path) {
             return Err(ErrorCode::NODE_EXISTS);
         }
@@ -83,6 +86,7 @@ impl<'r> PrepareContext<'_, 'r> {
         let stat = StatPersisted::created(self.zxid, self.now, owner);
         let shared = self.db.tree.shared_list(&acl);
         let node = NodeState::created(&path, data, stat, shared);
+        self.charge(&path, || node.usage(&path))?;
         // Applying never lowers the counter, so it stays at its maximum.
         if parent_cversion > counter {
             parent.change_stat(|stat| {

@@ -13,6 +13,7 @@ mod own_limit;
 mod reconfig;
 mod session;
 mod small_writes;
+mod tenants;
 #[cfg(test)]
 mod tests;
 
@@ -32,7 +33,6 @@ use zk_protocol::client::restore::RestoreOptions;
 use zk_protocol::client::{Acl, AclBytes, ErrorCode, OpCode, Perms};
 use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::JuteError;
-use zk_protocol::paths;
 use zk_protocol::quota;
 use zk_protocol::quota::StatsTrack;
 use zk_protocol::txn::{Request, SessionCheck, Txn, TxnDigest, TxnEntry, TxnHeader};
@@ -42,9 +42,8 @@ use zk_protocol::txn::{Request, SessionCheck, Txn, TxnDigest, TxnEntry, TxnHeade
 pub struct PrepareSettings {
     /// Permissions are not checked (`skipACL`, off by default).
     pub skip_acl: bool,
-    /// Hard quota limits of this node and of those below it are enforced (`enforceQuota`,
-    /// `enforceQuotaBelow`). `None`: no limits are.
-    pub enforced_quota_root: Option<String>,
+    /// Hard limits in `/zookeeper/quota` are enforced (`enforceQuota`, off by default).
+    pub enforce_quota: bool,
     /// Of these, only the limits on children concern transactions.
     pub limits: Vec<Limit>,
     /// TTL nodes may be created (`extendedTypesEnabled`, off by default).
@@ -61,7 +60,7 @@ impl Default for PrepareSettings {
     fn default() -> Self {
         PrepareSettings {
             skip_acl: false,
-            enforced_quota_root: None,
+            enforce_quota: false,
             limits: Vec::new(),
             extended_types: false,
             reconfig_enabled: false,
@@ -388,12 +387,11 @@ impl<'r> PrepareContext<'_, 'r> {
 
     /// Checks only applied counts, as in Java. Source: `ZooKeeperServer.java` checkQuota.
     fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
-        let Some(root) = &self.settings.enforced_quota_root else {
+        if !self.settings.enforce_quota {
             return Ok(());
-        };
+        }
         let tree = &self.db.tree;
-        let is_enforced = |subject: &&str| paths::is_same_or_below(subject, root);
-        let Some(subject) = tree.quota_prefix(path).filter(is_enforced) else {
+        let Some(subject) = tree.quota_prefix(path) else {
             return Ok(());
         };
         // Java throws here if the node's data cannot be parsed.

@@ -7,6 +7,8 @@ use zk_protocol::client::ErrorCode;
 #[allow(missing_docs)] // `reason` explains the variants.
 pub enum OwnLimit {
     Children,
+    TenantPath,
+    TenantSettings,
     AuthExpansion,
     ReconfigLength,
     ReconfigSecurePort,
@@ -24,6 +26,10 @@ impl OwnLimit {
             }
             OwnLimit::AuthExpansion => {
                 "the client's identities make the entries with the scheme auth too long"
+            }
+            OwnLimit::TenantPath => "a path in a tenant's subtree may have at most 4096 bytes",
+            OwnLimit::TenantSettings => {
+                "a child of /zookeeper/config/tenants needs the name NAMESPACE.NAME, and a JSON object with any of nodes, bytes, namespaceBytes, requestsPerSecond, bytesPerSecond and grants"
             }
             OwnLimit::ReconfigLength => "the reconfig is too long",
             OwnLimit::ReconfigSecurePort => {
@@ -44,9 +50,11 @@ impl OwnLimit {
         match self {
             OwnLimit::Children => ErrorCode::OVER_LIMIT,
             OwnLimit::AuthExpansion => ErrorCode::INVALID_ACL,
-            OwnLimit::ReconfigLength | OwnLimit::ReconfigSecurePort | OwnLimit::ApacheLength => {
-                ErrorCode::BAD_ARGUMENTS
-            }
+            OwnLimit::TenantPath
+            | OwnLimit::TenantSettings
+            | OwnLimit::ReconfigLength
+            | OwnLimit::ReconfigSecurePort
+            | OwnLimit::ApacheLength => ErrorCode::BAD_ARGUMENTS,
             OwnLimit::ApacheOperation => ErrorCode::UNIMPLEMENTED,
         }
     }

@@ -9,6 +9,7 @@ use zk_protocol::jute::Record;
 use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::program::Program;
 use zk_protocol::server_list::{Ensemble, HostPort, HostScope, Member};
+use zk_protocol::tenant::Access;
 use zk_protocol::txn::Txn;
 
 /// The longest request. Java has no limit; a thousand members with long names fit.
@@ -54,7 +55,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_session()?;
         // A standalone server has no ensemble to change.
         let view = self.ensemble.ok_or(ErrorCode::UNIMPLEMENTED)?;
-        let mut node = self.state(CONFIG_NODE)?;
+        let mut node = self.state_for(CONFIG_NODE, Access::ReadWrite)?;
         let permission = self.check_acl(&node, Perms::WRITE);
         let bytes = self.request.body.len();
         if bytes > UNAUTHORIZED_BYTES_MAX {

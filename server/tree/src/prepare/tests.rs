@@ -395,10 +395,8 @@ fn a_reset_removes_changes_that_were_proposed_but_not_applied() {
 /// A leader with `limits` on `/a`, nothing below it yet.
 fn with_quota(limits: &[u8], used: &[u8]) -> Leader {
     let mut leader = Leader::new();
-    leader.preparer = Preparer::new(PrepareSettings {
-        enforced_quota_root: Some("/".to_owned()),
-        ..PrepareSettings::default()
-    });
+    leader.preparer =
+        Preparer::new(PrepareSettings { enforce_quota: true, ..PrepareSettings::default() });
     leader.create("/a", 0);
     leader.create("/zookeeper/quota/a", 0);
     leader.apply_waiting();
@@ -430,20 +428,6 @@ fn a_soft_limit_refuses_nothing() {
     let mut leader = with_quota(b"count=-1,bytes=-1=;countHardLimit=1", b"");
     let err = ErrorCode::QUOTA_EXCEEDED;
     assert_eq!(leader.create("/a/b", 0), Txn::Error { err });
-}
-
-#[test]
-fn quotas_are_enforced_only_below_the_root_that_the_settings_name() {
-    for (root, is_enforced) in [("/a", true), ("/a/b", false), ("/ab", false)] {
-        let mut leader = with_quota(b"count=-1,bytes=-1=;countHardLimit=0", b"");
-        leader.preparer = Preparer::new(PrepareSettings {
-            enforced_quota_root: Some(root.to_owned()),
-            ..PrepareSettings::default()
-        });
-        let created = leader.create("/a/c", 0);
-        let is_refused = matches!(created, Txn::Error { .. });
-        assert_eq!(is_refused, is_enforced, "{root}: {created:?}");
-    }
 }
 
 #[test]

@@ -1,0 +1,193 @@
+//! Tenants: the users of an ensemble that teams share. Apache's server has none.
+//!
+//! An ensemble is *shared* while the node [`SETTINGS_ROOT`] exists. Then each user with a name like
+//! `team-a.orders` is a tenant, and owns the subtree `/namespaces/team-a/orders`. Since all of this is
+//! in the tree, the members agree on it at every zxid, and a backup includes it.
+
+use crate::client::Id;
+use crate::paths;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::num::NonZeroU64;
+
+/// The subtrees of all tenants are below this node.
+pub const ROOT: &str = "/namespaces";
+/// Has a child with the [`TenantSettings`] of each tenant. Only the superuser can create it, because
+/// of the access list of its parent.
+pub const SETTINGS_ROOT: &str = "/zookeeper/config/tenants";
+/// The longest path in a tenant's subtree, from `/` on.
+pub const PATH_BYTES_MAX: usize = 4096;
+
+/// The name of a tenant. It is displayed as the name of its user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tenant<'a> {
+    /// The team. It contains no dot.
+    pub namespace: &'a str,
+    /// Unique in the namespace.
+    pub name: &'a str,
+}
+
+impl<'a> Tenant<'a> {
+    /// Parses `NAMESPACE.NAME`, with the characters that Kubernetes allows in names.
+    #[must_use]
+    pub fn of_user(user: &'a str) -> Option<Self> {
+        let (namespace, name) = user.split_once('.')?;
+        let is_valid = user.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'));
+        (is_valid && !namespace.is_empty() && !name.is_empty())
+            .then_some(Tenant { namespace, name })
+    }
+
+    /// The tenant whose subtree contains `path`, and the path within that subtree: "" for its root.
+    #[must_use]
+    #[inline]
+    pub fn of_path(path: &'a str) -> Option<(Self, &'a str)> {
+        let (namespace, rest) = path.strip_prefix(ROOT)?.strip_prefix('/')?.split_once('/')?;
+        let (name, within) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        Some((Tenant { namespace, name }, within))
+    }
+
+    /// The inverse of [`Tenant::settings_path`].
+    #[must_use]
+    pub fn of_settings_path(path: &'a str) -> Option<Self> {
+        Self::of_user(path.strip_prefix(SETTINGS_ROOT)?.strip_prefix('/')?)
+    }
+
+    /// The inverse of [`Tenant::usage_path`].
+    #[must_use]
+    pub fn of_usage_path(path: &'a str) -> Option<Self> {
+        Self::of_settings_path(path.strip_suffix("/usage")?)
+    }
+
+    /// The root of its subtree.
+    #[must_use]
+    pub fn path(self) -> String {
+        format!("{ROOT}/{}/{}", self.namespace, self.name)
+    }
+
+    /// The node with its [`TenantSettings`].
+    #[must_use]
+    pub fn settings_path(self) -> String {
+        format!("{SETTINGS_ROOT}/{self}")
+    }
+
+    /// Not a node, but a getData of this path returns the tenant's [`Usage`] as JSON.
+    #[must_use]
+    pub fn usage_path(self) -> String {
+        format!("{SETTINGS_ROOT}/{self}/usage")
+    }
+}
+
+impl fmt::Display for Tenant<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.namespace, self.name)
+    }
+}
+
+/// Who a client is on a shared ensemble.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Principal<'a> {
+    /// May use every node.
+    Superuser,
+    /// May use its subtree, and those that it was granted.
+    Tenant(Tenant<'a>),
+    /// Another user, who belongs to the ensemble's owner.
+    User(&'a str),
+    /// Has no login. `digest` is none, because anybody may choose any name.
+    Anonymous,
+}
+
+impl<'a> Principal<'a> {
+    /// From a connection's identities. Of several logins, the first one counts.
+    #[must_use]
+    pub fn of(ids: &'a [Id]) -> Self {
+        if ids.iter().any(|id| id.scheme == "super") {
+            return Principal::Superuser;
+        }
+        let user = ids.iter().find_map(|id| match id.scheme.as_str() {
+            "sasl" => Some(id.id.as_str()),
+            "x509" => Some(id.id.strip_prefix("CN=").unwrap_or(&id.id)),
+            _ => None,
+        });
+        user.map_or(Principal::Anonymous, Principal::of_user)
+    }
+
+    /// From the name of a user.
+    #[must_use]
+    pub fn of_user(user: &'a str) -> Self {
+        Tenant::of_user(user).map_or(Principal::User(user), Principal::Tenant)
+    }
+}
+
+/// The limits and grants of a tenant, stored as JSON. An absent field is no limit. A tenant without
+/// settings can add no data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct TenantSettings {
+    /// The limit of [`Usage::nodes`].
+    pub nodes: Option<i64>,
+    /// The limit of [`Usage::bytes`].
+    pub bytes: Option<i64>,
+    /// The same for all subtrees of the tenant's namespace together, including those of former tenants.
+    pub namespace_bytes: Option<i64>,
+    /// Requests that each member accepts from the tenant.
+    pub requests_per_second: Option<NonZeroU64>,
+    /// The same for the bytes of requests and of replies to reads.
+    pub bytes_per_second: Option<NonZeroU64>,
+    /// What other users may do in the tenant's subtree, if the access lists allow it too.
+    pub grants: Vec<Grant>,
+}
+
+impl TenantSettings {
+    /// `None` if the JSON or the path of a grant is invalid.
+    #[must_use]
+    pub fn parse(data: &[u8]) -> Option<Self> {
+        let settings: Self = serde_json::from_slice(data).ok()?;
+        settings.grants.iter().all(|it| paths::validate(&it.path).is_ok()).then_some(settings)
+    }
+}
+
+/// A part of a tenant's subtree that another user may use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Grant {
+    /// The other user's name.
+    pub user: String,
+    /// The root of that part, within the tenant's subtree. `/` is all of it.
+    pub path: String,
+    /// What the user may do there.
+    pub access: Access,
+}
+
+/// What a client does with a node. A greater one includes the lesser.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Access {
+    /// Reads or watches it.
+    Read,
+    /// Also changes it, or creates and deletes its children.
+    ReadWrite,
+}
+
+/// What a subtree takes of each member's memory, or a change of that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    /// Nodes, including the subtree's root.
+    pub nodes: i64,
+    /// Their paths, data and access lists, and a fixed amount for each.
+    pub bytes: i64,
+}
+
+impl std::ops::Add for Usage {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Usage { nodes: self.nodes + other.nodes, bytes: self.bytes + other.bytes }
+    }
+}
+
+impl std::ops::Neg for Usage {
+    type Output = Self;
+
+    fn neg(self) -> Self {
+        Usage { nodes: -self.nodes, bytes: -self.bytes }
+    }
+}
