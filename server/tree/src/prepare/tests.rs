@@ -604,3 +604,35 @@ fn no_transaction_outgrows_the_limit_of_apaches_members() {
         leader.apply_waiting();
     }
 }
+
+#[test]
+fn a_tenants_usage_is_the_same_when_proposed_when_applied_and_in_a_snapshot() {
+    const ROOTS: [&str; 2] = ["/namespaces/a", "/namespaces/a/b"];
+    const NODE: &str = "/namespaces/a/b/x";
+    let mut leader = Leader::new();
+    leader.auth = Arc::from([Id::new("super", "")]);
+    for path in [zk_protocol::tenant::SETTINGS_ROOT, "/namespaces", ROOTS[0], ROOTS[1]] {
+        leader.create(path, 0);
+        leader.apply_waiting();
+    }
+    let acl = [open_unsafe(), crate::read_unsafe()].concat();
+    let refused = vec![WriteOp::Create(OpCode::CREATE, creation("/namespaces/a/b/y", 0)); 2];
+    for (op, body, bytes) in [
+        (OpCode::CREATE, creation(NODE, 1).to_vec(), 432),
+        (OpCode::SET_DATA, set_data(NODE, -1).to_vec(), 433),
+        (OpCode::SET_ACL, SetAclRequest { path: NODE.into(), acl, version: -1 }.to_vec(), 755),
+        (OpCode::MULTI, MultiRequest { ops: refused }.to_vec(), 755),
+        (OpCode::CLOSE_SESSION, Vec::new(), 215),
+    ] {
+        leader.ask_from(7, op, body);
+        let proposed = ROOTS.map(|root| leader.preparer.changes.usage(&leader.db.tree, root));
+        assert_eq!(proposed.map(|usage| usage.bytes), [bytes; 2], "{op:?}");
+        leader.apply_waiting();
+        let mut snapshot = Vec::new();
+        leader.db.freeze().write_snapshot(&mut snapshot).unwrap();
+        for db in [&leader.db, &crate::read_snapshot(&mut &snapshot[..]).unwrap()] {
+            assert_eq!(ROOTS.map(|root| db.tree.usage(root)), proposed, "{op:?}");
+            assert!(db.tree.tenants().is_some());
+        }
+    }
+}
