@@ -155,7 +155,7 @@ impl<'a> ClientRequest<'a> {
     }
 }
 
-/// How many requests [`needs_tree`] checks. Later ones are checked at the next call.
+/// How many requests [`needs_tree`] and [`after_watches`] check in one call.
 const LOOK_AHEAD: usize = 64;
 
 /// Whether any of the next requests in `input` is answered from the tree. Only the first one is
@@ -178,6 +178,33 @@ pub(crate) fn needs_tree(mut input: &[u8], jute_max_buffer: usize, read_only: bo
         input = &input[FRAME_PREFIX + frame.len()..];
     }
     false
+}
+
+/// What follows the setWatches requests at the front of an input.
+pub(crate) enum AfterWatches {
+    /// More bytes are needed.
+    Incomplete,
+    /// A SASL request at this position.
+    Sasl(Range<usize>),
+    /// Another request, or the requests are too many or longer than `bytes_max` together.
+    Other,
+}
+
+pub(crate) fn after_watches(input: &[u8], bytes_max: usize) -> AfterWatches {
+    let mut start = 0;
+    for _ in 0..LOOK_AHEAD {
+        let request = match next_frame(&input[start..], bytes_max.saturating_sub(start)) {
+            NextFrame::Incomplete => return AfterWatches::Incomplete,
+            NextFrame::Complete(frame) => ClientRequest::parse(frame),
+            NextFrame::BadLength(_) => None,
+        };
+        match request.map(|it| (it.op, start + it.wire_bytes())) {
+            Some((OpCode::SASL, end)) => return AfterWatches::Sasl(start..end),
+            Some((op, end)) if is_set_watches(op) => start = end,
+            _ => break,
+        }
+    }
+    AfterWatches::Other
 }
 
 /// Copies the bodies of queued requests out of one input. Consecutive small ones of one class share

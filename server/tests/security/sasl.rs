@@ -3,7 +3,7 @@
 use crate::digest_md5::{Login, directive};
 use crate::security::access::{Access, OPEN};
 use crate::security::server::{connect, java, refusal, start, start_with_files};
-use harness::wire::{ALL, code, op};
+use harness::wire::{ALL, code, op, xid};
 use harness::{
     Client, Decoder, Encoder, Ensemble, PATIENCE, Reply, is_closed, scratch, wait_until,
 };
@@ -31,7 +31,12 @@ fn send_token(client: &mut Client, token: &str) -> Reply {
 
 /// Returns a client's response to a challenge, and the one that it expects from the server.
 /// Source: RFC 2831.
-fn responses(challenge: &str, user: &str, password: &str) -> (String, String) {
+fn responses(
+    challenge: &str,
+    user: &str,
+    password: &str,
+    authzid: Option<&str>,
+) -> (String, String) {
     let field = |name| directive(challenge, name).unwrap();
     let login = Login {
         user,
@@ -40,11 +45,12 @@ fn responses(challenge: &str, user: &str, password: &str) -> (String, String) {
         nonce: field("nonce"),
         cnonce: "theclients",
         uri: "zookeeper/zk-sasl-md5",
-        authzid: None,
+        authzid,
     };
+    let authzid = authzid.map(|id| format!(",authzid=\"{id}\"")).unwrap_or_default();
     let response = format!(
         "charset=utf-8,username=\"{user}\",realm=\"{}\",nonce=\"{}\",nc=00000001,\
-         cnonce=\"{}\",digest-uri=\"{}\",maxbuf=65536,response={},qop=auth",
+         cnonce=\"{}\",digest-uri=\"{}\",maxbuf=65536,response={},qop=auth{authzid}",
         login.realm,
         login.nonce,
         login.cnonce,
@@ -62,8 +68,18 @@ fn challenge(client: &mut Client) -> String {
 
 /// Logs in and returns the reply. Checks that the server proves that it knows the password.
 pub(crate) fn log_in(client: &mut Client, user: &str, password: &str) -> Reply {
+    log_in_for(client, user, password, None)
+}
+
+/// The same for a client that asks for the identity `authzid`.
+pub(crate) fn log_in_for(
+    client: &mut Client,
+    user: &str,
+    password: &str,
+    authzid: Option<&str>,
+) -> Reply {
     let challenge = challenge(client);
-    let (response, expected) = responses(&challenge, user, password);
+    let (response, expected) = responses(&challenge, user, password, authzid);
     let reply = send_token(client, &response);
     if reply.error == code::OK && reply.body != NULL {
         assert_eq!(Decoder(&reply.body).string().unwrap(), expected);
@@ -108,7 +124,7 @@ fn a_recorded_response_is_refused() {
     let server = start_with_users("");
     let mut alice = connect(&server);
     let first = challenge(&mut alice);
-    let (response, _) = responses(&first, "alice", "her secret");
+    let (response, _) = responses(&first, "alice", "her secret", None);
     assert_eq!(send_token(&mut alice, &response).error, 0);
     let mut mallory = connect(&server);
     assert_ne!(challenge(&mut mallory), first);
@@ -151,6 +167,34 @@ fn if_a_login_is_required_other_requests_before_it_are_refused() {
     let mut alice = connect(&server);
     assert_eq!(log_in(&mut alice, "alice", "her secret").error, 0);
     assert_eq!(alice.create_with_acl("/served", &OPEN), 0);
+}
+
+#[test]
+fn watches_that_arrive_during_a_login_are_restored_after_it() {
+    if java().is_some() {
+        return;
+    }
+    let server = start_with_users("sessionRequireClientSASLAuth=true");
+    let mut owner = connect(&server);
+    log_in(&mut owner, "alice", "her secret");
+    assert_eq!(owner.create_with_acl("/hers", &[(ALL, "sasl", "alice")]), code::OK);
+    let watches = Encoder::default().long(0).strings(&["/hers"]).int(0).int(0).clone();
+    let begin_login = |requests| {
+        let mut client = connect(&server);
+        let (response, _) = responses(&challenge(&mut client), "alice", "her secret", None);
+        for _ in 0..requests {
+            client.send_as(xid::SET_WATCHES, op::SET_WATCHES, &watches.0).unwrap();
+        }
+        (client, response)
+    };
+    let (mut client, response) = begin_login(2);
+    assert_eq!(send_token(&mut client, &response).error, code::OK);
+    for expected in [xid::EVENT, xid::SET_WATCHES].repeat(2) {
+        let reply = client.receive().unwrap();
+        assert_eq!((reply.xid, reply.error), (expected, code::OK));
+    }
+    // The server keeps only a limited number of them.
+    assert_eq!(begin_login(64).0.receive().unwrap().error, code::SASL_REQUIRED);
 }
 
 #[test]

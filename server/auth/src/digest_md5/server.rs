@@ -71,6 +71,12 @@ impl Exchange {
         Exchange { realm, nonce, state: State::New }
     }
 
+    /// Whether the client's next message ends the login.
+    #[must_use]
+    pub fn awaits_response(&self) -> bool {
+        self.state == State::Challenged
+    }
+
     /// Handles a client's message. The content of the first one is ignored.
     ///
     /// # Errors

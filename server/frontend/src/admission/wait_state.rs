@@ -4,6 +4,7 @@ use super::arrivals::Arrivals;
 use crate::connection::Connection;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
@@ -13,6 +14,8 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 /// `Frontend::serve`. Dropping it gives the places up.
 #[derive(Default)]
 pub struct WaitState {
+    /// The position of a request in the remaining input, which the task must move to the front.
+    pub(crate) overtaking: Option<Range<usize>>,
     pub(crate) long_read: PermitSlot,
     pub(crate) large_write: PermitSlot,
     /// The input waits at a request throttle that refuses late requests. The task goes on reading,

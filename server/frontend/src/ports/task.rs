@@ -229,6 +229,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     /// Serves buffered input, and reads that were queued behind a write.
     fn serve_buffered(&mut self) {
         let mut input = mem::take(&mut self.input);
+        if let Some(request) = self.waiting.overtaking.take() {
+            input[..request.end].rotate_left(request.start);
+        }
         let consumed = self.serve(&input);
         input.drain(..consumed);
         if input.is_empty() && input.capacity() > IDLE_CAPACITY {

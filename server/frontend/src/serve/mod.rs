@@ -15,8 +15,8 @@ use crate::load::{LARGE_BYTES, one_request};
 use crate::login;
 use crate::replica::LazyWatches;
 use crate::request::{
-    Class, ClientRequest, NextFrame, RequestBodies, announced_length, class_of_request, needs_tree,
-    next_frame,
+    AfterWatches, Class, ClientRequest, NextFrame, RequestBodies, after_watches, announced_length,
+    class_of_request, is_set_watches, needs_tree, next_frame,
 };
 use crate::serving::Serving;
 use bytes::Bytes;
@@ -131,6 +131,9 @@ impl<'a> Dispatcher<'a> {
         while self.turn.state.is_open()
             && let Some(request) = self.next_request()
         {
+            if is_set_watches(request.op) && self.waits_for_login(waiting)? {
+                break;
+            }
             frontend.check_lease(self.turn.connection, self.turn.state, read_at)?;
             let from = Requester {
                 connection: self.turn.connection,
@@ -146,6 +149,27 @@ impl<'a> Dispatcher<'a> {
             self.turn.received += 1;
         }
         Ok(())
+    }
+
+    /// Whether a setWatches stays in the input until the end of a SASL login arrives, which then
+    /// overtakes it. Rust's `zookeeper-client` sends them in this order, and would lose its watches.
+    #[cold]
+    fn waits_for_login(&self, waiting: &mut WaitState) -> Result<bool, Wait> {
+        let Turn { frontend, connection, state, .. } = &self.turn;
+        if !state.identities.sasl.as_ref().is_some_and(|login| login.awaits_response()) {
+            return Ok(false);
+        }
+        let bytes_max = frontend.config.client.jute_buffer_bytes_max;
+        match after_watches(&self.input[self.consumed..], bytes_max) {
+            AfterWatches::Incomplete if frontend.admission.memory.is_scarce() => Err(Wait::Memory),
+            AfterWatches::Incomplete => Ok(true),
+            AfterWatches::Sasl(position) => {
+                waiting.overtaking = Some(position);
+                connection.wake();
+                Err(Wait::NextTurn)
+            }
+            AfterWatches::Other => Ok(false),
+        }
     }
 
     /// `None` if the next request is incomplete, or if it is invalid and the connection is closed.
