@@ -40,6 +40,7 @@ pub(crate) fn sequence(seed: u64, is_exclusive: bool, is_ensemble: bool) -> Vec<
     Generator {
         rng: Rng::with_seed(seed),
         focus: Focus::Nodes,
+        restores_watches: false,
         is_exclusive,
         is_ensemble,
         connected: [false; SLOTS],
@@ -51,6 +52,9 @@ pub(crate) fn sequence(seed: u64, is_exclusive: bool, is_ensemble: bool) -> Vec<
 struct Generator {
     rng: Rng,
     focus: Focus,
+    /// A sequence has either setWatches or nodes that not everybody may read: Apache's server 3.9.5
+    /// reports their changes (CVE-2026-59739).
+    restores_watches: bool,
     is_exclusive: bool,
     is_ensemble: bool,
     /// Whether each slot is likely to have a connection.
@@ -75,6 +79,7 @@ impl Generator {
         if self.is_ensemble && matches!(self.focus, Focus::Quotas | Focus::Malformed) {
             self.focus = Focus::Sessions;
         }
+        self.restores_watches = self.focus != Focus::Access && self.once_in(2);
         let mut steps = vec![self.open_session(0), self.create_root()];
         if !self.once_in(4) {
             steps.push(self.create_nodes());

@@ -154,7 +154,8 @@ impl Generator {
 
     fn watch(&mut self) -> Request {
         let path = self.path();
-        match self.rng.u8(..12) {
+        let kinds = if self.restores_watches { 14 } else { 10 };
+        match self.rng.u8(..kinds) {
             0..4 => {
                 let op = self.any(&[op::EXISTS, op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2]);
                 read(op, path, 1)

@@ -124,7 +124,7 @@ impl Generator {
 
     pub(super) fn access(&mut self) -> Vec<Field> {
         let special = if self.focus == Focus::Access { 2 } else { 12 };
-        if !self.once_in(special) {
+        if self.restores_watches || !self.once_in(special) {
             return open();
         }
         if !self.is_ensemble && self.once_in(20) {
