@@ -83,6 +83,33 @@ fn alerts_about_archives_disks_and_memory_use_metrics_that_exist() {
 }
 
 #[test]
+fn the_test_of_every_cve_exists() {
+    let page = include_str!("../docs/reference/cves.md");
+    let rows: Vec<_> = page.lines().filter(|line| line.starts_with("| CVE-")).collect();
+    assert!(!rows.is_empty());
+    for row in rows {
+        // A row ends with "`TEST` in `FILE` |".
+        let parts: Vec<_> = row.rsplit('`').collect();
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("server").join(parts[1]);
+        let source = fs::read_to_string(file).expect(row);
+        assert!(source.contains(&format!("fn {}()", parts[3])), "{row}");
+    }
+}
+
+/// GitHub would not show the files that mdBook includes.
+#[test]
+fn the_page_about_logins_shows_the_code_that_is_tested() {
+    let sources = concat!(
+        include_str!("../examples/logins/login.py"),
+        include_str!("../examples/logins/go/main.go"),
+        include_str!("../examples/logins/rust/src/main.rs"),
+    );
+    for block in include_str!("../docs/use/logins.md").split("```").skip(1).step_by(2) {
+        assert!(sources.contains(block.trim_start_matches(char::is_alphabetic)), "{block}");
+    }
+}
+
+#[test]
 fn every_link_leads_somewhere() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut paths =

@@ -18,7 +18,7 @@ use zookeeper_operator::crd::ZooKeeperCluster;
 use zookeeper_operator::objects::{Credentials, Password, trust_store, user_secret, zoo_cfg};
 use zookeeper_operator::spec::{EffectiveCluster, OperatorSettings, RequestedCluster};
 
-fn cluster() -> EffectiveCluster {
+pub(crate) fn cluster() -> EffectiveCluster {
     let resource: ZooKeeperCluster = serde_json::from_value(json!({
         "apiVersion": "zookeeper.ensemble.dev/v1beta1", "kind": "ZooKeeperCluster",
         "metadata": {"name": "demo", "namespace": "default", "uid": "1"},
@@ -41,20 +41,20 @@ fn cluster() -> EffectiveCluster {
     )
 }
 
-/// The authority for clients, and the server's certificate for the loopback interface.
-fn certificates(now: Timestamp) -> CertificateFiles {
+/// The authority for clients, and the server's certificate for `host`.
+pub(crate) fn certificates(host: &str, now: Timestamp) -> CertificateFiles {
     let usage = CertificateUse::Clients;
     let subject = Subject {
         lifetime: SignedDuration::from_hours(24),
         cluster: "default/demo".to_owned(),
-        hosts: [(usage, BTreeSet::from(["127.0.0.1".to_owned()]))].into(),
+        hosts: [(usage, BTreeSet::from([host.to_owned()]))].into(),
     };
     let steps = [Renewal::CreateAuthority(usage), Renewal::Issue(usage)];
     renew(&CertificateFiles::default(), &steps, &subject, now).expect("certificates")
 }
 
 /// The lines about clients in the operator's `zoo.cfg`, with other directories and another port.
-fn client_settings(cluster: &EffectiveCluster, secure_port: u16) -> String {
+pub(crate) fn client_settings(cluster: &EffectiveCluster, secure_port: u16) -> String {
     const PREFIXES: [&str; 6] =
         ["secureClientPort=", "ssl.", "sasl.", "enforce.", "X509", "Digest"];
     let is_wanted = |line: &&str| {
@@ -68,7 +68,12 @@ fn client_settings(cluster: &EffectiveCluster, secure_port: u16) -> String {
 }
 
 /// Writes the Secrets of all users as the kubelet does, and the members' file of passwords.
-fn write_users(cluster: &EffectiveCluster, files: &CertificateFiles, dir: &Path, now: Timestamp) {
+pub(crate) fn write_users(
+    cluster: &EffectiveCluster,
+    files: &CertificateFiles,
+    dir: &Path,
+    now: Timestamp,
+) {
     let authority = files.issuer(CertificateUse::Clients).expect("an authority");
     let trusted = files.trusted(CertificateUse::Clients).concat();
     let connection = vec![("truststore.jks", trust_store(&trusted))];
@@ -100,7 +105,7 @@ fn write_users(cluster: &EffectiveCluster, files: &CertificateFiles, dir: &Path,
 fn apaches_client_logs_in_with_the_certificate_or_the_password_that_the_operator_issues() {
     let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
     let (cluster, now) = (cluster(), Timestamp::now());
-    let files = certificates(now);
+    let files = certificates("127.0.0.1", now);
     let port = free_ports(1)[0];
     let programs = Programs::ours(variable("ZOOKEEPER_SERVER"));
     let config = client_settings(&cluster, port);

@@ -2,6 +2,7 @@
 
 mod crd;
 mod documents;
+mod example_logins;
 mod java_client;
 mod member_report;
 mod pains;

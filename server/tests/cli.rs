@@ -40,7 +40,10 @@ fn member(config: &str) -> (tempfile::TempDir, String) {
 #[test]
 fn the_version_begins_with_that_of_apache_zookeeper() {
     let output = server(&["--version"]);
-    assert!(stdout(&output).starts_with("zookeeper-server 3.9.5-"), "{output:?}");
+    assert_eq!(
+        stdout(&output).trim(),
+        format!("zookeeper-server {}", zk_admin_api::member::VERSION)
+    );
 }
 
 #[test]

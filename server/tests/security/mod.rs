@@ -9,6 +9,7 @@ mod admin;
 mod audit;
 mod certificates;
 mod noninterference;
+mod cves;
 mod sasl;
 mod schemes;
 mod server;

@@ -102,7 +102,7 @@ fn zkcli_commands_read_and_change_nodes() {
         > ls /never"#,
     );
     assert!(script(&ensemble, "stat /a").1.contains("\ndataLength = 10\n"));
-    assert!(script(&ensemble, "version").1.contains("3.9.5"));
+    assert!(script(&ensemble, "version").1.contains(zk_admin_api::member::VERSION));
     assert_fails(script(&ensemble, "\nset -v 7 /a x\ndelete /a"), "line 2: /a: the version");
     assert_fails(script(&ensemble, "deleteall /"), "can't be deleted");
     assert_fails(script(&ensemble, "close\nls /"), "the session is closed");

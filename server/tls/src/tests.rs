@@ -399,7 +399,9 @@ async fn host_verification_requires_a_certificate_for_the_clients_address() {
     params.subject_alt_names = vec![SanType::IpAddress("127.0.0.1".parse().unwrap())];
     let here = files.ca.sign(&params);
     assert_eq!(connect_with_each_protocol(&server, Some(&here)).await, Ok(Some("CN=here".into())));
-    params.subject_alt_names = vec![SanType::IpAddress("127.0.0.2".parse().unwrap())];
+    // A reverse lookup of the client's address would return this name.
+    let name = SanType::DnsName("localhost".try_into().unwrap());
+    params.subject_alt_names = vec![SanType::IpAddress("127.0.0.2".parse().unwrap()), name];
     let elsewhere = files.ca.sign(&params);
     for protocol in BOTH {
         let (near, far) = duplex(64 << 10);

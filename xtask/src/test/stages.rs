@@ -31,6 +31,7 @@ const MERGE: &str = "test(/^objects::merge::kubectl_tests::/)";
 const E2E: &str = "package(e2e)";
 /// Its cases run Cargo, which must not inherit the variables that nextest sets.
 const APPLICATIONS: &str = "package(applications)";
+const LOGINS: &str = "test(/^example_logins::/)";
 /// The first reads files that the repository does not have, and the second is a benchmark.
 const BY_HAND: &str = "test(=java_tree::other_recordings_match_java_byte_for_byte) | test(=reconcile::fleet::benchmark)";
 
@@ -112,6 +113,7 @@ impl Session<'_> {
                     MERGE,
                     E2E,
                     APPLICATIONS,
+                    LOGINS,
                     BY_HAND,
                 ];
                 let mut tests = self.java_tests(&format!("not ({})", others.join(" | ")))?;
@@ -136,7 +138,10 @@ impl Session<'_> {
             }
             Stage::Histories => run(self.histories(log)?),
             Stage::Suites => self.suites(log),
-            Stage::Applications => self.applications(log),
+            Stage::Applications => {
+                self.applications(log)?;
+                run(self.example_logins(log)?)
+            }
             Stage::Instructions => self.run_xtask(&["instructions", "--check"], log),
             Stage::Fuzz if self.form == Form::Long => {
                 self.run_xtask(&["fuzz", "--seconds=300"], log)
@@ -316,6 +321,23 @@ impl Session<'_> {
             .env("EXAMPLE_COMMANDS", commands.join("\n"))
             .env("CARGO_TARGET_DIR", target);
         command::run_logged(&mut tests, log)
+    }
+
+    fn example_logins(&self, log: &Path) -> Result<Command> {
+        self.ensure_installed(&[GO])?;
+        let sources = self.project.root.join("examples/logins");
+        let target = pages::build_directory(self.project);
+        let mut go = command::go(&sources.join("go"), &["build", "-o"]);
+        command::run_logged(go.arg(target.join("go-login")), log)?;
+        let mut rust = self.cargo(&["build", "--locked", "--manifest-path"]);
+        rust.arg(sources.join("rust/Cargo.toml")).env("CARGO_TARGET_DIR", &target);
+        command::run_logged(&mut rust, log)?;
+        let mut tests = self.ignored_tests(LOGINS)?;
+        tests
+            .env("LOGIN_PYTHON", python::create_environment(self.project, self.progress)?)
+            .env("LOGIN_GO", target.join("go-login"))
+            .env("LOGIN_RUST", target.join("debug/login"));
+        Ok(tests)
     }
 
     /// Runs a command `up` for a new cluster, and checks the ensemble as the README does.
