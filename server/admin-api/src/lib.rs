@@ -19,7 +19,7 @@
 //!
 //! let page = r#"{
 //!     "serverId": 2, "state": "following", "role": "participant", "serving": true,
-//!     "version": "3.9.6-0.1.0", "lastZxid": "0x100000007", "configVersion": "0x100000000",
+//!     "version": "3.9.7-0.1.0", "lastZxid": "0x100000007", "configVersion": "0x100000000",
 //!     "plaintextClients": 0, "peerTls": "required", "certificates": {}, "ofALaterBuild": 1
 //! }"#;
 //! let report: MemberReport = serde_json::from_str(page)?;

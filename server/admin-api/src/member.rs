@@ -18,7 +18,7 @@ use zk_protocol::server_list::Role;
 
 /// The Apache ZooKeeper release whose security fixes this build has (`docs/reference/cves.md`), then its
 /// own version.
-pub const VERSION: &str = concat!("3.9.6-", env!("CARGO_PKG_VERSION"));
+pub const VERSION: &str = concat!("3.9.7-", env!("CARGO_PKG_VERSION"));
 
 /// The body of `GET /member`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -216,7 +216,7 @@ mod tests {
     fn required_fields() -> Value {
         json!({
             "serverId": 1, "state": "looking", "role": "participant", "serving": false,
-            "version": "3.9.6-0.1.0", "lastZxid": "0xffffffffffffffff", "configVersion": "0x0",
+            "version": "3.9.7-0.1.0", "lastZxid": "0xffffffffffffffff", "configVersion": "0x0",
             "plaintextClients": 0, "peerTls": "off", "certificates": {},
         })
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use zk_config::AdminConfig;
 use zookeeper_server::admin::{AdminContext, AdminServer, Certificates};
 
-const VERSION: &str = concat!("3.9.6-", env!("CARGO_PKG_VERSION"));
+const VERSION: &str = concat!("3.9.7-", env!("CARGO_PKG_VERSION"));
 
 #[test]
 fn four_letter_words_are_answered_as_by_java() {
