@@ -161,6 +161,7 @@ impl Writer {
             }
             Action::ChangeCertificates(change) => self.change_certificates(cluster, change).await,
             Action::IssueCredentials(change) => self.issue_credentials(cluster, change).await,
+            Action::RefreshUsers(refresh) => self.refresh_users(&cluster.namespace, refresh).await,
             Action::Apply(objects) => self.write_objects(cluster, objects).await,
             Action::PatchSource(patches) => self.patch_source(&cluster.namespace, patches).await,
             Action::PadHistory(ip) => {
@@ -541,10 +542,9 @@ pub(crate) fn issue_credentials(
 ) -> Result<Credentials, ApplyError> {
     let issuer = files.issuer(CertificateUse::Clients);
     let lifetime = cluster.certificate_lifetime;
-    Ok(Credentials {
-        password: password.map_or_else(generate_password, Ok)?,
-        identity: issuer.map(|issuer| issue_for_user(issuer, name, now, lifetime)).transpose()?,
-    })
+    let password = password.map_or_else(generate_password, Ok)?;
+    let issue = |issuer| issue_for_user(issuer, name, &password.0, now, lifetime);
+    Ok(Credentials { identity: issuer.map(issue).transpose()?, password })
 }
 
 fn generate_password() -> Result<Password, ApplyError> {

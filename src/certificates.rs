@@ -20,6 +20,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 use x509_parser::time::ASN1Time;
+use zk_auth::serial;
 
 /// How long an authority is valid.
 pub(crate) const AUTHORITY_LIFETIME: SignedDuration = SignedDuration::from_hours(3 * 365 * 24);
@@ -150,6 +151,8 @@ pub struct Subject {
 pub struct CertificateFacts {
     /// The SHA-256 hash in hexadecimal, as members report it.
     pub fingerprint: String,
+    /// The serial number.
+    pub serial: Vec<u8>,
     /// The subject's name.
     pub subject: String,
     /// The issuer's name.
@@ -173,6 +176,7 @@ impl CertificateFacts {
         let names = names.iter().flat_map(|names| &names.value.general_names);
         Some(Self {
             fingerprint: fingerprint(&der),
+            serial: certificate.raw_serial().to_vec(),
             subject: certificate.subject().to_string(),
             issuer: certificate.issuer().to_string(),
             issued: time(validity.not_before.timestamp() + CLOCK_SKEW.as_secs())?,
@@ -321,17 +325,22 @@ pub fn issue_for_operator(issuer: &str, now: Timestamp) -> Result<String, rcgen:
 }
 
 /// Issues a certificate by which members know a user. It names no host, and is not valid for
-/// servers: a user named like a host could otherwise pretend to be it.
+/// servers: a user named like a host could otherwise pretend to be it. Members accept it only while
+/// the user has this password.
 ///
 /// # Errors
 /// The stored key is damaged, or there is no source of randomness.
 pub fn issue_for_user(
     issuer: &str,
     name: &str,
+    password: &str,
     now: Timestamp,
     lifetime: SignedDuration,
 ) -> Result<String, rcgen::Error> {
+    let mut salt = serial::Salt::default();
+    getrandom::fill(&mut salt).map_err(|_| rcgen::Error::RingUnspecified)?;
     let mut params = params(name.to_owned(), now, lifetime);
+    params.serial_number = Some(serial::for_password(password, salt).into());
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     sign(issuer, params)
 }

@@ -79,13 +79,11 @@ pub(crate) fn write_users(
     let connection = vec![("truststore.jks", trust_store(&trusted))];
     let mut passwords = String::new();
     for user in &cluster.users {
-        let credentials = Credentials {
-            password: Password(format!("{}'s \\ \"secret\"", user.name)),
-            identity: Some(
-                issue_for_user(authority, &user.name, now, cluster.certificate_lifetime)
-                    .expect("a certificate"),
-            ),
-        };
+        let password = format!("{}'s \\ \"secret\"", user.name);
+        let identity =
+            issue_for_user(authority, &user.name, &password, now, cluster.certificate_lifetime);
+        let identity = Some(identity.expect("a certificate"));
+        let credentials = Credentials { password: Password(password), identity };
         let password = credentials.password.0.replace('\\', r"\\");
         passwords += &format!("{}={password}\n", user.name);
         let secret = user_secret(cluster, user, &connection, &credentials);

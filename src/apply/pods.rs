@@ -1,14 +1,17 @@
-//! Creates a member's next pod and its claims: in dry runs, and rarely for real.
+//! Creates a member's next pod and its claims: in dry runs, and rarely for real. Annotates pods.
 
-use super::{ApplyError, WriteOutcome, Writer, write_error, write_outcome};
+use super::{ApplyError, WriteOutcome, Writer, patch_params, write_error, write_outcome};
+use crate::crd::names::ANNOTATION_USERS_VERSION;
 use crate::plan::admission::{NextPod, exceeded_quota};
+use crate::plan::users::UsersRefresh;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, ResourceQuota};
 use k8s_openapi::api::storage::v1::StorageClass;
-use kube::api::{Api, ListParams, PostParams};
+use kube::api::{Api, ListParams, Patch, PostParams};
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 use std::fmt::Debug;
 
 /// Why the API server would not create the object. It finds an existing one of that name only after
@@ -34,6 +37,27 @@ where
 }
 
 impl Writer {
+    /// Annotates the pods with the version of the users' file.
+    pub(super) async fn refresh_users(
+        &self,
+        namespace: &str,
+        refresh: &UsersRefresh,
+    ) -> Result<WriteOutcome, ApplyError> {
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
+        let annotated = async {
+            for (name, resource_version) in &refresh.pods {
+                let patch = json!({"metadata": {
+                    "resourceVersion": resource_version,
+                    "annotations": {ANNOTATION_USERS_VERSION: refresh.version.to_string()},
+                }});
+                pods.patch(name, &patch_params(), &Patch::Merge(patch)).await?;
+            }
+            Ok(())
+        };
+        let what = format!("annotate the members' pods in {namespace}");
+        write_outcome(annotated.await).map_err(write_error(what))
+    }
+
     /// Creates the claims, and the pod unless it exists.
     pub(super) async fn create_pod(
         &self,

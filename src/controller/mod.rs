@@ -2,6 +2,7 @@
 
 mod backups;
 mod idle;
+mod logins;
 mod pravega;
 mod queue;
 mod shared_users;
@@ -581,6 +582,7 @@ fn requeue_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
         Action::Apply(_)
         | Action::ChangeCertificates(_)
         | Action::IssueCredentials(_)
+        | Action::RefreshUsers(_)
         | Action::PatchSource(_)
         | Action::PadHistory(_)
         | Action::ChangeClaims(_)

@@ -129,6 +129,9 @@ impl Operator {
             self.mark_changed(ObjectRef::from_obj(cluster));
             return Err(waiting("the members do not know the login yet"));
         }
+        if !self.is_login_in_effect(resource, grant.cluster, &observed, &leader.tls).await {
+            return Err(waiting("not all members have read the login yet"));
+        }
         Ok(grant)
     }
 }

@@ -20,6 +20,8 @@ pub const LABEL_SERVES: &str = "zookeeper.ensemble.dev/serves";
 
 /// On a pod template: the archive that the server writes.
 pub const ANNOTATION_DESTINATION: &str = "zookeeper.ensemble.dev/backup-destination";
+/// On a pod: the version of the users' file that its kubelet is to mount.
+pub const ANNOTATION_USERS_VERSION: &str = "zookeeper.ensemble.dev/users-version";
 /// On a pod template: the hash of the server's zoo.cfg.
 pub const ANNOTATION_CONFIG_HASH: &str = "zookeeper.ensemble.dev/config-hash";
 /// On the template of pods or volume claims: its hash without this annotation.

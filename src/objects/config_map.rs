@@ -126,7 +126,7 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
         &format!("{AUTH_DIRECTORY}/{DIGEST_FILE}"),
     );
     if cluster.has_users_file() {
-        // Members read this file at every login, so a new password does not change zoo.cfg.
+        // Members read this file every second, so a new password does not change zoo.cfg.
         line("sasl.usersFile", &format!("{AUTH_DIRECTORY}/{USERS_FILE}"));
     }
     let has_quota_key = cluster.config.keys().any(|key| key.starts_with("enforceQuota"));
@@ -166,7 +166,7 @@ fn tls_settings(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt:
     }
     // Clients may present a certificate, but need none: users can log in with a password.
     line("ssl.clientAuth", &"want");
-    // A removed user's certificate is useless before it expires.
+    // A certificate is revoked with its user's password.
     line("X509AuthenticationProvider.usersOnly", &true);
     for (usage, prefix) in
         [(CertificateUse::Clients, "ssl"), (CertificateUse::Members, "ssl.quorum")]

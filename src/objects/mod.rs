@@ -32,7 +32,7 @@ pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH};
 pub(crate) use rendered::RenderedConfig;
 pub(crate) use secrets::{
     ADOPTION_FILE, adoption_secret, connection_entries, is_known_login, known_users,
-    superuser_secret,
+    superuser_secret, users_version,
 };
 pub use secrets::{ConnectionEntries, Password, text_files};
 pub(crate) use services::expand_placeholders;
@@ -57,7 +57,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
 use kube::core::{ApiResource, GroupVersionKind};
 use serde::Serialize;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use zk_protocol::server_list::Role;
 
 /// The objects that a cluster may own, in the order of writing.
@@ -295,6 +295,8 @@ pub(crate) struct BuildContext<'a> {
     pub password: Option<&'a Password>,
     /// The known passwords of users, by name.
     pub users: BTreeMap<&'a str, &'a Password>,
+    /// The users who must not keep their last password.
+    pub revoked_users: BTreeSet<&'a str>,
     /// The members' existing Secret. It provides passwords that cannot be read elsewhere.
     pub current_auth_secret: Option<&'a Secret>,
     /// The certificates that clients trust, in PEM.

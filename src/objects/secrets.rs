@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::Secret;
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use zk_auth::users::{VERSION_PREFIX, file_version};
 
 /// The file in the members' Secret with the superuser's digest.
 pub(super) const DIGEST_FILE: &str = "superDigest";
@@ -99,10 +100,11 @@ fn login_line(user: &str, password: &Password) -> String {
 /// text (RFC 2831, 2.1.2.1). A password that cannot be read keeps its last value.
 fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
     let current = current_file(context, USERS_FILE).unwrap_or_default();
-    let mut text = String::from("# Written by the operator from spec.auth.users.\n");
+    let mut text = String::new();
     for user in &cluster.users {
         let line = match context.users.get(user.name.as_str()) {
             Some(password) => Some(login_line(&user.name, password)),
+            None if context.revoked_users.contains(user.name.as_str()) => None,
             None => current
                 .lines()
                 .find(|line| line.starts_with(&format!("{}=", user.name)))
@@ -113,7 +115,14 @@ fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
             text.push('\n');
         }
     }
-    text
+    let has_changed = current.split_once('\n').is_none_or(|(_, logins)| logins != text);
+    let version = file_version(current.as_bytes()).unwrap_or(0).wrapping_add(has_changed.into());
+    format!("{VERSION_PREFIX}{version}\n{text}")
+}
+
+/// The version of the users' file. It counts the changes, because a hash would help to guess passwords.
+pub(crate) fn users_version(auth_secret: &Secret) -> Option<u64> {
+    file_version(secret_file(auth_secret, USERS_FILE)?.as_bytes())
 }
 
 /// The Secret with the generated password of the superuser.

@@ -2,7 +2,7 @@
 
 use crate::crd::names::{
     ANNOTATION_CONFIG_HASH, ANNOTATION_DESTINATION, ANNOTATION_RESTART_POD,
-    ANNOTATION_TEMPLATE_HASH, LABEL_REVISION, SERVER_CONTAINER,
+    ANNOTATION_TEMPLATE_HASH, ANNOTATION_USERS_VERSION, LABEL_REVISION, SERVER_CONTAINER,
 };
 use crate::objects::INIT_CONTAINER;
 use crate::plan::admission::pod_usage;
@@ -58,6 +58,7 @@ pub(super) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
         revision: pod.labels().get(LABEL_REVISION).cloned(),
         config_hash: annotation(ANNOTATION_CONFIG_HASH),
         template_hash: annotation(ANNOTATION_TEMPLATE_HASH),
+        users_version: annotation(ANNOTATION_USERS_VERSION).and_then(|text| text.parse().ok()),
         restart_requested: annotation(ANNOTATION_RESTART_POD).is_some(),
         created,
         terminating: pod.metadata.deletion_timestamp.is_some(),

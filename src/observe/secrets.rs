@@ -43,14 +43,15 @@ pub(crate) async fn read_secrets(
         let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
         let secret = match secrets.get_opt(name).await {
             // The user keeps its last password. Another team must not stop the cluster's reconciliation.
-            Err(_) if !is_required((namespace, name)) => None,
+            Err(_) if !is_required((namespace, name)) => return Ok(None),
             secret => secret.map_err(read_error(format!("the Secret {namespace}/{name}")))?,
         };
-        Ok::<_, ObserveError>(((namespace, name), secret))
+        Ok::<_, ObserveError>(Some(((namespace, name), secret)))
     }))
     .await?;
+    let readable: BTreeSet<(&str, &str)> = read.iter().flatten().map(|(name, _)| *name).collect();
     let found: BTreeMap<(&str, &str), Secret> =
-        read.into_iter().filter_map(|(name, secret)| Some((name, secret?))).collect();
+        read.into_iter().flatten().filter_map(|(name, secret)| Some((name, secret?))).collect();
     let password = |secret: (&str, &str), key: &str, check: fn(&[u8]) -> UserPassword| {
         let value = found.get(&secret).and_then(|secret| secret.data.as_ref()?.get(key));
         value.map_or(UserPassword::Missing, |value| check(&value.0))
@@ -59,13 +60,13 @@ pub(crate) async fn read_secrets(
         |unusable| SuperuserPassword::Unavailable { secret: superuser.clone(), unusable };
     let password_of_user = |user: &ValidUser| {
         let check = match &user.source {
-            PasswordSource::Shared(owner) => {
-                let secret = found.get(&user.secret());
-                if !secret.is_some_and(|secret| is_owned_by(&secret.metadata, owner.as_deref())) {
-                    return UserPassword::Missing;
+            PasswordSource::Shared(Some(owner)) if readable.contains(&user.secret()) => {
+                if !found.get(&user.secret()).is_some_and(|it| is_owned_by(&it.metadata, owner)) {
+                    return UserPassword::NotGenerated;
                 }
                 check_shared_password
             }
+            PasswordSource::Shared(_) => return UserPassword::Missing,
             PasswordSource::Named | PasswordSource::Generated => check_password,
         };
         let value = password(user.secret(), &user.key, check);
@@ -117,9 +118,8 @@ pub(crate) async fn read_secrets(
 }
 
 /// Whether the object belongs to the owner with this UID.
-fn is_owned_by(object: &ObjectMeta, owner: Option<&str>) -> bool {
-    let mut owners = object.owner_references.iter().flatten();
-    owner.is_some_and(|uid| owners.any(|owner| owner.uid == uid))
+fn is_owned_by(object: &ObjectMeta, uid: &str) -> bool {
+    object.owner_references.iter().flatten().any(|owner| owner.uid == uid)
 }
 
 /// Why the operator does not use a Secret that has the name of a user's.

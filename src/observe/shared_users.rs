@@ -169,9 +169,12 @@ pub(crate) async fn observe_access(
             .iter()
             .map(|pod| pod.annotations().get(ANNOTATION_CONFIG_HASH).cloned())
             .collect(),
+        addresses: pods
+            .into_iter()
+            .filter_map(|pod| Some((pod.name_any(), pod.status?.pod_ip?)))
+            .collect(),
     };
-    let pod = pods.into_iter().find(|pod| pod.name_any() == leader);
-    let ip = pod.and_then(|pod| pod.status?.pod_ip);
+    let ip = access.addresses.get(leader).cloned();
     let leader = ip.map(|ip| LeaderAccess { ip, tls, superuser: passwords.superuser });
     Ok((access, leader))
 }

@@ -77,6 +77,8 @@ pub(crate) enum Action {
     ChangeCertificates(CertificateChange),
     /// Issue passwords and certificates for users.
     IssueCredentials(CredentialChange),
+    /// Make the kubelets mount the newest file of users.
+    RefreshUsers(users::UsersRefresh),
     /// Create, update or delete these objects.
     Apply(Vec<DesiredObject>),
     /// Change objects of an adoption's source.
@@ -487,6 +489,8 @@ fn remaining_step(
         Action::Wait(Waiting::Members(missing))
     } else if !plan.stale.is_empty() {
         Action::Wait(Waiting::Rollout)
+    } else if let Some(action) = users::refresh(observed, &plan.roster) {
+        action
     } else if !outdated.is_empty() {
         Action::Wait(Waiting::Settings(outdated))
     } else if !lagging.is_empty() {
@@ -624,6 +628,7 @@ fn build_context<'a>(
             .iter()
             .filter_map(|(name, password)| Some((name.as_str(), password.known()?)))
             .collect(),
+        revoked_users: users::revoked(observed),
         current_auth_secret: observed.objects.auth_secret.as_ref(),
         client_authorities: certificates::client_authorities(observed),
         client_addresses: plan.client_addresses.clone(),

@@ -292,6 +292,8 @@ pub(crate) struct PodView {
     pub config_hash: Option<String>,
     /// The hash of the pod's template.
     pub template_hash: Option<String>,
+    /// The version of the users' file in the pod's annotation.
+    pub users_version: Option<u64>,
     /// Whether an annotation requests this pod's restart.
     pub restart_requested: bool,
     /// metadata.creationTimestamp.

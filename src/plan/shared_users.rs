@@ -17,7 +17,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Bounds the file that the members read at each login, and the Secret that contains it. All
+/// Bounds the members' file of users, and the Secret that contains it. All
 /// namespaces get an equal share. Users who have a login keep it when the share becomes smaller.
 const SHARED_USERS_MAX: usize = 300;
 
@@ -229,17 +229,18 @@ pub(crate) struct ObservedAccess {
     pub password: UserPassword,
     /// The hash of the zoo.cfg that each member runs with.
     pub config_hashes: Vec<Option<String>>,
+    /// The IP address of each pod, by its name.
+    pub addresses: BTreeMap<String, String>,
 }
 
 impl ObservedAccess {
     /// The credentials in the user's Secret. None if they are missing or have to be renewed.
     pub(crate) fn credentials(&self, cluster: &ValidCluster) -> Option<Credentials> {
         let secret = self.secret.as_ref();
-        (!needs_certificate(cluster, secret, &self.objects.certificates, self.now)).then_some(())?;
-        Some(Credentials {
-            password: self.password.known()?.clone(),
-            identity: secret.and_then(user_identity),
-        })
+        let password = self.password.known()?;
+        (!needs_certificate(cluster, secret, password, &self.objects.certificates, self.now)).then(
+            || Credentials { password: password.clone(), identity: secret.and_then(user_identity) },
+        )
     }
 }
 

@@ -1,15 +1,17 @@
 //! Decides which passwords and certificates users get, and when.
 
-use super::drift;
 use super::observed::{Observed, UserPassword};
+use super::{Action, Roster, Waiting, drift};
 use crate::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
 use crate::objects::{
     BuildContext, ConnectionEntries, Credentials, DesiredObject, Kind, ObjectVersion, Password,
-    connection_entries, user_identity, user_secret,
+    connection_entries, user_identity, user_secret, users_version,
 };
 use crate::spec::{EffectiveCluster, PasswordSource, ValidCluster, ValidUser};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+use zk_auth::serial;
 
 /// Passwords and certificates to issue.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,10 +50,12 @@ impl CredentialChange {
     }
 }
 
-/// Whether the certificate in a user's Secret is missing, old, or from a former authority.
+/// Whether the certificate in a user's Secret is missing, old, from a former authority, or for
+/// another password.
 pub(super) fn needs_certificate(
     cluster: &ValidCluster,
     secret: Option<&Secret>,
+    password: &Password,
     files: &CertificateFiles,
     now: Timestamp,
 ) -> bool {
@@ -60,6 +64,7 @@ pub(super) fn needs_certificate(
     let certificate = identity.and_then(|identity| CertificateFacts::of(&identity));
     let is_current = |issuer: &CertificateFacts, certificate: &CertificateFacts| {
         certificate.issuer == issuer.subject
+            && serial::matches(&certificate.serial, &password.0) == Some(true)
             && !certificate.needs_renewal(cluster.certificate_lifetime, now)
     };
     issuer.is_some_and(|issuer| !certificate.is_some_and(|own| is_current(&issuer, &own)))
@@ -79,12 +84,13 @@ pub(super) fn due(
             UserPassword::NotGenerated => None,
             UserPassword::Missing | UserPassword::Unusable(_) => return None,
         };
-        (password.is_none() || needs_certificate(cluster, secret, files, observed.now)).then(|| {
-            UserWithoutCredentials {
-                user: user.clone(),
-                password,
-                existing: secret.map(|secret| ObjectVersion::of(&secret.metadata)),
-            }
+        let is_due = password
+            .as_ref()
+            .is_none_or(|it| needs_certificate(cluster, secret, it, files, observed.now));
+        is_due.then(|| UserWithoutCredentials {
+            user: user.clone(),
+            password,
+            existing: secret.map(|secret| ObjectVersion::of(&secret.metadata)),
         })
     };
     let users: Vec<_> = cluster
@@ -133,4 +139,41 @@ pub(super) fn secrets_to_write(
         differs.then_some(desired)
     };
     observed.secrets.generated.iter().filter_map(desired).collect()
+}
+
+/// The users whose Secret the operator has to create. Their last password is revoked even if that fails.
+pub(super) fn revoked(observed: &Observed) -> BTreeSet<&str> {
+    let users = observed.secrets.users.iter();
+    users
+        .filter(|(_, it)| **it == UserPassword::NotGenerated)
+        .map(|(name, _)| name.as_str())
+        .collect()
+}
+
+/// Pods to annotate. A kubelet updates mounted Secrets when their pod changes, and otherwise only
+/// every minute or two.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct UsersRefresh {
+    /// The version of the users' file.
+    pub version: u64,
+    /// The resourceVersion of each pod, by its name.
+    pub pods: BTreeMap<String, String>,
+}
+
+/// The next step while members report an outdated file of users.
+pub(super) fn refresh(observed: &Observed, roster: &Roster) -> Option<Action> {
+    let version = users_version(observed.objects.auth_secret.as_ref()?)?;
+    let outdated = roster.members.iter().filter(|member| {
+        observed.report(member.id).is_some_and(|report| report.users_version != Some(version))
+    });
+    let outdated: Vec<String> = outdated.map(|member| member.pod.clone()).collect();
+    let pods = observed.pods.iter();
+    let pods: BTreeMap<_, _> = pods
+        .filter(|(name, pod)| outdated.contains(name) && pod.users_version != Some(version))
+        .map(|(name, pod)| (name.clone(), pod.resource_version.clone()))
+        .collect();
+    if !pods.is_empty() {
+        return Some(Action::RefreshUsers(UsersRefresh { version, pods }));
+    }
+    (!outdated.is_empty()).then_some(Action::Wait(Waiting::Settings(outdated)))
 }

@@ -1,5 +1,6 @@
 //! ZooKeeperUsers: logins for other namespaces.
 
+use crate::reconcile::fake_api::pod_path;
 use crate::reconcile::test_cluster::TestCluster;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -219,6 +220,44 @@ async fn a_recreated_user_waits_until_the_former_secret_is_deleted() {
 }
 
 #[tokio::test]
+async fn a_deleted_secret_or_a_recreated_user_revokes_the_password_before_there_is_a_new_one() {
+    for is_recreated in [false, true] {
+        let mut cluster = shared_cluster().await;
+        provide_login(&mut cluster).await;
+        if is_recreated {
+            create_user(&cluster, "orders");
+        } else {
+            cluster.state().objects.remove(SECRET);
+        }
+        let version = cluster.resource().metadata.resource_version;
+        cluster.settle_ready().await;
+        assert!(!cluster.secret("demo-auth", "users").contains("team-a"));
+        assert_ne!(cluster.resource().metadata.resource_version, version, "it triggers the user");
+    }
+}
+
+#[tokio::test]
+async fn a_user_becomes_ready_once_every_member_has_read_its_login() {
+    let mut cluster = shared_cluster().await;
+    cluster.state().old_users_versions.insert(1, 1);
+    reconcile_user(&cluster).await;
+    cluster.run(4).await;
+    assert!(has_login(&cluster) && !cluster.is_true("Ready"));
+    assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
+    let annotations = &cluster.object(&pod_path(0))["metadata"]["annotations"];
+    assert_eq!(annotations["zookeeper.ensemble.dev/users-version"], "2");
+    cluster.state().old_users_versions.clear();
+    cluster.settle_ready().await;
+    assert_eq!(reconcile_user(&cluster).await.0, "LoginAvailable");
+    // The logins of others do not interrupt it.
+    cluster.state().old_users_versions.insert(1, 2);
+    reconcile(&cluster, &create_user(&cluster, "other")).await;
+    cluster.run(4).await;
+    assert_eq!(reconcile_user(&cluster).await.0, "LoginAvailable");
+    cluster.assert_restarts(0);
+}
+
+#[tokio::test]
 async fn a_reference_that_is_no_name_never_reaches_the_api_server() {
     for field in ["name", "namespace"] {
         let cluster = shared_cluster().await;
@@ -275,7 +314,7 @@ async fn a_user_that_takes_over_its_secret_escapes_neither_a_quota_nor_its_delet
         cluster.settle_ready().await;
         assert_eq!(reconcile_user(&cluster).await.0, "SecretExists");
         let nodes_max = cluster.state().user_nodes[PATH].nodes_max;
-        assert!(has_login(&cluster));
+        assert_eq!(has_login(&cluster), field == "managedFields");
         cluster.state().objects.remove(USER);
         cluster.settle_ready().await;
         assert_eq!((nodes_max, has_login(&cluster)), (Some(5), false));

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
+use zk_auth::serial;
 use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
 
 const SECRET: &str = "demo-user-alice";
@@ -75,7 +76,22 @@ async fn credentials_are_renewed_and_replaced_without_a_restart() {
     assert!(!replaced.is_empty() && replaced != password);
     let users = cluster.secret("demo-auth", "users");
     assert!(users.contains(&replaced) && !users.contains(&password));
+    for old in [first, renewed] {
+        assert_eq!(serial::matches(&old.serial, &password), Some(true));
+        assert_eq!(serial::matches(&old.serial, &replaced), Some(false));
+    }
+    assert_eq!(serial::matches(&certificate(&cluster).serial, &replaced), Some(true));
     cluster.assert_restarts(0);
+}
+
+#[tokio::test]
+async fn an_edited_password_gets_a_new_certificate() {
+    let mut cluster = with_alice().await;
+    cluster.edit_object(&path("secrets", SECRET), |secret| {
+        secret["data"]["password"] = json!(STANDARD.encode("edited"));
+    });
+    cluster.settle_ready().await;
+    assert_eq!(serial::matches(&certificate(&cluster).serial, "edited"), Some(true));
 }
 
 #[tokio::test]

@@ -71,6 +71,8 @@ pub struct MemberReport {
     /// What it has applied from its zoo.cfg.
     #[serde(default)]
     pub settings: SettingsReport,
+    /// The version of the `sasl.usersFile` in effect, if its first line is `# version N`.
+    pub users_version: Option<u64>,
     /// The passwords that new sessions get.
     #[serde(default)]
     pub session_passwords: OrUnknown<SessionPasswordMode>,
@@ -267,7 +269,7 @@ mod tests {
             },
             "memory": {"usedBytes": 1, "limitBytes": 2, "low": false, "refusingWrites": false},
             "settings": {"live": {"maxClientCnxns": "60"}, "problem": null},
-            "archive": archive, "peerTls": "used",
+            "archive": archive, "peerTls": "used", "usersVersion": 3,
             "certificates": {
                 "clients": null,
                 "members": {"subject": "CN=a", "fingerprint": "0a", "starts": 1, "expires": 2, "trusted": ["0b"]},

@@ -4,6 +4,17 @@ use std::collections::BTreeMap;
 use std::fmt;
 use zk_protocol::properties;
 
+/// A file of users may begin with this text and a number. Members report the number, so that the
+/// file's author knows when a change is in effect.
+pub const VERSION_PREFIX: &str = "# version ";
+
+/// The number after [`VERSION_PREFIX`].
+#[must_use]
+pub fn file_version(file: &[u8]) -> Option<u64> {
+    let line = file.split(|byte| *byte == b'\n').next()?;
+    str::from_utf8(line).ok()?.strip_prefix(VERSION_PREFIX)?.parse().ok()
+}
+
 /// Users with their plain-text passwords, because DIGEST-MD5 hashes them together with the realm.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Users {

@@ -20,8 +20,8 @@ section! {
         /// The superuser of the scheme `digest`: `super:` and the hash of its password.
         super_digest: Option<String> =
             text("DigestAuthenticationProvider.superDigest", "").optional();
-        /// File that contains the same. The server reads it at each login, so that a new password
-        /// needs no restart.
+        /// File that contains the same. The server reads it every second. A new password disconnects
+        /// the clients of the old one.
         super_digest_file: Option<PathBuf> =
             path("DigestAuthenticationProvider.superDigestFile").optional().only_here();
         /// Offers the scheme `digest`.
@@ -39,15 +39,16 @@ section! {
         /// Name in the certificate of a superuser.
         x509_super_user: Option<String> =
             text("X509AuthenticationProvider.superUser", "").optional();
-        /// Accepts a certificate as an identity only if its subject is `CN=` and the name of a user
-        /// who can log in by SASL. So a removed user's certificate is useless before it expires.
+        /// Accepts a client's certificate only if its subject is `CN=` and the name of a user who can
+        /// log in by SASL. A certificate from the operator is valid only until that user's password
+        /// changes. Other certificates close the connection.
         x509_users_only: bool = flag("X509AuthenticationProvider.usersOnly", false).only_here();
         /// Whether access control lists may use the scheme `sasl`.
         sasl_enabled: bool = computed(false);
         /// Users who can log in by SASL. `None`: SASL is off.
         sasl_users: Option<Users> = computed(None);
-        /// File with more users, a `NAME=PASSWORD` on each line. The server reads it at each login,
-        /// so that a new password needs no restart.
+        /// File with more users, a `NAME=PASSWORD` on each line. The server reads it every second,
+        /// and disconnects the clients of users who were removed or have a new password.
         sasl_users_file: Option<PathBuf> = path("sasl.usersFile").not_empty().optional().only_here();
         /// Users of SASL who are superusers.
         sasl_super_users: Vec<String> = computed(Vec::new());
@@ -56,6 +57,10 @@ section! {
         enforced_schemes: Option<Vec<String>> = computed(None);
         /// Serves clients whose SASL login failed, without an identity.
         allow_sasl_failed_clients: bool = flag("allowSaslFailedClients", false);
+        /// Failed logins and new `digest` credentials that an address may send each second, after a
+        /// burst of ten times as many. Its further logins and connections wait. 0: no limit.
+        failed_logins_per_second: u32 =
+            number("failedLoginsPerSecond", 0, 1_000_000, 20).only_here();
         /// Bytes that the identities of one connection may take.
         identity_bytes_max: usize =
             number("identityMaxBytes", 1024, 1 << 30, 16 << 10).only_here();

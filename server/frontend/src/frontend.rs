@@ -9,6 +9,7 @@ use crate::consensus::{Consensus, WriteRequest};
 use crate::journal::Journal;
 use crate::load::LoadMeter;
 use crate::log_limit::LogLimits;
+use crate::login::Logins;
 use crate::replica::Replica;
 use crate::serving::Serving;
 use crate::session_ids::SessionIds;
@@ -54,6 +55,8 @@ pub struct Frontend {
     pub connections: Connections,
     /// The limits for clients.
     pub admission: Admission,
+    /// The passwords, and the limit on guessing them.
+    pub logins: Logins,
     /// The ids of new sessions.
     pub session_ids: SessionIds,
     /// Counters over all connections. They change with every request.
@@ -87,6 +90,7 @@ impl Frontend {
             connections: Connections::default(),
             admission: Admission::new(&config, now.0.cast_unsigned()),
             session_ids: SessionIds::new(config.server_id, now),
+            logins: Logins::new(&config.auth),
             stats: CachePadded::default(),
             load: Arc::default(),
             audit: Auditor::new(backends.audit_log),

@@ -206,6 +206,7 @@ impl Frontend {
 
     fn refuse_password(&self, connection: &Connection, session: SessionId) {
         self.stats.count_wrong_password();
+        self.logins.limit.charge(connection.peer.ip());
         let login = Login::new("session", Outcome::Failure("wrong password".to_owned()));
         self.audit.record_login(login, || connection.audit_event(&connection.lock()));
         if self.log_limits.wrong_password.allows_now() {

@@ -28,10 +28,11 @@
 //! | `hold` | open connections during an election or a stop |
 //! | `handshake`, `apply`, `serve` | what a [`Frontend`] does: opens sessions, applies transactions, serves requests |
 //! | `lease` | until when each connection may answer its client |
-//! | `removed_users` | disconnects users who were removed from their file |
+//! | `revocation` | applies changed passwords, and disconnects the clients of the old ones |
 //! | `frontend` | [`Frontend`], which holds the parts below and knows whether the member serves |
 //! | `admission` | [`Admission`]: **all limits for clients**, with a list and how to add one |
 //! | `login`, `journal` | authentication; the record of which client each session is |
+//! | `credentials`, `login_limit` | the passwords in effect; the limit on failed logins |
 //! | `measurements`, `log_limit` | the metrics of requests; limits on log lines |
 //! | `replica` | [`Replica`]: the tree and the watches |
 //! | `connections`, `connection` | [`Connections`], by id and session; one [`Connection`] and its state |
@@ -98,6 +99,7 @@ mod config;
 mod connection;
 mod connections;
 mod consensus;
+mod credentials;
 mod frontend;
 mod handshake;
 mod hold;
@@ -107,11 +109,12 @@ pub mod listen;
 pub mod load;
 mod log_limit;
 mod login;
+mod login_limit;
 mod measurements;
 pub mod ports;
-mod removed_users;
 mod replica;
 mod request;
+mod revocation;
 mod serve;
 mod serving;
 mod session_ids;
@@ -127,13 +130,15 @@ pub use config::FrontendConfig;
 pub use connection::{CloseReason, Connection, ConnectionStats, ConnectionSummary, Wait};
 pub use connections::{Activity, Connections};
 pub use consensus::{Consensus, WriteRequest};
+pub use credentials::Credentials;
 pub use frontend::{Backends, Frontend};
 pub use hold::Unanswered;
 pub use journal::{Journal, JournalWriter};
 pub use log_limit::RefusalLogLimit;
-pub use login::identities;
-pub use removed_users::watch_users_file;
+pub use login::{Logins, identities};
+pub use login_limit::LoginLimit;
 pub use replica::Replica;
+pub use revocation::watch_credentials;
 pub use serve::Served;
 pub use serving::Serving;
 pub use session_ids::SessionIds;

@@ -2,9 +2,14 @@
 //! `AuthenticationHelper.java`, and the providers named at each scheme.
 
 use crate::audit::{Login, Outcome};
-use crate::connection::{CloseReason, ConnState, Connection, host_address, user_name};
+use crate::connection::{CloseReason, ConnState, Connection, Wait, host_address, user_name};
+use crate::credentials::Credentials;
+use crate::login_limit::LoginLimit;
 use crate::request::ClientRequest;
+use parking_lot::RwLock;
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
 use tracing::{info, warn};
 use zk_auth::digest_md5::{CLIENT_REALM, Exchange, LoginError, Reply};
 use zk_config::AuthConfig;
@@ -17,6 +22,93 @@ use zk_protocol::client::{ErrorCode, Id, OpCode};
 use zk_protocol::ids::{Xid, Zxid};
 use zk_protocol::jute::{Reader, Record, text};
 
+/// While a required login is missing, further requests of a connection count as failed logins.
+const FREE_LOGIN_REQUESTS: u8 = 16;
+
+/// What the logins of all connections share.
+pub struct Logins {
+    /// The limit on failed ones.
+    pub limit: LoginLimit,
+    credentials: RwLock<Arc<Credentials>>,
+}
+
+impl Logins {
+    pub(crate) fn new(config: &AuthConfig) -> Self {
+        Logins {
+            limit: LoginLimit::new(config.failed_logins_per_second),
+            credentials: RwLock::new(Arc::new(Credentials::load(config))),
+        }
+    }
+
+    /// The credentials in effect.
+    pub fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&self.credentials.read())
+    }
+
+    pub(crate) fn set_credentials(&self, credentials: Arc<Credentials>) {
+        *self.credentials.write() = credentials;
+    }
+
+    /// The credentials for a login. The connection must stay locked until it has the identities.
+    fn credentials_for(&self, state: &mut ConnState) -> Arc<Credentials> {
+        let credentials = self.credentials();
+        state.identities.first_generation.get_or_insert(credentials.generation);
+        credentials
+    }
+
+    /// Decides whether an `auth` or `sasl` request is processed now.
+    pub(crate) fn admit(
+        &self,
+        connection: &Connection,
+        state: &mut ConnState,
+        now: Instant,
+    ) -> Result<(), Wait> {
+        let until = &mut state.identities.delayed_until;
+        let new_delay = || Some(now + self.limit.delay(connection.peer.ip(), now)?);
+        *until = until.or_else(new_delay).filter(|until| now < *until);
+        until.map_or(Ok(()), |_| Err(Wait::Pause))
+    }
+
+    /// Processes an `auth` or `sasl` request. The reply does not wait for earlier requests. Returns the
+    /// login's result, `None` if the request is malformed or the login continues.
+    pub(crate) fn process(
+        &self,
+        config: &AuthConfig,
+        connection: &Connection,
+        state: &mut ConnState,
+        request: ClientRequest<'_>,
+    ) -> Option<Login> {
+        let requests = &mut state.identities.login_requests;
+        *requests = requests.saturating_add(1);
+        if *requests > FREE_LOGIN_REQUESTS && !is_authenticated(state, config) {
+            self.limit.charge(connection.peer.ip());
+        }
+        let ClientRequest { xid, op, body } = request;
+        match op {
+            OpCode::SASL => authenticate_sasl(config, self, connection, state, xid, body),
+            _ => authenticate(config, self, connection, state, xid, body),
+        }
+    }
+
+    /// Gives a connection the identities of its client's certificate. The error completes a sentence
+    /// about the certificate.
+    pub(crate) fn add_certificate(
+        &self,
+        config: &AuthConfig,
+        state: &mut ConnState,
+        subject: &str,
+        serial: &[u8],
+    ) -> Result<(), &'static str> {
+        let id = Id::new("x509", subject);
+        self.credentials_for(state).check_certificate(config, &id, serial)?;
+        // Source: X509AuthenticationProvider.java handleAuthentication.
+        let is_super = config.x509_super_user.as_deref() == Some(subject);
+        let ids = is_super.then(|| Id::new("super", subject)).into_iter().chain([id]).collect();
+        let is_added = state.identities.try_add(ids, config.identity_bytes_max);
+        is_added.then_some(()).ok_or("exceeds identityMaxBytes")
+    }
+}
+
 /// Counts and logs a login that exceeds its limit. Returns the outcome for the audit log.
 fn report_too_long(connection: &Connection) -> Outcome {
     const REASON: &str = "the credentials exceed identityMaxBytes";
@@ -27,12 +119,18 @@ fn report_too_long(connection: &Connection) -> Outcome {
 
 /// The identities that these credentials prove, `None` if they prove none.
 /// Source: `DigestAuthenticationProvider.java`, `IPAuthenticationProvider.java`.
-pub fn identities(config: &AuthConfig, scheme: &str, proof: &[u8], ip: IpAddr) -> Option<Vec<Id>> {
+pub fn identities(
+    config: &AuthConfig,
+    credentials: &Credentials,
+    scheme: &str,
+    proof: &[u8],
+    ip: IpAddr,
+) -> Option<Vec<Id>> {
     match scheme {
         "digest" if config.digest_enabled => {
             let digest = config.digest_algorithm.id_of(&text(proof));
             let mut ids = Vec::new();
-            if config.current_super_digest().as_deref() == Some(digest.as_str()) {
+            if credentials.super_digest.as_deref() == Some(digest.as_str()) {
                 ids.push(Id::new("super", ""));
             }
             ids.push(Id::new("digest", digest));
@@ -44,9 +142,9 @@ pub fn identities(config: &AuthConfig, scheme: &str, proof: &[u8], ip: IpAddr) -
 }
 
 /// Whether the credentials that proved `ids` had the superuser's name and another password.
-fn is_wrong_superuser_password(config: &AuthConfig, ids: &[Id]) -> bool {
+fn is_wrong_superuser_password(credentials: &Credentials, ids: &[Id]) -> bool {
     let has_name = |id| {
-        let digest = config.current_super_digest();
+        let digest = credentials.super_digest.as_ref();
         digest.is_some_and(|digest| digest.split(':').next() == Some(user_name(id)))
     };
     matches!(ids, [id] if id.scheme == "digest" && has_name(id))
@@ -62,8 +160,14 @@ enum AuthOutcome {
     OtherEnsemble,
 }
 
-fn verify(config: &AuthConfig, packet: &AuthPacket, ip: IpAddr, known: &[Id]) -> AuthOutcome {
-    if let Some(ids) = identities(config, &packet.scheme, &packet.auth, ip) {
+fn verify(
+    config: &AuthConfig,
+    credentials: &Credentials,
+    packet: &AuthPacket,
+    ip: IpAddr,
+    known: &[Id],
+) -> AuthOutcome {
+    if let Some(ids) = identities(config, credentials, &packet.scheme, &packet.auth, ip) {
         return AuthOutcome::Authenticated(ids);
     }
     match packet.scheme.as_str() {
@@ -111,23 +215,10 @@ fn fail_authentication(state: &mut ConnState, xid: Xid, error: ErrorCode) {
     state.close(CloseReason::AuthFailed);
 }
 
-/// Processes an `auth` or `sasl` request. The reply does not wait for earlier requests. Returns the
-/// login's result, `None` if the request is malformed or the login continues.
-pub(crate) fn process(
-    config: &AuthConfig,
-    connection: &Connection,
-    state: &mut ConnState,
-    request: ClientRequest<'_>,
-) -> Option<Login> {
-    match request.op {
-        OpCode::SASL => authenticate_sasl(config, connection, state, request.xid, request.body),
-        _ => authenticate(config, connection, state, request.xid, request.body),
-    }
-}
-
 /// Processes an `auth` request.
 fn authenticate(
     config: &AuthConfig,
+    logins: &Logins,
     connection: &Connection,
     state: &mut ConnState,
     xid: Xid,
@@ -144,9 +235,15 @@ fn authenticate(
         state.close(CloseReason::BadPacket);
         return None;
     };
-    let verified = verify(config, &packet, peer.ip(), state.identities.all());
+    let credentials = logins.credentials_for(state);
+    let verified = verify(config, &credentials, &packet, peer.ip(), state.identities.all());
     let is_wrong_password = matches!(&verified,
-        AuthOutcome::Authenticated(ids) if is_wrong_superuser_password(config, ids));
+        AuthOutcome::Authenticated(ids) if is_wrong_superuser_password(&credentials, ids));
+    if is_wrong_password
+        || (packet.scheme == "digest" && logins.limit.remember_digest(peer.ip(), &packet.auth))
+    {
+        logins.limit.charge(peer.ip());
+    }
     let mut outcome = match verified {
         AuthOutcome::Authenticated(ids) => match state.identities.try_add(ids, bytes_max) {
             true => Outcome::Success,
@@ -178,6 +275,7 @@ fn authenticate(
 /// Processes a `sasl` request. If no users are configured, the reply has no token, as in Java.
 fn authenticate_sasl(
     config: &AuthConfig,
+    logins: &Logins,
     connection: &Connection,
     state: &mut ConnState,
     xid: Xid,
@@ -187,7 +285,8 @@ fn authenticate_sasl(
         state.close(CloseReason::BadPacket);
         return None;
     };
-    let Some(users) = config.current_sasl_users() else {
+    let credentials = logins.credentials_for(state);
+    let Some(users) = &credentials.users else {
         sasl_reply(state, xid, ErrorCode::OK, None);
         return None;
     };
@@ -202,7 +301,7 @@ fn authenticate_sasl(
             }
         },
     };
-    let outcome = match exchange.respond(&users, token) {
+    let outcome = match exchange.respond(users, token) {
         Ok(Reply::Challenge(challenge)) => {
             sasl_reply(state, xid, ErrorCode::OK, Some(&challenge));
             return None;
@@ -224,6 +323,7 @@ fn authenticate_sasl(
             }
         }
         Err(refused) => {
+            logins.limit.charge(connection.peer.ip());
             refuse_sasl(config, connection, state, xid, &refused);
             Outcome::Failure(cut(&refused.to_string()))
         }
@@ -242,7 +342,7 @@ fn refuse_sasl(
         .enforced_schemes
         .as_ref()
         .is_some_and(|schemes| schemes.iter().any(|scheme| scheme == "sasl"));
-    warn!(peer = %connection.peer, session = %state.session.id, reason = %refused.to_string().escape_debug(),
+    warn!(peer = %connection.peer, session = %state.session.id, reason = %cut(&refused.to_string()).escape_debug(),
         "a client has failed to log in by SASL");
     if config.allow_sasl_failed_clients && !required {
         sasl_reply(state, xid, ErrorCode::OK, None);
@@ -267,7 +367,6 @@ mod tests {
     use super::*;
     use crate::connection::{LimitState, MemoryUse};
     use std::net::{Ipv4Addr, SocketAddr};
-    use std::sync::Arc;
     use zk_protocol::ids::ConnId;
     use zk_protocol::jute::Writer;
 
@@ -283,8 +382,24 @@ mod tests {
     }
 
     #[test]
+    fn a_delayed_login_does_not_wait_for_later_failures() {
+        let logins = Logins::new(&AuthConfig::default());
+        let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+        let connection = Connection::new(ConnId(1), peer, Arc::default(), LimitState::default());
+        let admit_after_failures = |now| {
+            (0..1_000).for_each(|_| logins.limit.charge(peer.ip()));
+            logins.admit(&connection, &mut connection.lock(), now)
+        };
+        assert_eq!(admit_after_failures(Instant::now()), Err(Wait::Pause));
+        let until = connection.lock().identities.delayed_until.unwrap();
+        assert_eq!(admit_after_failures(until), Ok(()));
+        assert_eq!(admit_after_failures(until), Err(Wait::Pause));
+    }
+
+    #[test]
     fn all_identities_of_a_connection_share_one_bound_in_bytes() {
         let config = AuthConfig::default();
+        let logins = Logins::new(&config);
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         for length in [10, 1_000, 100_000] {
             let memory = Arc::new(MemoryUse::default());
@@ -293,7 +408,14 @@ mod tests {
             let mut state = connection.lock();
             for n in 0..2_000 {
                 let user = format!("{}{n}", "x".repeat(length));
-                authenticate(&config, &connection, &mut state, Xid(-4), &credentials(&user));
+                authenticate(
+                    &config,
+                    &logins,
+                    &connection,
+                    &mut state,
+                    Xid(-4),
+                    &credentials(&user),
+                );
                 if state.close_reason().is_some() {
                     break;
                 }

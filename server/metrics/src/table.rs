@@ -392,6 +392,8 @@ metrics! {
         wrong_session_passwords: Polled(Counter) "Clients that gave a wrong password for a session."
         audit_lines_dropped: Polled(Counter) "Lines that the audit log could not write in time."
         log_lines_dropped: Number(Counter) "Log lines that standard error did not accept in time."
+        log_lines_suppressed: Number(Counter)
+            "Log lines about clients that were omitted, because the same message was too frequent."
         internal_errors: Number(Counter) "Panics. Each may have ended a connection or background work."
     }
 }

@@ -7,8 +7,9 @@ use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use std::net::IpAddr;
-use zk_config::{AdminConfig, AuthConfig};
-use zk_frontend::identities;
+use std::time::Instant;
+use zk_config::AdminConfig;
+use zk_frontend::{Frontend, identities};
 
 #[derive(Clone, Copy)]
 pub(super) enum Access {
@@ -21,10 +22,10 @@ pub(super) enum Access {
 }
 
 impl Access {
-    pub(super) fn check(
+    pub(super) async fn check(
         self,
         config: &AdminConfig,
-        auth: &AuthConfig,
+        frontend: &Frontend,
         request: &Parts,
         from: IpAddr,
     ) -> Result<(), CommandError> {
@@ -34,7 +35,9 @@ impl Access {
         let checked = match self {
             Access::Anybody => return Ok(()),
             Access::Trusted if is_trusted => return Ok(()),
-            Access::Trusted | Access::Superuser => check_superuser(config, auth, request, from),
+            Access::Trusted | Access::Superuser => {
+                check_superuser(config, frontend, request, from).await
+            }
         };
         match (self, checked) {
             (_, Ok(())) => {
@@ -53,9 +56,9 @@ impl Access {
 
 /// Checks that a request has the header `Authorization: digest super:PASSWORD`, or comes from a client
 /// with the certificate of `admin.superUser`.
-fn check_superuser(
+async fn check_superuser(
     config: &AdminConfig,
-    auth: &AuthConfig,
+    frontend: &Frontend,
     request: &Parts,
     from: IpAddr,
 ) -> Result<(), CommandError> {
@@ -67,12 +70,17 @@ fn check_superuser(
         let text = "Auth info is missing for the command";
         return Err(CommandError::Refused(StatusCode::UNAUTHORIZED, text));
     };
+    let (auth, logins) = (&frontend.config.auth, &frontend.logins);
+    if let Some(delay) = logins.limit.delay(from, Instant::now()) {
+        tokio::time::sleep(delay).await;
+    }
     let header = String::from_utf8_lossy(header.as_bytes());
     let (scheme, proof) = header.split_once(' ').unwrap_or((&header, ""));
-    let Some(ids) = identities(auth, scheme, proof.as_bytes(), from) else {
+    let Some(ids) = identities(auth, &logins.credentials(), scheme, proof.as_bytes(), from) else {
         return Err(CommandError::Refused(StatusCode::UNAUTHORIZED, "Not authenticated"));
     };
     if !ids.iter().any(|id| id.scheme == "super") {
+        logins.limit.charge(from);
         let text = "Not authorized: only the superuser of \
                     DigestAuthenticationProvider.superDigest may run this command";
         return Err(CommandError::Refused(StatusCode::FORBIDDEN, text));

@@ -177,7 +177,7 @@ impl Dispatcher {
         if !command.is_available(frontend.serving()) {
             return Err(CommandError::NotServing);
         }
-        command.access().check(&self.config, &frontend.config.auth, request, from.ip())?;
+        command.access().check(&self.config, frontend, request, from.ip()).await?;
 
         let argument = |key| arguments.get(key).map(String::as_str);
         let stream = |read| history::stream(context, &self.history_permits, &request.uri, read);

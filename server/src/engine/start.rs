@@ -41,7 +41,7 @@ use zk_config::{MetricsConfig, ServerConfig};
 use zk_frontend::audit::AuditLog;
 use zk_frontend::listen::{BACKLOG, listen_on};
 use zk_frontend::ports::{Listener, Security, WordHandler, accept_clients, resolve};
-use zk_frontend::{Backends, Frontend, FrontendConfig, Journal, watch_users_file};
+use zk_frontend::{Backends, Frontend, FrontendConfig, Journal, watch_credentials};
 use zk_os::now;
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
@@ -123,7 +123,7 @@ pub async fn run(
         tokio::spawn(memory.run()),
         tokio::spawn(ConfigWatcher::new(engine.config.clone(), Arc::clone(&context)).run()),
         tokio::spawn(async move { journal_writer.run(&journaled.connections).await }),
-        tokio::spawn(watch_users_file(Arc::clone(&frontend))),
+        tokio::spawn(watch_credentials(Arc::clone(&frontend))),
         start_client_port(&config, &engine, Arc::clone(&words), tls.as_ref()).await?,
     ];
     if let Some(tls) = tls.clone() {

@@ -98,6 +98,7 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
             "sessionPasswords",
             "settings",
             "state",
+            "usersVersion",
             "version",
             "voters",
         ];

@@ -10,6 +10,8 @@ mod audit;
 mod certificates;
 mod noninterference;
 mod cves;
+mod guessing;
+mod revocation;
 mod sasl;
 mod schemes;
 mod server;

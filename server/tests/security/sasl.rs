@@ -4,9 +4,7 @@ use crate::digest_md5::{Login, directive};
 use crate::security::access::{Access, OPEN};
 use crate::security::server::{connect, java, refusal, start, start_with_files};
 use harness::wire::{ALL, code, op, xid};
-use harness::{
-    Client, Decoder, Encoder, Ensemble, PATIENCE, Reply, is_closed, scratch, wait_until,
-};
+use harness::{Client, Decoder, Encoder, Ensemble, Reply, is_closed, scratch};
 use std::fs;
 
 const JAAS: &str = "Server {\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n  \
@@ -235,54 +233,6 @@ fn users_may_be_in_the_configuration_or_in_a_file_of_their_own() {
         let path = format!("/{user}");
         assert_eq!(client.create_with_acl(&path, &[(ALL, "sasl", user)]), 0);
     }
-}
-
-/// Only ours has this key. A mounted secret can appear after the server started, and its passwords
-/// change.
-#[test]
-fn a_new_password_in_the_users_file_is_valid_from_the_next_login_on() {
-    if java().is_some() {
-        return;
-    }
-    let server = start("sasl.usersFile=DIR/users");
-    let file = server.members[0].dir.join("users");
-    let log_in = |password: &str| {
-        let mut client = connect(&server);
-        (log_in(&mut client, "alice", password).error, client)
-    };
-    assert_eq!(log_in("first").0, code::AUTH_FAILED);
-    fs::write(&file, "alice=first\n").unwrap();
-    let (error, mut alice) = log_in("first");
-    assert_eq!(error, 0);
-    fs::write(&file, "alice=second\n").unwrap();
-    assert_eq!(log_in("first").0, code::AUTH_FAILED);
-    assert_eq!(log_in("second").0, 0);
-    // Clients that have logged in keep their identity, as in Java.
-    assert_eq!(alice.who_am_i(), ["sasl:alice"]);
-}
-
-/// Only ours has this key.
-#[test]
-fn a_user_who_is_removed_from_the_users_file_is_disconnected() {
-    if java().is_some() {
-        return;
-    }
-    let server = start("sasl.user.carol=secret\nsasl.usersFile=DIR/users");
-    let file = server.members[0].dir.join("users");
-    fs::write(&file, "alice=secret\nbob=secret\n").unwrap();
-    let [mut bob, mut carol, mut alice] = ["bob", "carol", "alice"].map(|user| {
-        let mut client = connect(&server);
-        assert_eq!(log_in(&mut client, user, "secret").error, 0);
-        client
-    });
-    fs::write(&file, "bob=changed\n").unwrap();
-    wait_until("the disconnection", PATIENCE, || {
-        let is_closed = alice.ask(op::WHO_AM_I, b"").is_err();
-        assert_eq!(bob.who_am_i(), ["sasl:bob"]);
-        assert_eq!(carol.who_am_i(), ["sasl:carol"]);
-        is_closed
-    })
-    .unwrap();
 }
 
 /// Only ours: `super` is no provider's scheme in Java.

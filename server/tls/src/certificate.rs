@@ -27,6 +27,10 @@ impl<'a> Certificate<'a> {
         rfc2253(self.parsed.subject())
     }
 
+    pub(crate) fn serial(&self) -> &[u8] {
+        self.parsed.raw_serial()
+    }
+
     pub(crate) fn issuer(&self) -> String {
         rfc2253(self.parsed.issuer())
     }

@@ -36,6 +36,8 @@ pub struct TlsConnection<S> {
     pub stream: TlsStream<S>,
     /// The subject of the client's certificate, if it sent one.
     pub subject: Option<String>,
+    /// The serial number of that certificate.
+    pub serial: Vec<u8>,
 }
 
 impl TlsServer {
@@ -87,13 +89,14 @@ impl TlsServer {
         let stream = explain_refusal(acceptor.accept(stream)).await?;
         let shown = stream.get_ref().1.peer_certificates();
         let certificate = shown.and_then(<[_]>::first);
-        let subject = certificate.and_then(subject);
+        let parsed = certificate.and_then(Certificate::parse);
+        let (subject, serial) = parsed.map(|it| (it.subject(), it.serial().to_vec())).unzip();
         if let (true, Some(certificate), Some(subject)) =
             (self.verify_client_host, certificate, &subject)
         {
             check_host(certificate, subject, peer)?;
         }
-        Ok(TlsConnection { stream, subject })
+        Ok(TlsConnection { stream, subject, serial: serial.unwrap_or_default() })
     }
 }
 

@@ -30,6 +30,8 @@ pub(crate) struct IdlePeriod {
 /// The ensemble whose user got a new password.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangedPassword {
+    /// The password of another user, whose Secret was deleted.
+    pub(crate) revoked_password: String,
     pub(crate) since: Instant,
     pub(crate) member: MemberPod,
     pub(crate) service: String,

@@ -62,6 +62,14 @@ impl Authority {
         self.sign(&params)
     }
 
+    /// Issues a certificate with this serial number.
+    #[must_use]
+    pub fn issue_with_serial(&self, name: &str, serial: Vec<u8>) -> Holder {
+        let mut params = with_common_name(name);
+        params.serial_number = Some(serial.into());
+        self.sign(&params)
+    }
+
     /// Issues a certificate that expired in 2001.
     #[must_use]
     pub fn issue_expired(&self, name: &str) -> Holder {

@@ -133,6 +133,8 @@ pub(crate) struct State {
     pub(crate) memories: BTreeMap<u8, Value>,
     /// Members whose kubelet has not updated the mounted ConfigMap since their start.
     pub(crate) old_config_maps: BTreeSet<u8>,
+    /// The version of the users' file of members whose kubelet does not update it.
+    pub(crate) old_users_versions: BTreeMap<u8, u64>,
     last_version: u64,
 }
 

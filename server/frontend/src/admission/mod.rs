@@ -7,6 +7,7 @@
 //! | the time until its session is open | [`FrontendConfig::handshake_timeout`] | the timer in `ports` | closed |
 //! | the connect request | [`CONNECT_BYTES_MAX`] | `Task::serve_first` | closed |
 //! | new sessions in a period | `connection_throttle_*` | [`connection_throttle`] | closed |
+//! | failed logins of its address | `failedLoginsPerSecond` | [`crate::LoginLimit`] | it and its logins wait |
 //! | its identities | `identityMaxBytes` | `Identities::try_add` | login refused |
 //! | **each request, before it is processed** | | | |
 //! | its length | `jute.maxbuffer` | `next_frame` | closed |

@@ -75,6 +75,8 @@ pub struct Event {
     pub acl: Option<Vec<String>>,
     /// How the request ended.
     pub outcome: Outcome,
+    /// The number of omitted events that this one stands for. 0 for an ordinary event.
+    pub repeated: u64,
 }
 
 impl Event {

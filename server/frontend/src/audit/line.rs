@@ -32,6 +32,8 @@ struct Line<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    repeated: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     dropped_lines: Option<u64>,
 }
 
@@ -57,6 +59,7 @@ pub(super) fn format(event: &Event, time: Timestamp, dropped_lines: u64) -> Stri
         acl: event.acl.as_deref(),
         result,
         error,
+        repeated: (event.repeated > 0).then_some(event.repeated),
         dropped_lines: (dropped_lines > 0).then_some(dropped_lines),
     };
     // Fails only for types that JSON lacks.

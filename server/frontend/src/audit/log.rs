@@ -1,7 +1,8 @@
 //! The queue, and the thread that writes the lines.
 
-use super::event::{Event, LOGIN, Outcome, write_events};
+use super::event::{Event, write_events};
 use super::line::format;
+use super::repeats::Repeats;
 use jiff::Timestamp;
 use parking_lot::{Condvar, Mutex};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,8 +23,6 @@ use zk_protocol::txn::{Request, Txn};
 /// Memory for events that wait. The batch that is being written can take as much again. The share
 /// of one address is enough for the parts of the largest multi that the default `jute.maxbuffer` allows.
 const QUEUE_BYTES_MAX: usize = 16 << 20;
-/// The part of it that logins and refusals can't use. Anybody can cause these without an account.
-const BYTES_RESERVED_FOR_CHANGES: usize = 2 << 20;
 
 /// Pause after each batch. Without it, most events would have to wake the thread.
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);
@@ -51,6 +50,7 @@ struct Queue {
 struct QueueState {
     entries: Vec<Entry>,
     memory: QueueMemory,
+    repeats: Repeats,
     is_writing: bool,
     /// Events dropped since the last entry.
     dropped: u64,
@@ -83,11 +83,8 @@ impl QueueMemory {
             size += event.user_bytes();
         }
         let free = QUEUE_BYTES_MAX.saturating_sub(self.bytes + size);
-        let is_change = event.operation != LOGIN && !matches!(event.outcome, Outcome::Failure(_));
-        let share =
-            if is_change { free * 2 } else { free.saturating_sub(BYTES_RESERVED_FOR_CHANGES) / 2 };
         let used = self.bytes_by_ip.get(&event.ip).unwrap_or(&0) + size;
-        if used > share {
+        if used > free * 2 {
             return false;
         }
         self.bytes += size;
@@ -104,6 +101,12 @@ impl QueueState {
             return;
         }
         self.entries.push(Entry { event, time, dropped_before: mem::take(&mut self.dropped) });
+    }
+
+    fn push_summaries(&mut self) {
+        for event in mem::take(&mut self.repeats).into_summaries() {
+            self.push(event, Timestamp::now());
+        }
     }
 
     fn count_dropped(&mut self) {
@@ -149,10 +152,13 @@ impl AuditLog {
         let time = Timestamp::now();
         let mut state = self.queue.state.lock();
         for event in events {
-            state.push(event, time);
+            if let Some(event) = state.repeats.filter(event) {
+                state.push(event, time);
+            }
         }
-        drop(state);
-        self.queue.changed.notify_all();
+        if !state.entries.is_empty() {
+            self.queue.changed.notify_all();
+        }
     }
 
     /// Queues what [`write_events`] returns.
@@ -172,6 +178,8 @@ impl AuditLog {
     pub fn flush(&self, limit: Duration) {
         let deadline = Instant::now() + limit;
         let mut state = self.queue.state.lock();
+        state.push_summaries();
+        self.queue.changed.notify_all();
         while state.is_writing || !state.entries.is_empty() {
             let waited = self.queue.changed.wait_until(&mut state, deadline);
             if waited.timed_out() {
@@ -214,8 +222,13 @@ impl Queue {
     /// Waits for events and takes them all.
     fn take(&self) -> Vec<Entry> {
         let mut state = self.state.lock();
-        while state.entries.is_empty() {
-            self.changed.wait(&mut state);
+        loop {
+            match state.repeats.period_end {
+                Some(end) if end <= Instant::now() => state.push_summaries(),
+                _ if !state.entries.is_empty() => break,
+                Some(end) => _ = self.changed.wait_until(&mut state, end),
+                None => self.changed.wait(&mut state),
+            }
         }
         state.is_writing = true;
         state.memory = QueueMemory::default();
@@ -288,6 +301,16 @@ mod tests {
     }
 
     #[test]
+    fn the_number_of_omitted_lines_follows_without_a_further_event() {
+        let log = AuditLog::default();
+        log.queue.is_enabled.store(true, Relaxed);
+        log.record(vec![Event { operation: "login", ..Event::default() }; 25]);
+        assert_eq!(log.queue.take().len(), 10);
+        log.queue.state.lock().repeats.period_end = Some(Instant::now() + BATCH_INTERVAL);
+        assert_eq!(log.queue.take()[0].event.repeated, 15);
+    }
+
+    #[test]
     fn lines_after_a_rename_go_to_a_new_file() {
         let dir = tempfile::tempdir().unwrap();
         let (file, renamed) = (dir.path().join("audit.log"), dir.path().join("old"));
@@ -320,16 +343,12 @@ mod tests {
     #[test]
     fn a_flood_from_one_address_leaves_memory_for_the_others() {
         let mut memory = QueueMemory::default();
-        let mut flood = |host, operation| {
+        let mut flood = |host| {
             let ip = Some(IpAddr::from([10, 0, 0, host]));
-            let event = Event { ip, operation, ..event(&"x".repeat(500)) };
+            let event = Event { ip, ..event(&"x".repeat(500)) };
             (0..100_000).take_while(|_| memory.try_reserve(&event)).count()
         };
-        for (host, operation) in [(1, LOGIN), (1, "setAcl"), (2, LOGIN)] {
-            assert!(flood(host, operation) > 1_000, "{host} {operation}");
-        }
-        assert_eq!((3..100).map(|host| flood(host, LOGIN)).min(), Some(0));
-        assert!(flood(100, "setAcl") > 1_000);
+        assert!((1..=3).all(|host| flood(host) > 1_000));
         assert!(memory.bytes <= QUEUE_BYTES_MAX);
     }
 

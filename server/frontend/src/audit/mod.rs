@@ -12,6 +12,7 @@ mod auditor;
 mod event;
 mod line;
 mod log;
+mod repeats;
 
 pub use auditor::Auditor;
 pub(crate) use event::Login;

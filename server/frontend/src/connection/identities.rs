@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Instant;
 use zk_auth::digest_md5::Exchange;
 use zk_protocol::client::Id;
 
@@ -15,6 +16,12 @@ pub(crate) struct Identities {
     pub bytes: usize,
     /// The SASL login in progress.
     pub(crate) sasl: Option<Box<Exchange>>,
+    /// The generation of the credentials that the first login was checked against.
+    pub(crate) first_generation: Option<u32>,
+    /// The number of `auth` and `sasl` requests.
+    pub(crate) login_requests: u8,
+    /// Until when the next of these requests waits.
+    pub(crate) delayed_until: Option<Instant>,
     /// Whether the session journal has this connection with its current identities.
     pub(crate) are_in_journal: bool,
 }
@@ -22,7 +29,15 @@ pub(crate) struct Identities {
 impl Identities {
     pub(super) fn new(ip: IpAddr) -> Self {
         let all = Arc::from([Id::new("ip", host_address(ip))]);
-        Identities { all, bytes: 0, sasl: None, are_in_journal: false }
+        Identities {
+            all,
+            bytes: 0,
+            sasl: None,
+            first_generation: None,
+            login_requests: 0,
+            delayed_until: None,
+            are_in_journal: false,
+        }
     }
 
     pub(crate) fn all(&self) -> &Arc<[Id]> {
@@ -36,6 +51,9 @@ impl Identities {
 
     /// Returns false, and adds none, if all would take more than `bytes_max`.
     pub(crate) fn try_add(&mut self, ids: Vec<Id>, bytes_max: usize) -> bool {
+        if ids.iter().all(|id| self.all.contains(id)) {
+            return true;
+        }
         let mut all = self.all.to_vec();
         for id in ids {
             if !all.contains(&id) {

@@ -71,7 +71,7 @@ pub enum Wait {
     /// For the leader to grant a lease.
     Lease,
     /// For some time: rate limits have refused too many of its requests, or there are too many
-    /// orphaned writes.
+    /// orphaned writes or failed logins.
     Pause,
     /// For other connections to use less memory.
     Memory,

@@ -8,10 +8,10 @@ use crate::connection::TryWrite;
 use crate::listen::is_over_loopback;
 use std::io;
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use zk_metrics::METRICS;
-use zk_protocol::client::Id;
 use zk_protocol::client::describe::cut;
 use zk_tls::{HandshakeError, TlsServer, begins_with_handshake};
 
@@ -30,6 +30,13 @@ pub enum Security {
 /// Serves a connection until it ends.
 pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: ConnectionGuard) {
     let handshake = guard.frontend.config.handshake_timeout;
+    let peer = guard.connection.peer;
+    // The TLS handshake and the password of a session are logins, too.
+    match guard.frontend.logins.limit.delay(peer.ip(), Instant::now()) {
+        Some(delay) if delay > handshake => return,
+        Some(delay) => sleep(delay).await,
+        None => {}
+    }
     let tls = match security {
         Security::Plain => None,
         Security::Tls(tls) => {
@@ -51,9 +58,12 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: Conn
         }
         return;
     };
-    let peer = guard.connection.peer;
     let in_progress = METRICS.outstanding_tls_handshake.hold();
-    let secured = match timeout(handshake, tls.accept(stream, peer)).await {
+    let accepted = timeout(handshake, tls.accept(stream, peer)).await;
+    if !matches!(accepted, Ok(Ok(_) | Err(HandshakeError::TooMany))) {
+        guard.frontend.logins.limit.charge(peer.ip());
+    }
+    let secured = match accepted {
         Ok(Ok(secured)) => secured,
         Ok(Err(HandshakeError::Failed(error))) if error.kind() == io::ErrorKind::UnexpectedEof => {
             // Port probes do this.
@@ -82,10 +92,11 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: Conn
         }
     };
     drop(in_progress);
-    if let Some(subject) = secured.subject {
-        record_login(&guard, add_certificate(&guard, subject));
+    // A client with a refused certificate must not stay without an identity. It connects again, and
+    // this member may know its user by then.
+    if secured.subject.is_none_or(|subject| admit_certificate(&guard, &subject, &secured.serial)) {
+        Task::new(guard, secured.stream).run().await;
     }
-    Task::new(guard, secured.stream).run().await;
 }
 
 /// Counts a client without TLS. Returns false if it must use TLS.
@@ -106,28 +117,23 @@ fn admit_plaintext(stream: &TcpStream, guard: &mut ConnectionGuard) -> bool {
     true
 }
 
-/// Gives the connection the identities of its client's certificate.
-fn add_certificate(guard: &ConnectionGuard, subject: String) -> Outcome {
-    let (config, peer) = (&guard.frontend.config.auth, guard.connection.peer);
-    if !config.accepts_subject(&subject) {
-        let reason = cut(&format!("{subject} is no user"));
-        if should_log(guard, &reason) {
-            tracing::warn!(%peer, reason = %reason.escape_debug(), "a client certificate is ignored");
-        }
-        return Outcome::Failure(reason);
+/// Logs a client in by its certificate. Returns false if the certificate is refused.
+fn admit_certificate(guard: &ConnectionGuard, subject: &str, serial: &[u8]) -> bool {
+    let ConnectionGuard { frontend, connection, .. } = guard;
+    let (logins, peer) = (&frontend.logins, connection.peer);
+    let added =
+        logins.add_certificate(&frontend.config.auth, &mut connection.lock(), subject, serial);
+    let Err(problem) = added else {
+        record_login(guard, Outcome::Success);
+        return true;
+    };
+    logins.limit.charge(peer.ip());
+    let reason = format!("the certificate of `{}` {problem}", cut(subject));
+    if should_log(guard, &reason) {
+        tracing::warn!(%peer, "closing a connection: {}", reason.escape_debug());
     }
-    let mut ids = Vec::new();
-    // Source: X509AuthenticationProvider.java handleAuthentication.
-    if config.x509_super_user.as_deref() == Some(subject.as_str()) {
-        ids.push(Id::new("super", subject.clone()));
-    }
-    ids.push(Id::new("x509", subject));
-    if !guard.connection.lock().identities.try_add(ids, config.identity_bytes_max) {
-        tracing::warn!(%peer, identityMaxBytes = config.identity_bytes_max,
-            "a client certificate is ignored: its subject exceeds identityMaxBytes");
-        return Outcome::Failure("the subject exceeds identityMaxBytes".to_owned());
-    }
-    Outcome::Success
+    record_login(guard, Outcome::Failure(reason));
+    false
 }
 
 fn should_log(guard: &ConnectionGuard, reason: &str) -> bool {

@@ -200,12 +200,12 @@ impl<'a> Dispatcher<'a> {
         None
     }
 
-    /// Answers, queues or refuses a request. Only a read may still have to wait, without any effect.
+    /// Answers, queues or refuses a request. A read or login may still have to wait, without effect.
     fn dispatch(&mut self, request: ClientRequest<'_>, mut permit: Permit<'_>) -> Result<(), Wait> {
         let ClientRequest { xid, op, body } = request;
         let Turn { frontend, connection, state, .. } = &mut self.turn;
         match class_of_request(op, body, self.is_read_only) {
-            Class::Auth => self.log_in(request),
+            Class::Auth => self.log_in(request)?,
             _ if !login::is_authenticated(state, &frontend.config.auth) => {
                 let err = ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH;
                 let refused =
@@ -329,14 +329,18 @@ impl<'a> Dispatcher<'a> {
         }
     }
 
-    fn log_in(&mut self, request: ClientRequest<'_>) {
+    fn log_in(&mut self, request: ClientRequest<'_>) -> Result<(), Wait> {
         // Hashing credentials takes long, and thousands of them may arrive at once.
         self.unlock_tree();
-        let Turn { frontend, connection, state, budget, .. } = &mut self.turn;
+        let Turn { frontend, connection, state, budget, now, .. } = &mut self.turn;
+        frontend.logins.admit(connection, state, *now)?;
         budget.spend(ReadBudget::NODES / LOGINS_AT_ONCE);
-        if let Some(login) = login::process(&frontend.config.auth, connection, state, request) {
+        if let Some(login) =
+            frontend.logins.process(&frontend.config.auth, connection, state, request)
+        {
             frontend.audit.record_login(login, || connection.audit_event(state));
         }
+        Ok(())
     }
 
     /// Returns why the connection waits now, and arranges for it to continue. `input_wait` is why the

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 const NAME: &str = "guarded";
 const SECRET: &str = "guarded-users";
+const BOBS_SECRET: &str = "guarded-user-bob";
 const OLD_PASSWORD: &str = r"first = #\secret";
 const NEW_PASSWORD: &str = "second:secret";
 /// How long a new password may take to reach the members of a busy machine.
@@ -38,7 +39,7 @@ fn ensure_served(suite: &Suite, service: &str, password: &str) -> Outcome {
     ensure(result == "served", || result)
 }
 
-/// Creates the ensemble, connects with valid and invalid logins, and changes the password.
+/// Creates the ensemble, connects with valid and invalid logins, changes one password and revokes another.
 pub(super) fn log_in(suite: &mut Suite) -> Outcome {
     suite.apply_example()?;
     set_password(suite, OLD_PASSWORD)?;
@@ -48,7 +49,7 @@ pub(super) fn log_in(suite: &mut Suite) -> Outcome {
             "replicas": 1,
             "storage": {"data": {"size": "1Gi"}},
             "auth": {
-                "users": [{"name": "alice", "passwordSecretRef": {"name": SECRET, "key": "alice"}}],
+                "users": [{"name": "alice", "passwordSecretRef": {"name": SECRET, "key": "alice"}}, {"name": "bob"}],
                 "requireAuthentication": true,
             },
         }),
@@ -67,9 +68,12 @@ pub(super) fn log_in(suite: &mut Suite) -> Outcome {
         let result = connect(suite, &service, login)?;
         ensure(result.starts_with(expected), || format!("{login:?}: {result}"))?;
     }
+    let revoked_password = suite.kube.read_secret(BOBS_SECRET, "password")?;
+    suite.kube.run(&["delete", "secret", BOBS_SECRET])?;
     set_password(suite, NEW_PASSWORD)?;
     suite.changed_password = Some(ChangedPassword {
         since: Instant::now(),
+        revoked_password,
         member: ensemble.members[0].clone(),
         service,
     });
@@ -95,6 +99,11 @@ pub(super) fn change_password(suite: &mut Suite) -> Outcome {
     let result = connect(suite, &changed.service, &["alice", OLD_PASSWORD])?;
     ensure(result.starts_with("refused"), || format!("the old password: {result}"))?;
     let members = suite.wait_until_ready(NAME)?.members;
+    let replaced = suite.kube.read_secret(BOBS_SECRET, "password")?;
+    for (password, expected) in [(&replaced, "served"), (&changed.revoked_password, "refused")] {
+        let result = connect(suite, &changed.service, &["bob", password.as_str()])?;
+        ensure(result.starts_with(expected), || format!("bob is not {expected}: {result}"))?;
+    }
     ensure(members == [changed.member.clone()], || {
         format!("{:?} changed to {members:?}", changed.member)
     })?;

@@ -1,0 +1,152 @@
+//! The superuser's digest and the users' passwords, whose files may change while a server runs.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+use tracing::warn;
+use zk_auth::users::file_version;
+use zk_auth::{Users, serial};
+use zk_config::AuthConfig;
+use zk_protocol::client::Id;
+
+/// As for any file that the configuration names.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// The content of a file, or why it is unreadable. `None` if no file is configured.
+type Content = Option<Result<Vec<u8>, String>>;
+
+/// One reading of `superDigestFile` and `sasl.usersFile`.
+#[derive(Default, PartialEq, Eq)]
+pub(crate) struct CredentialFiles {
+    super_digest: Content,
+    users: Content,
+}
+
+impl CredentialFiles {
+    pub(crate) fn read(config: &AuthConfig) -> Self {
+        let read =
+            |path: &Path| read_file(path).map_err(|error| format!("{}: {error}", path.display()));
+        CredentialFiles {
+            super_digest: config.super_digest_file.as_deref().map(read),
+            users: config.sasl_users_file.as_deref().map(read),
+        }
+    }
+}
+
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    Ok(bytes)
+}
+
+fn readable(content: &Content) -> Option<&[u8]> {
+    let report =
+        |error| warn!(%error, "can't read a file with passwords: the previous ones stay valid");
+    content.as_ref()?.as_deref().map_err(report).ok()
+}
+
+/// What logins are checked against.
+pub struct Credentials {
+    /// The version in the first line of `sasl.usersFile`.
+    pub users_version: Option<u64>,
+    /// Grows with each change of the files.
+    pub(crate) generation: u32,
+    pub(crate) super_digest: Option<String>,
+    /// `None`: SASL is off.
+    pub(crate) users: Option<Users>,
+    pub(crate) files: CredentialFiles,
+}
+
+impl Credentials {
+    pub(crate) fn load(config: &AuthConfig) -> Self {
+        let without_users = config.sasl_users_file.as_ref().map(|_| Users::default());
+        let configured = Credentials {
+            users_version: None,
+            generation: 0,
+            super_digest: config
+                .super_digest
+                .clone()
+                .filter(|_| config.super_digest_file.is_none()),
+            users: config.sasl_users.clone().or(without_users),
+            files: CredentialFiles::default(),
+        };
+        configured.with_files(config, CredentialFiles::read(config))
+    }
+
+    /// An unreadable file changes nothing, because clients do not repeat a refused login.
+    pub(crate) fn with_files(&self, config: &AuthConfig, files: CredentialFiles) -> Self {
+        let super_digest = match readable(&files.super_digest) {
+            Some(bytes) => Some(String::from_utf8_lossy(bytes).trim().to_owned()),
+            None => self.super_digest.clone(),
+        };
+        let (users, users_version) = match readable(&files.users) {
+            Some(bytes) => {
+                let mut users = config.sasl_users.clone().unwrap_or_default();
+                users.extend(Users::parse(bytes));
+                (Some(users), file_version(bytes))
+            }
+            None => (self.users.clone(), self.users_version),
+        };
+        Credentials { users_version, generation: self.generation + 1, super_digest, users, files }
+    }
+
+    /// The password or digest that an identity depends on.
+    pub(crate) fn secret_of(&self, config: &AuthConfig, id: &Id) -> Option<&str> {
+        let user = match id.scheme.as_str() {
+            "digest" => return self.super_digest.as_deref().filter(|digest| *digest == id.id),
+            "sasl" => id.id.as_str(),
+            "x509" if requires_user(config, &id.id) => id.id.strip_prefix("CN=")?,
+            _ => return None,
+        };
+        self.users.as_ref()?.password(user)
+    }
+
+    /// Checks a certificate of a trusted authority. The error completes a sentence about it.
+    pub(crate) fn check_certificate(
+        &self,
+        config: &AuthConfig,
+        id: &Id,
+        serial: &[u8],
+    ) -> Result<(), &'static str> {
+        match self.secret_of(config, id) {
+            None if requires_user(config, &id.id) => Err("names no user"),
+            Some(password) if serial::matches(serial, password) == Some(false) => {
+                Err("belongs to another password: it is revoked, or not known yet")
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn requires_user(config: &AuthConfig, subject: &str) -> bool {
+    config.x509_users_only && config.x509_super_user.as_deref() != Some(subject)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn a_missing_or_too_long_file_changes_no_password() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("users");
+        let config = AuthConfig { sasl_users_file: Some(file.clone()), ..AuthConfig::default() };
+        let mut credentials = Credentials::load(&config);
+        assert_eq!(credentials.users, Some(Users::default()));
+        let mut expect_alice = || {
+            credentials = credentials.with_files(&config, CredentialFiles::read(&config));
+            assert_eq!(credentials.users, Some(Users::parse(b"alice=one")));
+            assert_eq!(credentials.users_version, Some(7));
+        };
+        fs::write(&file, "# version 7\nalice=one\n").unwrap();
+        expect_alice();
+        fs::write(&file, vec![b'\n'; FILE_BYTES_MAX as usize + 1]).unwrap();
+        expect_alice();
+        fs::remove_file(&file).unwrap();
+        expect_alice();
+    }
+}
