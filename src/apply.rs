@@ -21,7 +21,7 @@ use crate::plan::observed::SuperuserPassword;
 use crate::plan::restart_permit::RestartPermit;
 use crate::plan::rollout::HAND_OVER_GRACE;
 use crate::plan::scale::Change;
-use crate::plan::shared_users::UserNodes;
+use crate::plan::tenants::UserNodes;
 use crate::plan::{Action, CertificateChange, CredentialChange, HandOver, Reconfig, Restart};
 use crate::reasons::EventReason;
 use crate::spec::{EffectiveCluster, ValidCluster};
@@ -37,6 +37,7 @@ use serde_json::json;
 use std::fmt::Debug;
 use std::sync::Arc;
 use zk_protocol::server_list::Role;
+use zk_protocol::tenant::{Tenant, TenantSettings};
 
 /// An action that failed.
 #[derive(Debug, thiserror::Error)]
@@ -113,10 +114,12 @@ pub(crate) struct Writer {
 
 /// The superuser's password, which the request `what` needs.
 fn required<'a>(password: Option<&'a Password>, what: &str) -> Result<&'a Password, ApplyError> {
-    password.ok_or_else(|| ApplyError::Ensemble {
-        what: what.to_owned(),
-        source: EnsembleError::Refused("the superuser's password is not known".to_owned()),
-    })
+    password
+        .ok_or_else(|| ApplyError::Ensemble { what: what.to_owned(), source: unknown_password() })
+}
+
+fn unknown_password() -> EnsembleError {
+    EnsembleError::Refused("the superuser's password is not known".to_owned())
 }
 
 impl Writer {
@@ -432,18 +435,24 @@ impl Writer {
         Ok(done)
     }
 
-    /// Creates and corrects the nodes of a ZooKeeperUser. Without a user, it creates only the nodes
-    /// that contain those of all users.
+    /// See [`EnsembleAdmin::maintain_nodes`].
     pub(crate) async fn maintain_nodes(
         &self,
-        leader: &LeaderAccess,
-        nodes: Option<&UserNodes>,
+        LeaderAccess { ip, tls, superuser }: &LeaderAccess,
+        users: Option<&[UserNodes]>,
     ) -> Result<(), EnsembleError> {
-        let password = leader.superuser.known().ok_or_else(|| {
-            EnsembleError::Refused("the superuser's password is not known".to_owned())
-        })?;
-        let LeaderAccess { ip, tls, .. } = leader;
-        self.ensemble.maintain_nodes(ip, tls, password, nodes).await
+        let password = superuser.known().ok_or_else(unknown_password)?;
+        self.ensemble.maintain_nodes(ip, tls, password, users).await
+    }
+
+    /// See [`EnsembleAdmin::read_settings`].
+    pub(crate) async fn read_settings(
+        &self,
+        LeaderAccess { ip, tls, superuser }: &LeaderAccess,
+        tenant: Tenant<'_>,
+    ) -> Result<Option<TenantSettings>, EnsembleError> {
+        let password = superuser.known().ok_or_else(unknown_password)?;
+        self.ensemble.read_settings(ip, tls, password, tenant).await
     }
 
     /// Writes status. Returns the updated resource; None if the resource was deleted or replaced.

@@ -9,6 +9,7 @@
 pub mod crd;
 mod error_text;
 mod hex;
+mod quantity;
 mod reasons;
 pub mod spec;
 

@@ -176,10 +176,8 @@ named_enum! {
         LoginAvailable,
         /// The cluster does not exist, or its owner does not share it with this namespace.
         NotAllowed,
-        /// The cluster's owner has created a user of this name.
-        UserExists,
-        /// The quota is no valid size.
-        InvalidQuota,
+        /// A limit or a grant is invalid, and is ignored.
+        InvalidField,
         /// The namespace has as many logins as it may have.
         TooManyUsers,
         /// A Secret of the user's name belongs to somebody else.
@@ -242,6 +240,10 @@ named_enum! {
         ArchiveGrowing,
         /// The operator may not read the ZooKeeperUsers of a namespace.
         NamespaceUnreadable,
+        /// The operator cannot create or correct the nodes of ZooKeeperUsers.
+        SharedNodesUnverified,
+        /// A shared ensemble serves clients without a login.
+        SharedWithoutLogin,
         /// A foreign ConfigMap has the name of the discovery ConfigMap.
         DiscoveryNameTaken,
     }

@@ -17,7 +17,10 @@ impl Connector for Plaintext {
 }
 
 pub(crate) async fn log_in_as_superuser(server: SocketAddr, password: &str) -> Session {
-    let login = Some(Login::Digest(format!("super:{password}")));
+    log_in(server, Some(Login::Digest(format!("super:{password}")))).await
+}
+
+pub(crate) async fn log_in(server: SocketAddr, login: Option<Login>) -> Session {
     let options =
         SessionOptions { login, request_timeout: harness::PATIENCE, ..SessionOptions::default() };
     Session::open(Plaintext(server), options).await.expect("a session")

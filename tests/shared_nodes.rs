@@ -1,98 +1,188 @@
 //! The nodes of ZooKeeperUsers in a real ensemble. Needs this project's server in
 //! `ZOOKEEPER_SERVER`.
 
-use crate::session::log_in_as_superuser;
+use crate::session::{log_in, log_in_as_superuser};
 use harness::{Ensemble, Programs};
+use serde_json::{Value, json};
+use std::process::Command;
 use std::time::Duration;
 use tokio::time::timeout;
-use zk_protocol::client::OPEN_ACL;
-use zookeeper_client::{Acls, Client, CreateMode, Error};
-use zookeeper_operator::crd::names::SHARED_ROOT;
-use zookeeper_operator::members::zookeeper::{EnsembleError, maintain_nodes};
-use zookeeper_operator::plan::shared_users::UserNodes;
+use zk_auth::Credentials;
+use zk_client::{Login, Session};
+use zk_protocol::client::create::CreateMode;
+use zk_protocol::client::{Acl, ErrorCode, Id, OPEN_ACL, Perms};
+use zk_protocol::ids::Zxid;
+use zk_protocol::tenant::{ROOT, SETTINGS_ROOT};
+use zookeeper_operator::members::zookeeper::{maintain_nodes, read_settings};
+use zookeeper_operator::plan::tenants::UserNodes;
 
-/// The superuser's password is `test`. The server has TLS, so that certificates are identities.
-const CONFIG: &str = "enforceQuotaBelow=/namespaces\n\
+/// All passwords are `test`.
+const CONFIG: &str = "sasl.user.a.app=test\nsasl.user.b.app=test\npreAllocSize=64\n\
     DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=\n\
     authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
     authProvider.2=org.apache.zookeeper.server.auth.X509AuthenticationProvider\n";
+const OWN: &str = "/namespaces/a/app";
+const ITEM: &str = "/namespaces/a/app/item";
 
-fn orders() -> UserNodes {
-    UserNodes {
-        namespace: "team-a".to_owned(),
-        name: "orders".to_owned(),
-        user: "team-a.orders".to_owned(),
-        nodes_max: Some(3),
-        bytes_max: None,
-    }
+fn program() -> String {
+    std::env::var("ZOOKEEPER_SERVER").expect("ZOOKEEPER_SERVER is set")
 }
 
-/// Creates a node that everybody may change. Returns the number of its transaction.
-async fn create(client: &Client, path: &str) -> Result<i64, Error> {
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    let (stat, _) = client.create(path, b"", &options).await?;
-    Ok(stat.czxid)
+/// Also returns the sessions of the operator, of a stranger, and of the users `a.app` and `b.app`.
+async fn start() -> (Ensemble, [Session; 4]) {
+    let ensemble = Ensemble::start(&Programs::ours(program()), "S", CONFIG).expect("a server");
+    let address = ensemble.members[0].client;
+    let sasl =
+        |name: &str| Some(Login::Sasl(Credentials { name: name.into(), password: "test".into() }));
+    let sessions = [
+        log_in_as_superuser(address, "test").await,
+        log_in(address, None).await,
+        log_in(address, sasl("a.app")).await,
+        log_in(address, sasl("b.app")).await,
+    ];
+    (ensemble, sessions)
+}
+
+fn user(namespace: &str, settings: Value) -> UserNodes {
+    let settings = serde_json::from_value(settings).expect("settings");
+    UserNodes { namespace: namespace.to_owned(), name: "app".to_owned(), settings }
+}
+
+/// Shares the ensemble with `a.app`.
+async fn share(operator: &Session) -> Result<(), String> {
+    maintain_nodes(operator, Some(&[user("a", json!({}))])).await.map_err(|it| it.to_string())
+}
+
+/// Creates a node that everybody may change. Returns its transaction.
+async fn create(session: &Session, path: &str) -> Result<Zxid, ErrorCode> {
+    session.create(path, None, &*OPEN_ACL).await.map_err(|error| error.code)?;
+    Ok(session.stat(path).await.expect("a stat").czxid)
+}
+
+async fn read(session: &Session, path: &str) -> Result<(), ErrorCode> {
+    session.data(path).await.map(drop).map_err(|error| error.code)
+}
+
+async fn restore(ensemble: &Ensemble, moment: Zxid) {
+    let mut command = Command::new(program());
+    command
+        .args(["restore", "--yes", "--path=/", "--user=super", "--timeout=60"])
+        .args([format!("--at={moment}"), format!("--server={}", ensemble.connect_string())])
+        .arg(format!("--admin=127.0.0.1:{}", ensemble.members[0].admin_port))
+        .env("ZOOKEEPER_PASSWORD", "test");
+    let output = tokio::task::spawn_blocking(move || command.output().expect("the tool runs"));
+    let output = output.await.expect("no panic");
+    assert!(output.status.success(), "{output:?}");
 }
 
 #[tokio::test]
 #[ignore = "needs the server's program: cargo xtask test"]
-async fn a_users_nodes_are_closed_to_others_and_limited_and_unchanged_ones_are_not_written() {
-    let server = std::env::var("ZOOKEEPER_SERVER").expect("ZOOKEEPER_SERVER is set");
-    let ensemble = Ensemble::start(&Programs::ours(server), "S", CONFIG).expect("a server");
-    let address = ensemble.connect_string();
-    let superuser = Client::connector().with_auth("digest", b"super:test");
-    let superuser = superuser.connect(&address).await.expect("a session");
-    let operator = log_in_as_superuser(ensemble.members[0].client, "test").await;
-    let stranger = Client::connect(&address).await.expect("a session");
-
-    create(&stranger, SHARED_ROOT).await.expect("a node");
-    let refused = maintain_nodes(&operator, Some(&orders())).await;
-    assert!(matches!(refused, Err(EnsembleError::Refused(_))), "{refused:?}");
-    stranger.delete(SHARED_ROOT, None).await.expect("deleted");
-
-    // Any client may set a quota for the nodes of others.
-    for path in ["/solr", "/zookeeper/quota/solr"] {
-        create(&stranger, path).await.expect("a node");
-    }
-    let none = b"count=-1,bytes=-1=;countHardLimit=0";
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    let limits = "/zookeeper/quota/solr/zookeeper_limits";
-    let set = stranger.create(limits, none, &options).await;
-    set.expect("a quota");
-    create(&superuser, "/solr/a").await.expect("it limits nobody");
-
-    maintain_nodes(&operator, None).await.expect("nodes");
-    for root in [SHARED_ROOT, "/zookeeper/quota/namespaces"] {
-        let refused = stranger.delete(root, None).await;
-        assert_eq!(refused, Err(Error::NotEmpty), "{root}");
-    }
-    maintain_nodes(&operator, Some(&orders())).await.expect("nodes");
-    let path = orders().path();
-    let quota = format!("/zookeeper/quota{path}");
-    for closed in [SHARED_ROOT, "/namespaces/team-a", &path, &quota] {
-        let refused = create(&stranger, &format!("{closed}/new")).await;
-        assert_eq!(refused, Err(Error::NoAuth), "{closed}");
-    }
-    assert_eq!(stranger.get_data(&path).await, Err(Error::NoAuth));
-    for (node, is_allowed) in [("a", true), ("b", true), ("c", false)] {
-        let created = create(&superuser, &format!("{path}/{node}")).await;
-        assert_eq!(created.is_ok(), is_allowed, "{node}: {created:?}");
+async fn limits_and_grants_apply_until_their_user_is_removed_and_unchanged_nodes_are_not_written() {
+    let (_ensemble, [operator, stranger, a, b]) = start().await;
+    maintain_nodes(&operator, None).await.expect("nothing to remove");
+    assert_eq!(read(&operator, SETTINGS_ROOT).await, Err(ErrorCode::NO_NODE));
+    share(&operator).await.expect("nodes");
+    create(&a, ITEM).await.expect("a node");
+    for other in [&stranger, &b] {
+        assert_eq!(read(other, ITEM).await, Err(ErrorCode::NO_AUTH));
     }
 
-    // Other clients' sessions write nothing meanwhile.
-    let before = create(&superuser, "/before").await.expect("a node");
-    maintain_nodes(&operator, Some(&orders())).await.expect("nodes");
-    let after = create(&superuser, "/after").await.expect("a node");
-    assert_eq!(after, before + 1);
+    let grants = ["b.app", "b.app", "a.app", "Odd_-.@"]
+        .map(|user| json!({"user": user, "path": "/", "access": "Read"}));
+    let users = [user("a", json!({"nodes": 2, "grants": grants})), user("b", json!({}))];
+    maintain_nodes(&operator, Some(&users)).await.expect("nodes");
+    let tenant = users[0].tenant();
+    assert_eq!(read_settings(&operator, tenant).await, Ok(Some(users[0].settings.clone())));
+    assert_eq!(read(&a, &tenant.settings_path()).await, Ok(()));
+    assert_eq!(read(&b, &tenant.settings_path()).await, Err(ErrorCode::NO_AUTH));
+    assert_eq!(read(&b, OWN).await, Ok(()));
+    assert_eq!(create(&b, &format!("{ITEM}/new")).await, Err(ErrorCode::NO_AUTH));
+    assert_eq!(create(&a, &format!("{OWN}/new")).await, Err(ErrorCode::QUOTA_EXCEEDED));
 
-    let unlimited = UserNodes { nodes_max: None, ..orders() };
-    maintain_nodes(&operator, Some(&unlimited)).await.expect("nodes");
-    create(&superuser, &format!("{path}/c")).await.expect("a node");
+    let before = create(&operator, "/before").await.expect("a node");
+    maintain_nodes(&operator, Some(&users)).await.expect("nodes");
+    assert_eq!(create(&operator, "/after").await, Ok(Zxid(before.0 + 1)));
 
-    // A dropped session is closed at once: it does not wait for its timeout.
-    let (ephemeral, acl) = (zk_protocol::client::create::CreateMode::Ephemeral, &*OPEN_ACL);
-    operator.create_as(ephemeral, None, "/lock", None, acl).await.expect("a node");
-    let (_, deleted) = stranger.check_and_watch_stat("/lock").await.expect("a watch");
+    maintain_nodes(&operator, None).await.expect("removed");
+    assert_eq!(read(&b, ITEM).await, Err(ErrorCode::NO_AUTH));
+    assert_eq!(read(&operator, ITEM).await, Ok(()));
+    assert_eq!(read(&operator, &users[1].path()).await, Err(ErrorCode::NO_NODE));
+}
+
+#[tokio::test]
+#[ignore = "needs the server's program: cargo xtask test"]
+async fn a_restore_to_a_moment_before_sharing_is_repaired_and_can_be_undone() {
+    let (ensemble, [operator, stranger, a, _]) = start().await;
+    let unshared = create(&stranger, "/old").await.expect("a node");
+    share(&operator).await.expect("nodes");
+    let shared = create(&a, ITEM).await.expect("a node");
+    restore(&ensemble, unshared).await;
+    assert_eq!(read(&a, OWN).await, Err(ErrorCode::NO_NODE));
+    assert_eq!(create(&stranger, ROOT).await, Err(ErrorCode::NO_AUTH));
+    share(&operator).await.expect("repaired");
+    assert_eq!(read(&a, OWN).await, Ok(()));
+    restore(&ensemble, shared).await;
+    share(&operator).await.expect("the operator's own nodes");
+    assert_eq!(read(&a, ITEM).await, Ok(()));
+}
+
+#[tokio::test]
+#[ignore = "needs the server's program: cargo xtask test"]
+async fn a_strangers_nodes_are_refused_also_if_a_restore_brings_them_back() {
+    let (ensemble, [operator, stranger, a, _]) = start().await;
+    let paths = [ROOT, "/namespaces/a", OWN];
+    for path in paths {
+        let created = stranger.create_as(CreateMode::Container, None, path, None, &*OPEN_ACL);
+        created.await.expect("a node");
+    }
+    let closed = [Acl { perms: Perms(0), id: Id::new("world", "anyone") }];
+    stranger.set_acl(ROOT, &closed, -1).await.expect("the operator's access list");
+    let prepared = create(&stranger, "/prepared").await.expect("a node");
+    let assert_refused = async || {
+        assert!(share(&operator).await.is_err_and(|it| it.contains("did not create")));
+        assert_eq!(create(&a, ITEM).await, Err(ErrorCode::QUOTA_EXCEEDED));
+        assert_eq!(read(&stranger, OWN).await, Err(ErrorCode::NO_AUTH));
+    };
+    assert_refused().await;
+    for path in paths.iter().rev() {
+        operator.delete(path, -1).await.expect("deleted");
+    }
+    share(&operator).await.expect("nodes");
+    create(&a, ITEM).await.expect("a node");
+    restore(&ensemble, prepared).await;
+    assert_refused().await;
+}
+
+#[tokio::test]
+#[ignore = "needs the server's program: cargo xtask test"]
+async fn access_lists_are_corrected_and_apaches_quotas_and_ephemeral_nodes_are_reported() {
+    let (_ensemble, [operator, stranger, ..]) = start().await;
+    let quota = "/zookeeper/quota/namespaces";
+    create(&stranger, quota).await.expect("a node");
+    assert!(share(&operator).await.is_err_and(|it| it.contains(quota)));
+    operator.delete(quota, -1).await.expect("deleted");
+    for path in [SETTINGS_ROOT, "/zookeeper/config/tenants/a.app", ROOT, "/namespaces/a", OWN] {
+        let (before, _) = operator.acl(path).await.expect("a list");
+        operator.set_acl(path, &*OPEN_ACL, -1).await.expect("opened");
+        share(&operator).await.expect("nodes");
+        assert_eq!(operator.acl(path).await.expect("a list").0, before, "{path}");
+    }
+    operator.delete(OWN, -1).await.expect("deleted");
+    operator.create_as(CreateMode::Ephemeral, None, OWN, None, &*OPEN_ACL).await.expect("a node");
+    assert!(share(&operator).await.is_err_and(|it| it.contains("ephemeral")));
+}
+
+#[tokio::test]
+#[ignore = "needs the server's program: cargo xtask test"]
+async fn a_dropped_session_ends_before_its_timeout() {
+    let (ensemble, [operator, ..]) = start().await;
+    operator
+        .create_as(CreateMode::Ephemeral, None, "/lock", None, &*OPEN_ACL)
+        .await
+        .expect("a node");
+    let other = zookeeper_client::Client::connect(&ensemble.connect_string()).await;
+    let other = other.expect("a session");
+    let (_, deleted) = other.check_and_watch_stat("/lock").await.expect("a watch");
     drop(operator);
     timeout(Duration::from_secs(20), deleted.changed()).await.expect("an event");
 }

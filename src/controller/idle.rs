@@ -3,7 +3,7 @@
 use super::{Operator, lock};
 use crate::crd::ZooKeeperCluster;
 use crate::members::tls::OperatorTls;
-use crate::observe::{has_deleted_user, read_secrets};
+use crate::observe::read_secrets;
 use crate::plan::archive::due_snapshot;
 use crate::plan::observed::Secrets;
 use crate::plan::storage::pending_expansions;
@@ -128,7 +128,7 @@ impl Operator {
             return false;
         }
         if let Some((cluster, secrets)) = &idle.secrets
-            && !self.has_same_logins(cluster, secrets).await
+            && !read_secrets(&self.client, cluster).await.is_ok_and(|read| read == *secrets)
         {
             return false;
         }
@@ -145,15 +145,6 @@ impl Operator {
             }
         }
         true
-    }
-
-    /// Reads the ZooKeeperUsers too, because a team can keep the Secret of a deleted one.
-    async fn has_same_logins(&self, cluster: &ValidCluster, before: &Secrets) -> bool {
-        let read = futures::try_join!(
-            read_secrets(&self.client, cluster),
-            has_deleted_user(&self.client, cluster),
-        );
-        read.is_ok_and(|(secrets, has_deleted)| secrets == *before && !has_deleted)
     }
 
     /// Records the state of the cluster if it is idle.
@@ -174,7 +165,11 @@ impl Operator {
         // These are reported after some time, without any change of an object.
         let awaits_timeout = observed.pods.values().any(|pod| !pod.ready)
             || pending_expansions(observed, &plan.roster).any(|expansion| !expansion.is_late);
+        // No report shows that a restore has changed the nodes of ZooKeeperUsers.
+        let checks_nodes =
+            !cluster.user_namespaces.is_empty() || observed.shared_nodes_problem.is_some();
         if degraded
+            || checks_nodes
             || awaits_timeout
             || is_archive_unsettled
             || !matches!(plan.action, Action::Nothing | Action::Paused)

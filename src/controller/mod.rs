@@ -333,6 +333,9 @@ impl Operator {
         observed.adoption = adoption;
         observed.unreadable_namespaces = shared.unreadable_namespaces();
         observed.zones = self.zones.get(&self.client, &observed).await;
+        if !self.maintain_shared_nodes(&cluster, &shared, &mut observed, &operator_tls).await {
+            shared.withhold_new_logins(&mut cluster.valid);
+        }
         let cluster = &cluster;
         let mut plan = self.plan_with_accepted_drift(cluster, &mut observed).await;
         let key = ObjectRef::from_obj(resource);
@@ -369,9 +372,6 @@ impl Operator {
         let done = done?;
         if retries {
             self.report_status(resource, last, &planned).await?;
-        }
-        if plan.action == Action::Nothing && !cluster.user_namespaces.is_empty() {
-            self.reserve_shared_nodes(cluster, &observed, &plan, operator_tls).await;
         }
         let (namespace, name) = (&cluster.namespace, &cluster.name);
         match plan.action {

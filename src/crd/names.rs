@@ -79,10 +79,6 @@ pub const LABEL_ZONE: &str = "topology.kubernetes.io/zone";
 /// Set on each pod by the StatefulSet controller: the revision that the pod was created from.
 pub const LABEL_REVISION: &str = "controller-revision-hash";
 
-/// The node that contains a node for each namespace with ZooKeeperUsers. It keeps them apart from
-/// applications' nodes and from `/zookeeper`, which is a common name of a namespace.
-pub const SHARED_ROOT: &str = "/namespaces";
-
 /// The name of the server's container.
 pub const SERVER_CONTAINER: &str = "zookeeper";
 

@@ -233,6 +233,19 @@ pub(super) fn required_login_has_users() -> Rule {
     .field_path(".requireAuthentication")
 }
 
+pub(crate) const NO_TENANT_NAMES: &str = "choose names without a dot in auth.users: with \
+    auth.userNamespaces, a name like team-a.orders belongs to a ZooKeeperUser";
+
+/// The pattern matches what `Tenant::of_user` accepts.
+pub(super) fn users_are_no_tenants() -> Rule {
+    rule(
+        "!has(self.users) || !has(self.userNamespaces) || size(self.userNamespaces) == 0 || \
+         self.users.all(user, !user.name.matches('^[-a-z0-9]+[.][-.a-z0-9]+$'))",
+        NO_TENANT_NAMES,
+    )
+    .field_path(".users")
+}
+
 pub(crate) const ONE_CLIENT_CERTIFICATE: &str =
     "remove issuerRef or secretRef from tls.clients: the secure client port has one certificate";
 

@@ -541,6 +541,7 @@ pub struct MemberServices {
 /// Authentication of clients.
 #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
 #[x_kube(validation = rules::required_login_has_users())]
+#[x_kube(validation = rules::users_are_no_tenants())]
 #[serde(rename_all = "camelCase")]
 pub struct Auth {
     /// The superuser (`super`), who passes every access list.
@@ -556,8 +557,8 @@ pub struct Auth {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<Vec<User>>,
     /// Namespaces that may share this ensemble: their ZooKeeperUsers get a login, and nodes below
-    /// `/namespaces/<namespace>`. The first namespace restarts the members one at a time. Defaults to
-    /// none.
+    /// `/namespaces/<namespace>`. The first namespace restarts the members one at a time, and closes `/`
+    /// to clients without a login. An empty list does not open it again. Defaults to none.
     #[schemars(length(max = 100), inner(length(min = 1, max = 63), pattern(rules::NAME_PATTERN)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -566,6 +567,13 @@ pub struct Auth {
     /// quota. A change restarts no member. Defaults to none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_user_quota: Option<UserQuota>,
+    /// Size of the nodes of each namespace, including those of deleted ZooKeeperUsers. A change
+    /// restarts no member. Defaults to an equal share of a quarter of the memory limit in
+    /// `pod.resources`, or else of the memory request.
+    #[schemars(length(max = 32))]
+    #[x_kube(validation = rules::size_is_a_quantity())]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_namespace_bytes: Option<Quantity>,
     /// Serves only clients that have logged in as one of the users or as the superuser, with a
     /// password or a certificate. A change restarts the members one at a time. Defaults to false.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -12,6 +12,10 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Each member keeps the grants in memory, and searches them for each request of another user.
+pub(crate) const GRANTS_MAX: usize = 16;
+pub(crate) const GRANT_PATH_LENGTH_MAX: usize = 256;
+
 /// Login to an ensemble that teams share. Only `clusterRef` is required.
 #[derive(Clone, CustomResource, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
 #[kube(
@@ -61,10 +65,41 @@ pub struct ZooKeeperUserSpec {
     /// Labels and annotations of the user's Secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Metadata>,
-    /// Limits for the user's nodes. Requests that would exceed them fail. The cluster's
+    /// Limits for the user's nodes and requests. A change restarts no member. The cluster's
     /// `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<UserQuota>,
+    /// Nodes of this user that other users may use, if their access lists allow it too. Defaults to
+    /// none.
+    #[schemars(length(max = GRANTS_MAX))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grants: Option<Vec<UserGrant>>,
+}
+
+/// Access of another user to a node and to all nodes below it.
+#[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
+pub struct UserGrant {
+    /// The other user: `<namespace>.<name>` of a ZooKeeperUser, or a name in the cluster's
+    /// `spec.auth.users`.
+    #[schemars(length(max = 128), pattern("^[A-Za-z0-9][A-Za-z0-9._@-]*$"))]
+    pub user: String,
+    /// The node as this user's clients see it, such as `/public`. `/` grants all nodes.
+    #[schemars(length(max = GRANT_PATH_LENGTH_MAX), pattern("^(/|(/[^/]+)+)$"))]
+    pub path: String,
+    /// What the other user may do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access: Option<GrantAccess>,
+}
+
+/// What the other user may do. Read: read and watch the nodes. ReadWrite: also change, create and
+/// delete nodes, which count against this user's quota. Defaults to Read.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
+pub enum GrantAccess {
+    /// Read and watch the nodes.
+    #[default]
+    Read,
+    /// Also change, create and delete nodes.
+    ReadWrite,
 }
 
 /// Reference to a ZooKeeperCluster.
@@ -80,7 +115,7 @@ pub struct ClusterReference {
     pub namespace: Option<String>,
 }
 
-/// Limits for a user's nodes.
+/// Limits for a user's nodes and requests.
 #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UserQuota {
@@ -88,11 +123,22 @@ pub struct UserQuota {
     #[schemars(range(min = 1))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<i64>,
-    /// Size of all nodes' data, such as 100Mi. Defaults to no limit.
+    /// Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
+    /// the namespace.
     #[schemars(length(max = 32))]
     #[x_kube(validation = rules::size_is_a_quantity())]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<Quantity>,
+    /// Requests that each member accepts per second. Defaults to no limit.
+    #[schemars(range(min = 1))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests_per_second: Option<i64>,
+    /// Bytes of requests and of replies to reads, per second and member, such as 10Mi. Defaults to no
+    /// limit.
+    #[schemars(length(max = 32))]
+    #[x_kube(validation = rules::size_is_a_quantity())]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<Quantity>,
 }
 
 /// Observed state of the login.

@@ -4,7 +4,7 @@
 
 mod nodes;
 
-pub use nodes::maintain_nodes;
+pub use nodes::{maintain_nodes, read_settings};
 
 use crate::crd::names::PORT_SECURE_CLIENT;
 use crate::members::http::{ConnectionError, send_request, socket_address};
@@ -12,7 +12,7 @@ use crate::members::tls::OperatorTls;
 use crate::objects::Password;
 use crate::plan::archive::ArchiveCommand;
 use crate::plan::scale::Change;
-use crate::plan::shared_users::UserNodes;
+use crate::plan::tenants::UserNodes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use serde::de::DeserializeOwned;
@@ -27,6 +27,7 @@ use zk_client::http::{Method, Response};
 use zk_client::{Connector, Handshake, Login, RequestError, Session, SessionOptions, within};
 use zk_protocol::client::ErrorCode;
 use zk_protocol::client::change::ReconfigRequest;
+use zk_protocol::tenant::{Tenant, TenantSettings};
 
 const RECONFIG_TIMEOUT: Duration = Duration::from_secs(20);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,15 +80,23 @@ pub trait EnsembleAdmin: Send + Sync {
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
 
-    /// Creates and corrects the nodes of a ZooKeeperUser through the leader at this address. Without
-    /// a user, it creates only the nodes that contain those of all users.
+    /// Runs [`maintain_nodes`] through the leader at this address.
     fn maintain_nodes<'a>(
         &'a self,
         leader_ip: &'a str,
         tls: &'a OperatorTls,
         password: &'a Password,
-        nodes: Option<&'a UserNodes>,
+        nodes: Option<&'a [UserNodes]>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
+
+    /// Runs [`read_settings`] through the leader at this address.
+    fn read_settings<'a>(
+        &'a self,
+        leader_ip: &'a str,
+        tls: &'a OperatorTls,
+        password: &'a Password,
+        tenant: Tenant<'a>,
+    ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>>;
 
     /// Commits many transactions that change no node, through the member at this address.
     fn pad_history<'a>(
@@ -138,10 +147,22 @@ impl EnsembleAdmin for EnsembleClient {
         leader_ip: &'a str,
         tls: &'a OperatorTls,
         password: &'a Password,
-        nodes: Option<&'a UserNodes>,
+        nodes: Option<&'a [UserNodes]>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
         with_timeout(RECONFIG_TIMEOUT, async move {
             maintain_nodes(&connect(leader_ip, tls, password).await?, nodes).await
+        })
+    }
+
+    fn read_settings<'a>(
+        &'a self,
+        leader_ip: &'a str,
+        tls: &'a OperatorTls,
+        password: &'a Password,
+        tenant: Tenant<'a>,
+    ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>> {
+        with_timeout(CONNECT_TIMEOUT, async move {
+            read_settings(&connect(leader_ip, tls, password).await?, tenant).await
         })
     }
 
@@ -288,6 +309,9 @@ impl From<RequestError> for EnsembleError {
                 "the ensemble refuses writes: it has no quorum, or its disks are almost full"
                     .to_owned(),
             ),
+            ErrorCode::INVALID_ACL => {
+                Self::Unconfirmed("the leader accepts users only after its restart".to_owned())
+            }
             ErrorCode::RECONFIG_DISABLED => {
                 Self::Refused("the members run with reconfigEnabled=false".to_owned())
             }

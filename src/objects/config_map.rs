@@ -4,7 +4,7 @@ use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
 use super::secrets::{DIGEST_FILE, USERS_FILE};
 use super::{BuildContext, Kind, archive, metadata};
 use crate::certificates::CertificateUse;
-use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT, SHARED_ROOT};
+use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT};
 use crate::crd::spec::Plaintext;
 use crate::spec::{EffectiveCluster, ServerId};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -128,11 +128,6 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     if cluster.has_users_file() {
         // Members read this file every second, so a new password does not change zoo.cfg.
         line("sasl.usersFile", &format!("{AUTH_DIRECTORY}/{USERS_FILE}"));
-    }
-    let has_quota_key = cluster.config.keys().any(|key| key.starts_with("enforceQuota"));
-    if !cluster.user_namespaces.is_empty() && !has_quota_key {
-        // Elsewhere, any client may set a quota, and could stop the writes of others.
-        line("enforceQuotaBelow", &SHARED_ROOT);
     }
     tls_settings(cluster, &mut line);
     if cluster.authentication_required {

@@ -28,7 +28,7 @@ pub(crate) use config_map::{
 pub use config_map::{peer_tls_in, zoo_cfg};
 pub(crate) use hash::short_hash;
 pub(crate) use network_policy::NetworkAccess;
-pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH};
+pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH, resources};
 pub(crate) use rendered::RenderedConfig;
 pub(crate) use secrets::{
     ADOPTION_FILE, adoption_secret, connection_entries, is_known_login, known_users,

@@ -339,7 +339,7 @@ fn base_container(cluster: &EffectiveCluster, group: &MemberGroup) -> Container 
 }
 
 /// The spec's resources. Kubernetes uses a limit without a request as the request.
-fn resources(options: &PodOptions) -> ResourceRequirements {
+pub(crate) fn resources(options: &PodOptions) -> ResourceRequirements {
     let mut resources = options.resources.clone().unwrap_or_default();
     for (resource, amount) in [("cpu", "100m"), ("memory", "256Mi")] {
         if !resources.limits.iter().any(|limits| limits.contains_key(resource)) {

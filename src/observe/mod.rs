@@ -20,8 +20,8 @@ pub use members::{HttpMemberReader, MemberReader};
 pub(crate) use own_objects::live_object;
 pub(crate) use secrets::read_secrets;
 pub(crate) use shared_users::{
-    LeaderAccess, has_deleted_user, observe_access, read_backup, read_cluster,
-    read_requested_cluster, read_shared_users,
+    LeaderAccess, observe_access, read_backup, read_cluster, read_requested_cluster,
+    read_shared_users,
 };
 pub(crate) use zones::ZoneCache;
 
@@ -146,6 +146,7 @@ pub(crate) async fn observe(
         secrets,
         cert_manager,
         unreadable_namespaces: Vec::new(),
+        shared_nodes_problem: None,
         refusals: BTreeMap::new(),
         zones: Arc::default(),
         adoption: None,

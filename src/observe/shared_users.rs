@@ -12,14 +12,13 @@ use crate::members::tls::OperatorTls;
 use crate::objects::{Kind, known_users};
 use crate::plan::observed::{SuperuserPassword, UserPassword};
 use crate::plan::shared_users::{ObservedAccess, SharedUsers, requested_cluster};
-use crate::spec::{PasswordSource, ValidCluster, ValidUser, is_object_name};
+use crate::spec::{ValidCluster, ValidUser, is_object_name};
 use futures::TryFutureExt;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
-use std::collections::BTreeSet;
 
 /// Reads the ZooKeeperUsers of each namespace that the cluster's spec allows, and the logins that the
 /// members know.
@@ -54,28 +53,6 @@ async fn list_users(
         Err(kube::Error::Api(status)) if status.code == 403 => Ok(None),
         Err(error) => Err(read_error(format!("the ZooKeeperUsers in {namespace}"))(error)),
     }
-}
-
-/// Whether the ZooKeeperUser of one of the cluster's logins has been deleted.
-pub(crate) async fn has_deleted_user(
-    client: &Client,
-    cluster: &ValidCluster,
-) -> Result<bool, ObserveError> {
-    let (mut namespaces, mut uids) = (BTreeSet::new(), BTreeSet::new());
-    for user in &cluster.users {
-        if let PasswordSource::Shared(Some(uid)) = &user.source {
-            namespaces.insert(&user.namespace);
-            uids.insert(uid.clone());
-        }
-    }
-    let lists = try_join_all(namespaces.iter().map(|name| list_users(client, name))).await?;
-    let existing = lists
-        .iter()
-        .flatten()
-        .flatten()
-        .filter(|user| user.metadata.deletion_timestamp.is_none())
-        .filter_map(ResourceExt::uid);
-    Ok(!uids.is_subset(&existing.collect()))
 }
 
 /// Reads the cluster that a ZooKeeperUser asks for. None if there is none.

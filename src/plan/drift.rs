@@ -3,6 +3,7 @@
 use super::Observed;
 use crate::crd::names::{ANNOTATION_APPLIED_HASH, CREATION_MANAGER, OPERATOR};
 use crate::objects::{DesiredObject, to_json};
+use crate::quantity::parse_quantity;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
@@ -133,36 +134,6 @@ fn same_quantities(live: &Value, want: &Value) -> bool {
                     )
             })
         })
-}
-
-/// Parses a Kubernetes quantity into thousandths. None for an unknown suffix.
-pub(crate) fn parse_quantity(text: &str) -> Option<i128> {
-    let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, suffix) = text.split_at(split);
-    let factor: i128 = match suffix {
-        "m" => 1,
-        "" => 1000,
-        "k" => 1_000_000,
-        "M" => 1_000_000_000,
-        "G" => 1_000_000_000_000,
-        "T" => 1_000_000_000_000_000,
-        "P" => 1_000_000_000_000_000_000,
-        "Ki" => 1000 << 10,
-        "Mi" => 1000 << 20,
-        "Gi" => 1000 << 30,
-        "Ti" => 1000 << 40,
-        "Pi" => 1000 << 50,
-        _ => {
-            let exponent: u32 = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
-            (exponent <= 18).then(|| 1000 * 10_i128.pow(exponent))?
-        }
-    };
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if whole.len() + fraction.len() > 18 || whole.is_empty() {
-        return None;
-    }
-    let digits: i128 = format!("{whole}{fraction}").parse().ok()?;
-    Some(digits.checked_mul(factor)? / 10_i128.pow(u32::try_from(fraction.len()).ok()?))
 }
 
 #[cfg(test)]

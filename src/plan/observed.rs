@@ -61,6 +61,8 @@ pub(crate) struct Observed {
     pub cert_manager: CertManager,
     /// The namespaces among `auth.userNamespaces` that the operator may not read.
     pub unreadable_namespaces: Vec<String>,
+    /// Why the nodes of ZooKeeperUsers may not be as they should be.
+    pub shared_nodes_problem: Option<String>,
     /// Why Kubernetes would not create a member's next pod, according to a dry run. By pod name.
     pub refusals: BTreeMap<String, String>,
     /// The zone of each node. Empty if the operator may not list nodes.

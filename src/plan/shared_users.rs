@@ -1,11 +1,11 @@
 //! Decides who may share an ensemble by a ZooKeeperUser, and what the user gets.
 
-use super::drift::{parse_quantity, user_secret_differs};
+use super::drift::user_secret_differs;
 use super::observed::UserPassword;
 use super::own_objects::OwnObjects;
+use super::tenants::UserNodes;
 use super::users::needs_certificate;
 use crate::crd::ZooKeeperUser;
-use crate::crd::names::SHARED_ROOT;
 use crate::objects::{
     Credentials, DesiredObject, ObjectVersion, Password, is_known_login, known_users,
     shared_user_secret, user_identity,
@@ -16,6 +16,7 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use std::collections::{BTreeMap, BTreeSet};
+use zk_protocol::tenant::{Tenant, TenantSettings};
 
 /// Bounds the members' file of users, and the Secret that contains it. All
 /// namespaces get an equal share. Users who have a login keep it when the share becomes smaller.
@@ -55,7 +56,7 @@ fn user(resource: &ZooKeeperUser) -> ValidUser {
 /// A namespace contains no dot, so no two resources have the same user.
 fn login(namespace: &str, name: &str, owner: Option<String>) -> ValidUser {
     ValidUser {
-        name: format!("{namespace}.{name}"),
+        name: Tenant { namespace, name }.to_string(),
         namespace: namespace.to_owned(),
         secret: format!("{name}-zookeeper"),
         key: "password".to_owned(),
@@ -92,7 +93,7 @@ impl SharedUsers {
             .collect();
         resources.sort_by_key(|resource| (resource.creation_timestamp(), resource.name_any()));
         let unreadable = self.known.iter().filter_map(|known| {
-            let (namespace, name) = known.split_once('.')?;
+            let Tenant { namespace, name } = Tenant::of_user(known)?;
             let is_unreadable = self.resources.get(namespace)?.is_none();
             (is_unreadable && is_object_name(name)).then(|| login(namespace, name, None))
         });
@@ -100,7 +101,6 @@ impl SharedUsers {
             .into_iter()
             .map(user)
             .chain(unreadable)
-            .filter(|user| cluster.users.iter().all(|other| other.name != user.name))
             .partition(|user| self.known.contains(&user.name));
         for user in new {
             let names = logins.iter().map(|login| login.name.as_str());
@@ -110,6 +110,25 @@ impl SharedUsers {
         }
         logins.sort_by(|a, b| a.name.cmp(&b.name));
         logins
+    }
+
+    /// The nodes of the cluster's logins. One whose resource is unreadable gets the owner's limits.
+    pub(crate) fn nodes(&self, cluster: &ValidCluster) -> Vec<UserNodes> {
+        let nodes = cluster.users.iter().filter_map(|user| {
+            let tenant = Tenant::of_user(&user.name)?;
+            let mut resources = self.resources.get(tenant.namespace)?.iter().flatten();
+            let resource = resources.find(|it| it.metadata.name.as_deref() == Some(tenant.name));
+            let spec = resource.map(|it| it.spec.clone()).unwrap_or_default();
+            Some(UserNodes::new(cluster, tenant, &spec).0)
+        });
+        nodes.collect()
+    }
+
+    /// Removes the logins that the members do not know yet.
+    pub(crate) fn withhold_new_logins(&self, cluster: &mut ValidCluster) {
+        cluster.users.retain(|user| {
+            !matches!(user.source, PasswordSource::Shared(_)) || self.known.contains(&user.name)
+        });
     }
 }
 
@@ -121,33 +140,18 @@ fn may_add_login<'a>(
 ) -> bool {
     let share = SHARED_USERS_MAX / cluster.user_namespaces.len().max(1);
     let (mut all, mut own) = (0, 0);
-    for (other, _) in names.filter_map(|name| name.split_once('.')) {
+    for Tenant { namespace: other, .. } in names.filter_map(Tenant::of_user) {
         all += usize::from(cluster.user_namespaces.contains(other));
         own += usize::from(other == namespace);
     }
     all < SHARED_USERS_MAX && own < share
 }
 
-/// What a user gets in the tree.
-#[derive(Clone, Debug, Eq, PartialEq)]
-pub struct UserNodes {
-    /// The namespace. The nodes of all its users are below the node of this name.
-    pub namespace: String,
-    /// The resource's name, which is that of the user's own node.
-    pub name: String,
-    /// The user's name.
-    pub user: String,
-    /// The most nodes.
-    pub nodes_max: Option<i64>,
-    /// The most bytes of data.
-    pub bytes_max: Option<i64>,
-}
-
-impl UserNodes {
-    /// The node below which the user's nodes are.
-    pub fn path(&self) -> String {
-        format!("{SHARED_ROOT}/{}/{}", self.namespace, self.name)
-    }
+/// Whether the members know the login of a ZooKeeperUser that the cluster no longer has.
+pub(crate) fn has_former_tenant(cluster: &ValidCluster, objects: &OwnObjects) -> bool {
+    objects.auth_secret.iter().flat_map(known_users).any(|name| {
+        Tenant::of_user(&name).is_some() && cluster.users.iter().all(|user| user.name != name)
+    })
 }
 
 /// What a ZooKeeperUser gets.
@@ -159,6 +163,27 @@ pub(crate) struct Grant<'a> {
     pub user: ValidUser,
     /// The nodes.
     pub nodes: UserNodes,
+    /// How to correct the fields that are ignored.
+    mistakes: Vec<String>,
+}
+
+impl Grant<'_> {
+    /// Checks that the spec is in effect, given the user's settings in the ensemble.
+    ///
+    /// # Errors
+    /// Why not.
+    pub(crate) fn confirm(&mut self, stored: Option<TenantSettings>) -> Result<(), UserProblem> {
+        // Only the cluster's pass knows the memory that an adopted cluster has inherited.
+        self.nodes.settings.namespace_bytes = stored.as_ref().and_then(|it| it.namespace_bytes);
+        if stored.is_none_or(|stored| stored != self.nodes.settings) {
+            let message = "the ensemble does not have the user's node, limits and grants yet";
+            return Err(UserProblem::new(UserReason::WaitingForCluster, message));
+        }
+        if !self.mistakes.is_empty() {
+            return Err(UserProblem::new(UserReason::InvalidField, self.mistakes.join("; ")));
+        }
+        Ok(())
+    }
 }
 
 /// Checks whether the resource may use the cluster.
@@ -183,37 +208,9 @@ pub(crate) fn grant<'a>(
             ),
         ));
     };
-    if cluster.users.iter().any(|other| other.name == user.name) {
-        let message = format!(
-            "spec.auth.users of the ZooKeeperCluster has the user {}, too: choose another name for this \
-             resource",
-            user.name
-        );
-        return Err(UserProblem::new(UserReason::UserExists, message));
-    }
-    let quota = resource.spec.quota.clone().unwrap_or_default();
-    let largest = cluster.max_user_quota.clone();
-    let bytes = |field: &str, text: String| {
-        let bytes =
-            parse_quantity(&text).and_then(|thousandths| i64::try_from(thousandths / 1000).ok());
-        let message = format!("{field}.bytes is no size: {text}. Write it as 100Mi");
-        bytes.ok_or_else(|| UserProblem::new(UserReason::InvalidQuota, message))
-    };
-    let own_bytes = quota.bytes.map(|text| bytes("spec.quota", text.0));
-    let most_bytes =
-        largest.bytes.map(|text| bytes("the ZooKeeperCluster's spec.auth.maxUserQuota", text.0));
-    // An invalid size must not keep the owner's limits from taking effect.
-    let has_maximum = largest.nodes.is_some() || most_bytes.is_some();
-    let own_bytes = own_bytes.filter(|bytes| bytes.is_ok() || !has_maximum);
-    let lower = |own: Option<i64>, most: Option<i64>| own.into_iter().chain(most).min();
-    let nodes = UserNodes {
-        namespace: user.namespace.clone(),
-        name: resource.name_any(),
-        user: user.name.clone(),
-        nodes_max: lower(quota.nodes, largest.nodes),
-        bytes_max: lower(own_bytes.transpose()?, most_bytes.transpose()?),
-    };
-    Ok(Grant { cluster, user, nodes })
+    let tenant = Tenant { namespace: &user.namespace, name: &resource.name_any() };
+    let (nodes, mistakes) = UserNodes::new(cluster, tenant, &resource.spec);
+    Ok(Grant { cluster, user, nodes, mistakes })
 }
 
 /// The objects that a user's login depends on.

@@ -1,6 +1,5 @@
 //! Compares the spec with the real volume claims, and expands or replaces those that differ.
 
-use super::drift::parse_quantity;
 use super::membership::Roster;
 use super::observed::{ClaimView, Observed};
 use super::quorum::Ensemble;
@@ -9,6 +8,7 @@ use super::rollout::IDLE_GRACE;
 use crate::crd::names::{ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH};
 use crate::crd::spec::VolumeUpdatePolicy;
 use crate::objects::{claim_name, claim_templates, member_of_claim, request_text};
+use crate::quantity::parse_quantity;
 use crate::spec::{ClusterMember, ValidCluster, ValidVolume};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::SignedDuration;

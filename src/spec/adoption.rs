@@ -1,7 +1,7 @@
 //! What an adopted cluster keeps of its source.
 
 use super::groups::{OFFICIAL_LOG_VOLUME, with_defaults};
-use super::{InvalidSpec, OperatorSettings, RequestedCluster, ValidCluster, config};
+use super::{InvalidSpec, OperatorSettings, RequestedCluster, ValidCluster, config, invalid};
 use crate::crd::adoption::AccessLists;
 use crate::crd::spec::{Retention, StorageType, VolumeUpdatePolicy};
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterSpec};
@@ -88,6 +88,12 @@ impl RequestedCluster {
             let mut choices = resource.spec.adopt.iter().chain(&inheritance.defaults.adopt);
             let choice = choices.find_map(|adopt| adopt.access_lists);
             inheritance.skips_acl &= choice == Some(AccessLists::Ignore);
+            if inheritance.skips_acl && !valid.user_namespaces.is_empty() {
+                return Err(invalid(
+                    "set adopt.accessLists to Enforce, or remove auth.userNamespaces: a shared \
+                     ensemble has to check access lists",
+                ));
+            }
         }
         valid.inheritance = Some(inheritance);
         Ok(cluster)

@@ -12,6 +12,7 @@ mod effective;
 mod groups;
 mod overrides;
 mod schedule;
+mod sharing;
 
 pub(crate) use adoption::accepts_setting;
 pub use adoption::{FileOwner, Hold, Inheritance};
@@ -24,6 +25,7 @@ pub(crate) use groups::{
 pub use groups::{MemberGroup, ROLES, ValidVolume};
 pub(crate) use overrides::is_operator_key;
 pub use schedule::Schedule;
+pub(crate) use sharing::parse_quota;
 
 use crate::crd::ZooKeeperCluster;
 use crate::crd::common::{Metadata, SecretKeyRef};
@@ -44,7 +46,6 @@ use crate::crd::spec::{
     NetworkPolicyMode, NetworkPolicyOptions, Overrides, Plaintext, Retention, Tls, UpdatePolicy,
     VolumeUpdatePolicy, ZooKeeperClusterSpec,
 };
-use crate::crd::user::UserQuota;
 use crate::hex::hexadecimal;
 use k8s_openapi::api::core::v1::LocalObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -57,6 +58,7 @@ use std::fmt;
 use std::ops::Deref;
 use zk_admin_api::member::PeerTlsMode;
 use zk_protocol::server_list::Role;
+use zk_protocol::tenant::TenantSettings;
 
 /// The default key of a password in a Secret.
 const PASSWORD_KEY: &str = "password";
@@ -244,8 +246,8 @@ pub struct ValidCluster {
     pub users: Vec<ValidUser>,
     /// The namespaces whose ZooKeeperUsers get a login.
     pub user_namespaces: BTreeSet<String>,
-    /// The largest quota of a ZooKeeperUser.
-    pub max_user_quota: UserQuota,
+    /// The largest quota of a ZooKeeperUser, and of its namespace.
+    pub max_user_quota: TenantSettings,
     /// How long the certificates of members and users are valid.
     pub certificate_lifetime: SignedDuration,
     /// Where the members' certificate for connections of clients comes from.
@@ -346,6 +348,7 @@ impl ValidCluster {
         let auth = spec.auth.clone().unwrap_or_default();
         let client_tls = spec.tls.clone().and_then(|tls| tls.clients).unwrap_or_default();
         let users = users(&namespace, &name, &auth)?;
+        let max_user_quota = sharing::parse(&auth)?;
         check_references(&auth, &client_tls)?;
         let metadata = spec.metadata.clone().unwrap_or_default();
         overrides::check_metadata("metadata", &metadata)?;
@@ -377,7 +380,7 @@ impl ValidCluster {
             superuser_secret: auth.superuser.and_then(|superuser| superuser.password_secret_ref),
             users,
             user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
-            max_user_quota: auth.max_user_quota.unwrap_or_default(),
+            max_user_quota,
             certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
             client_certificate: client_certificate(&client_tls)?,
             plaintext: client_tls.plaintext.unwrap_or_default(),
@@ -544,11 +547,7 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
     let mut users = BTreeMap::new();
     for user in given {
         let name = &user.name;
-        if name == "super"
-            || name.len() > USER_NAME_LENGTH_MAX
-            || !name.starts_with(|c: char| c.is_ascii_alphanumeric())
-            || !name.chars().all(|c| c.is_ascii_alphanumeric() || "._@-".contains(c))
-        {
+        if !is_user_name(name) {
             return Err(invalid(format!(
                 "auth.users has the invalid name '{}': use letters, digits, '.', '_', '@' and '-', \
                  beginning with a letter or a digit. The name super is reserved",
@@ -578,6 +577,14 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
         }
     }
     Ok(users.into_values().collect())
+}
+
+/// Whether a user can have this name.
+pub(crate) fn is_user_name(name: &str) -> bool {
+    name != "super"
+        && name.len() <= USER_NAME_LENGTH_MAX
+        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._@-".contains(c))
 }
 
 /// The beginning of the names of the Secrets that the operator creates for users.

@@ -19,11 +19,15 @@ pub(crate) fn user_status(
             status.path = Some(grant.nodes.path());
             let name = grant.user.secret.clone();
             let mut message = format!("clients connect with the files in the Secret {name}");
-            for (limit, unit) in
-                [(grant.nodes.nodes_max, "nodes"), (grant.nodes.bytes_max, "bytes")]
-            {
-                message.extend(limit.map(|limit| format!("; the quota allows {limit} {unit}")));
-            }
+            let quota = &grant.nodes.settings;
+            let limits = [
+                quota.nodes.map(|it| format!("{it} nodes")),
+                quota.bytes.map(|it| format!("{it} bytes")),
+                quota.namespace_bytes.map(|it| format!("{it} bytes in the namespace")),
+                quota.requests_per_second.map(|it| format!("{it} requests per second")),
+                quota.bytes_per_second.map(|it| format!("{it} bytes per second")),
+            ];
+            message.extend(limits.iter().flatten().map(|limit| format!("; at most {limit}")));
             status.binding = Some(Binding { name });
             (UserReason::LoginAvailable, message)
         }

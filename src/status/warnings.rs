@@ -123,11 +123,19 @@ fn setting_warnings(
     if !observed.unreadable_namespaces.is_empty() {
         let message = format!(
             "the operator may not read the ZooKeeperUsers in {}: no new user there gets a login, and \
-             existing logins stay. Add the namespaces to watchNamespaces in the chart's values, or remove \
-             them from auth.userNamespaces",
+             existing logins stay without their grants. Add the namespaces to watchNamespaces in the \
+             chart's values, or remove them from auth.userNamespaces",
             observed.unreadable_namespaces.join(", ")
         );
         all.push((WarningReason::NamespaceUnreadable, message));
+    }
+    if let Some(problem) = &observed.shared_nodes_problem {
+        all.push((WarningReason::SharedNodesUnverified, problem.clone()));
+    }
+    if !cluster.user_namespaces.is_empty() && !cluster.authentication_required {
+        let message = "the ensemble is shared, and a team can avoid its limits by connecting without \
+                       a login: set auth.requireAuthentication";
+        all.push((WarningReason::SharedWithoutLogin, message.to_owned()));
     }
     if has_foreign_discovery(observed) {
         let message = format!(

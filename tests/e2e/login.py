@@ -1,6 +1,6 @@
-"""Reads the root node, with a SASL DIGEST-MD5 login or without any. Then creates NODE, if it is given.
+"""Reads the root node, with a SASL DIGEST-MD5 login or without any.
 
-    login.py HOST:PORT[/ROOT] [USER PASSWORD [NODE]]
+    login.py HOST:PORT[/ROOT] [USER PASSWORD]
 
 Prints `served`, or `refused` and the name of kazoo's error: `SessionClosedRequireSaslError` without a
 login, a lost connection after a wrong one. Fails if the server cannot be reached.
@@ -18,14 +18,12 @@ from kazoo.exceptions import KazooException
 failures = []
 
 
-def main(hosts, user=None, password=None, node=None):
+def main(hosts, user=None, password=None):
     sasl = {"mechanism": "DIGEST-MD5", "username": user, "password": password} if user else None
     client = KazooClient(hosts, timeout=5, sasl_options=sasl, connection_retry={"max_tries": 2, "delay": 0.1})
     try:
         client.start(timeout=10)
         client.get("/")
-        if node:
-            client.ensure_path(node)
         return "served"
     except KazooException as error:
         return f"refused {type(error).__name__}"

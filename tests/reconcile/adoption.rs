@@ -308,6 +308,25 @@ async fn an_approval_does_not_cover_a_changed_source() {
 }
 
 #[tokio::test]
+async fn an_ensemble_is_not_shared_while_apache_may_return_or_access_lists_are_ignored() {
+    let cluster = planned(PRAVEGA).await;
+    super::shared_users::create_user(&cluster, "orders");
+    cluster.set_adopt("accessLists", "Ignore");
+    cluster.run(1).await;
+    cluster.approve();
+    for (goal, phase, reason) in
+        [("Hold", Holding, "AdoptionRefused"), ("Finish", Finished, "InvalidSpec")]
+    {
+        cluster.set("auth", Value::Null);
+        cluster.reach(goal, phase).await;
+        cluster.set("auth", json!({"userNamespaces": ["team-a"]}));
+        cluster.run(1).await;
+        assert!(cluster.assert_degraded(reason).contains("auth.userNamespaces"));
+        assert!(cluster.state().user_nodes.is_empty());
+    }
+}
+
+#[tokio::test]
 async fn the_adoption_waits_for_pravegas_operator_and_then_protects_the_volumes_from_it() {
     let cluster = planned(PRAVEGA).await;
     cluster.set_adopt("accessLists", Value::Null);

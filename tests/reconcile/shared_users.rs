@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
+use zk_protocol::tenant::TenantSettings;
 use zookeeper_operator::crd::ZooKeeperUser;
 
 const USER: &str = "/apis/zookeeper.ensemble.dev/v1beta1/namespaces/team-a/zookeeperusers/orders";
@@ -21,7 +22,7 @@ async fn shared_cluster() -> TestCluster {
 }
 
 /// Creates a ZooKeeperUser in `team-a`. Returns its path.
-fn create_user(cluster: &TestCluster, name: &str) -> String {
+pub(super) fn create_user(cluster: &TestCluster, name: &str) -> String {
     let path = USER.replace("orders", name);
     let resource = json!({
         "apiVersion": "zookeeper.ensemble.dev/v1beta1", "kind": "ZooKeeperUser",
@@ -62,6 +63,10 @@ fn secret(cluster: &TestCluster, key: &str) -> String {
     String::from_utf8(STANDARD.decode(text).expect("base64")).expect("UTF-8")
 }
 
+fn settings(cluster: &TestCluster) -> TenantSettings {
+    cluster.state().user_nodes[PATH].settings.clone()
+}
+
 fn has_login(cluster: &TestCluster) -> bool {
     let users = cluster.secret("demo-auth", "users");
     users.contains(&format!("\nteam-a.orders={}\n", secret(cluster, "password")))
@@ -77,9 +82,8 @@ async fn another_namespace_gets_a_login_with_nodes_and_a_quota() {
     }
     assert_ne!(secret(&cluster, "keystore.pem"), "");
     assert_eq!(cluster.object(USER)["status"]["path"], PATH);
-    let nodes = cluster.state().user_nodes[PATH].clone();
-    assert_eq!(nodes.user, "team-a.orders");
-    assert_eq!((nodes.nodes_max, nodes.bytes_max), (Some(100), Some(1 << 20)));
+    let quota = settings(&cluster);
+    assert_eq!((quota.nodes, quota.bytes), (Some(100), Some(1 << 20)));
     cluster.assert_restarts(0);
     let writes = cluster.state().writes.len();
     reconcile_user(&cluster).await;
@@ -102,19 +106,20 @@ async fn a_deleted_user_and_one_whose_namespace_is_no_longer_allowed_lose_the_lo
     cluster.state().objects.remove(SECRET);
     cluster.settle_ready().await;
     assert!(!cluster.secret("demo-auth", "users").contains("team-a"));
-    assert!(cluster.state().user_nodes.contains_key(PATH), "the nodes stay");
+    assert!(cluster.state().user_nodes.is_empty());
     cluster.state().insert(USER, resource);
     provide_login(&mut cluster).await;
     cluster.set("auth", Value::Null);
     cluster.settle_ready().await;
     assert!(!cluster.secret("demo-auth", "users").contains("team-a"));
+    assert!(cluster.state().user_nodes.is_empty());
     let (reason, message) = reconcile_user(&cluster).await;
     assert_eq!(reason, "NotAllowed");
     assert!(message.contains("add team-a to spec.auth.userNamespaces"), "{message}");
 }
 
 #[tokio::test]
-async fn a_foreign_secret_and_a_user_of_the_clusters_owner_are_not_changed() {
+async fn a_foreign_secret_is_not_changed() {
     let mut cluster = shared_cluster().await;
     let foreign = json!({"metadata": {"name": "orders-zookeeper"}, "data": {"password": "eA=="}});
     cluster.state().insert(SECRET, foreign);
@@ -129,13 +134,6 @@ async fn a_foreign_secret_and_a_user_of_the_clusters_owner_are_not_changed() {
     );
     cluster.state().objects.remove(SECRET);
     provide_login(&mut cluster).await;
-    let users = json!([{"name": "team-a.orders"}]);
-    cluster.set("auth", json!({"users": users, "userNamespaces": ["team-a"]}));
-    cluster.settle_ready().await;
-    assert_eq!(reconcile_user(&cluster).await.0, "UserExists");
-    let owners = cluster.secret("demo-user-team-a.orders", "password");
-    let users = cluster.secret("demo-auth", "users");
-    assert!(users.contains(&owners) && !owners.is_empty() && !has_login(&cluster), "{users}");
 }
 
 #[tokio::test]
@@ -154,10 +152,6 @@ async fn a_login_is_issued_only_once_all_members_can_end_it() {
     cluster.set("config", json!({"tickTime": 3000}));
     cluster.run(3).await;
     assert_eq!(reconcile_user(&cluster).await.0, "LoginAvailable");
-    for (fails, reason) in [(true, "RequestFailed"), (false, "LoginAvailable")] {
-        cluster.state().has_foreign_shared_root = fails;
-        assert_eq!(reconcile_user(&cluster).await.0, reason);
-    }
     // Without shared users, the members lose the settings.
     cluster.set("auth", Value::Null);
     cluster.settle_ready().await;
@@ -271,32 +265,99 @@ async fn a_reference_that_is_no_name_never_reaches_the_api_server() {
 }
 
 #[tokio::test]
-async fn a_user_gets_no_credentials_before_its_node_is_protected() {
-    let cluster = shared_cluster().await;
-    cluster.state().has_foreign_shared_root = true;
-    assert_eq!(reconcile_user(&cluster).await.0, "RequestFailed");
-    assert_eq!(cluster.object(SECRET), Value::Null);
+async fn a_user_gets_no_login_before_its_nodes_are_verified() {
+    let mut cluster = shared_cluster().await;
+    for is_foreign in [true, false] {
+        cluster.state().has_foreign_shared_root = is_foreign;
+        assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
+        cluster.settle_ready().await;
+        assert_eq!(cluster.warning("SharedNodesUnverified").is_some(), is_foreign);
+        assert_eq!(has_login(&cluster), !is_foreign);
+    }
 }
 
 #[tokio::test]
-async fn the_owners_quota_replaces_a_larger_and_a_missing_one() {
+async fn the_next_check_repairs_the_nodes_after_a_restore() {
     let mut cluster = shared_cluster().await;
-    cluster.edit(|resource| {
-        resource["spec"]["auth"]["maxUserQuota"] = json!({"nodes": 500, "bytes": "1Ki"});
-    });
     provide_login(&mut cluster).await;
-    for (quota, nodes_max) in [
-        (json!({"nodes": 100, "bytes": "1Mi"}), 100),
-        (Value::Null, 500),
-        (json!({"nodes": 7, "bytes": "1Ei"}), 7),
+    cluster.state().user_nodes.clear();
+    assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
+    cluster.run(1).await;
+    assert_eq!(reconcile_user(&cluster).await.0, "LoginAvailable");
+}
+
+#[tokio::test]
+async fn the_removal_of_the_last_namespaces_settings_is_retried() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    cluster.set("auth", Value::Null);
+    for fails in [true, false] {
+        cluster.state().has_foreign_shared_root = fails;
+        cluster.settle_ready().await;
+        assert!(!has_login(&cluster));
+        assert_eq!(cluster.state().user_nodes.contains_key(PATH), fails);
+    }
+}
+
+#[tokio::test]
+async fn the_owners_limits_replace_larger_missing_and_invalid_ones() {
+    let mut cluster = shared_cluster().await;
+    let quota = |count: i64, size: &str| json!({"nodes": count, "requestsPerSecond": count, "bytes": size, "bytesPerSecond": size});
+    cluster.edit(|resource| resource["spec"]["auth"]["maxUserQuota"] = quota(500, "1Ki"));
+    provide_login(&mut cluster).await;
+    for (quota, count, size, reason) in [
+        (quota(100, "1Mi"), 100, 1024, "LoginAvailable"),
+        (quota(900, "1k"), 500, 1000, "LoginAvailable"),
+        (Value::Null, 500, 1024, "LoginAvailable"),
+        (quota(7, "1Ei"), 7, 1024, "InvalidField"),
+        (quota(8, "1m"), 8, 1024, "InvalidField"),
     ] {
         cluster.edit_object(USER, |user| user["spec"]["quota"] = quota);
-        let (_, message) = reconcile_user(&cluster).await;
-        assert!(message.contains("1024 bytes"), "{message}");
-        let nodes = cluster.state().user_nodes[PATH].clone();
-        assert_eq!((nodes.nodes_max, nodes.bytes_max), (Some(nodes_max), Some(1024)));
+        assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
+        cluster.run(1).await;
+        assert_eq!(reconcile_user(&cluster).await.0, reason);
+        let it = settings(&cluster);
+        let limits = json!([it.nodes, it.requests_per_second, it.bytes, it.bytes_per_second]);
+        assert_eq!(limits, json!([count, count, size, size]));
     }
     cluster.assert_restarts(0);
+}
+
+#[tokio::test]
+async fn valid_grants_apply_and_invalid_ones_are_reported() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    let grants = [("b.c", "/a/.."), ("a@b@c", "/"), ("b.c", "/a")];
+    let grants = grants.map(|(user, path)| json!({"user": user, "path": path}));
+    cluster.edit_object(USER, |user| user["spec"]["grants"] = json!(grants));
+    cluster.run(1).await;
+    let valid = json!([{"user": "b.c", "path": "/a", "access": "Read"}]);
+    assert_eq!(json!(settings(&cluster).grants), valid);
+    let (_, message) = reconcile_user(&cluster).await;
+    assert!(message.contains("grants[0]") && message.contains("grants[1]"), "{message}");
+}
+
+#[tokio::test]
+async fn namespaces_share_a_quarter_of_the_memory_unless_the_owner_sets_their_size() {
+    let mut cluster = shared_cluster().await;
+    for (field, value, mebibytes) in [
+        ("auth", json!({"userNamespaces": ["team-a", "team-b"]}), 32),
+        ("pod", json!({"resources": {"limits": {"memory": "1Gi"}}}), 128),
+        ("auth", json!({"userNamespaces": ["team-a"], "maxNamespaceBytes": "5Mi"}), 5),
+    ] {
+        cluster.set(field, value);
+        cluster.settle_ready().await;
+        assert_eq!(settings(&cluster).namespace_bytes, Some(mebibytes << 20));
+    }
+}
+
+#[tokio::test]
+async fn sharing_without_a_required_login_is_a_warning() {
+    let mut cluster = shared_cluster().await;
+    assert!(cluster.warning("SharedWithoutLogin").is_some());
+    cluster.edit(|resource| resource["spec"]["auth"]["requireAuthentication"] = json!(true));
+    cluster.settle_ready().await;
+    assert_eq!(cluster.warning("SharedWithoutLogin"), None);
 }
 
 #[tokio::test]
@@ -313,7 +374,7 @@ async fn a_user_that_takes_over_its_secret_escapes_neither_a_quota_nor_its_delet
         cluster.edit(|resource| resource["spec"]["auth"]["maxUserQuota"] = json!({"nodes": 5}));
         cluster.settle_ready().await;
         assert_eq!(reconcile_user(&cluster).await.0, "SecretExists");
-        let nodes_max = cluster.state().user_nodes[PATH].nodes_max;
+        let nodes_max = settings(&cluster).nodes;
         assert_eq!(has_login(&cluster), field == "managedFields");
         cluster.state().objects.remove(USER);
         cluster.settle_ready().await;

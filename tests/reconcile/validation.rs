@@ -109,6 +109,33 @@ async fn a_name_that_would_change_the_url_of_a_request_is_refused() {
 }
 
 #[tokio::test]
+async fn a_shared_ensemble_refuses_users_with_a_tenants_name_and_invalid_limits() {
+    let users = json!([{"name": "john.doe"}]);
+    assert_eq!(validation_error("auth", &json!({"users": users})).await, None);
+    for (field, value) in [
+        ("users", users),
+        ("maxUserQuota", json!({"bytesPerSecond": "1m"})),
+        ("maxNamespaceBytes", json!("much")),
+    ] {
+        let auth = json!({"userNamespaces": ["team-a"], field: value});
+        let error = validation_error("auth", &auth).await;
+        assert!(error.is_some_and(|text| text.contains(field)), "{auth}");
+    }
+}
+
+#[tokio::test]
+async fn the_production_example_is_valid_and_has_no_unknown_field() {
+    let example = include_str!("../../deploy/examples/production.yaml");
+    let example: Value = serde_norway::from_str(example).expect("YAML");
+    let cluster = TestCluster::ready(example["spec"].clone()).await;
+    assert_eq!(json!(cluster.resource().spec), example["spec"]);
+    let config = cluster.config_file("zoo.cfg");
+    for key in ["enforce.auth.enabled", "client.requireTls", "sslQuorum", "audit.writes"] {
+        assert!(config.contains(&format!("\n{key}=true\n")), "{key}: {config}");
+    }
+}
+
+#[tokio::test]
 async fn archives_that_cannot_work_or_would_inject_settings_are_refused() {
     for (field, value, advice) in [
         ("/backup/destination/url", "s3://b\nskipACL=yes", "write url"),

@@ -37,6 +37,10 @@ pub struct Diagnostics {
     pub lookups: Vec<Lookup>,
     /// The time since `snapshot` last sent a backup, or else since the member's start.
     pub without_backup_ms: u64,
+    /// Whether a client without credentials may replace the access list of `/`.
+    pub is_root_unprotected: bool,
+    /// The allowed four-letter words that list paths or sessions. Empty unless the ensemble is shared.
+    pub revealing_words: Vec<String>,
 }
 
 /// The result of resolving a member's host name.

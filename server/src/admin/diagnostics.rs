@@ -14,6 +14,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 use zk_admin_api::commands::{Diagnostics, LargestNodes, Lookup, NodeSize};
 use zk_frontend::Frontend;
+use zk_protocol::client::Perms;
 use zk_protocol::server_list::Ensemble;
 use zk_tree::{FrozenDatabase, NodeRef};
 
@@ -40,8 +41,29 @@ pub(super) async fn diagnostics(context: &AdminContext, recent: &Arc<RecentLooku
         boot_id: boot_id.ok().map(|id| id.trim().to_owned()),
         lookups: lookups.unwrap_or_default(),
         without_backup_ms: last_backup.map_or(uptime_ms, |at| at.elapsed().as_millis() as u64),
+        is_root_unprotected: is_root_unprotected(&context.frontend),
+        revealing_words: revealing_words(&context.frontend),
     };
     fields(json!(facts))
+}
+
+fn is_root_unprotected(frontend: &Frontend) -> bool {
+    let auth = &frontend.config.auth;
+    // Every client has an address, and may choose any name for `digest`.
+    let admits_anybody = auth
+        .enforced_schemes
+        .as_ref()
+        .is_none_or(|schemes| schemes.iter().any(|scheme| scheme == "ip" || scheme == "digest"));
+    let db = frontend.replica.read();
+    let is_open = db.tree.get("/").is_some_and(|root| root.access_list().allows(Perms::ADMIN, &[]));
+    admits_anybody && db.tree.tenants().is_none() && (is_open || auth.skip_acl)
+}
+
+fn revealing_words(frontend: &Frontend) -> Vec<String> {
+    let is_shared = frontend.replica.read().tree.tenants().is_some();
+    let words = ["cons", "dump", "stat", "wchc", "wchp"].into_iter();
+    let allowed = words.filter(|word| is_shared && frontend.client_config().allows_word(word));
+    allowed.map(str::to_owned).collect()
 }
 
 async fn resolve_members(status: Arc<SharedStatus>, recent: Arc<RecentLookups>) -> Vec<Lookup> {

@@ -81,6 +81,7 @@ fn is_root_public(frontend: &Frontend, db: &Database) -> bool {
         && client.address.is_some()
         && !client.require_tls
         && auth.enforced_schemes.is_none()
+        && db.tree.tenants().is_none()
         && root.is_some_and(|root| root.access_list().allows(Perms::READ, &[]))
 }
 

@@ -113,6 +113,12 @@ fn a_healthy_ensemble_has_no_findings_and_checks_without_permission_are_named() 
     let mut client = connect(&ensemble.members[0]);
     assert_eq!(client.create("/app", b"data", 0).unwrap(), 0);
     client.ask(op::EXISTS, &exists("/app", true)).unwrap();
+    assert_finds(&mut doctor(&ensemble), "access", "may replace the access list of /");
+    assert_eq!(run(tool("shell", &ensemble).args(["setAcl", "/", "world:anyone:cdrw"])).0, 0);
+    wait_until("a protected root", PATIENCE, || {
+        findings(&mut doctor(&ensemble), "access").is_empty()
+    })
+    .unwrap();
     // On a busy machine, a follower may lag for a moment.
     wait_until("no findings", PATIENCE, || {
         let (code, out, errors) = run(doctor(&ensemble).args([ANY_FSYNC, ANY_DISK]));
@@ -126,6 +132,28 @@ fn a_healthy_ensemble_has_no_findings_and_checks_without_permission_are_named() 
     assert!(out.starts_with("skipped  This check needs the superuser"), "{out}");
     assert!(out.ends_with("no problems found, 1 check skipped\n"), "{out}");
     assert_eq!(code, 0);
+}
+
+#[test]
+fn the_tools_work_on_a_shared_ensemble_and_words_that_list_its_paths_are_found() {
+    let ensemble = start("S", "4lw.commands.whitelist=srvr,mntr,ruok,wchp,dump\n");
+    assert!(!findings(&mut doctor(&ensemble), "access").contains("wchp"));
+    let zk = |name, line: &str| {
+        run(tool(name, &ensemble).args(line.split(' ')).env("ZOOKEEPER_PASSWORD", "change-me"))
+    };
+    for (name, line) in [
+        ("shell", "--user=super create /zookeeper/config/tenants"),
+        ("shell", "--user=super ls -R /"),
+        ("history", "--user=super / -R"),
+        ("shell", "get /zookeeper/config"),
+        ("top", "--once"),
+    ] {
+        let (code, _, errors) = zk(name, line);
+        assert_eq!(code, 0, "{name} {line}: {errors}");
+    }
+    assert!(zk("shell", "ls /").2.contains("on a shared ensemble"));
+    let found = findings(&mut tool("doctor", &ensemble), "access");
+    assert!(found.ends_with(": dump, wchp.\n") && found.lines().count() == 1, "{found}");
 }
 
 #[test]
@@ -346,13 +374,16 @@ fn a_data_directory_is_examined_while_it_is_in_use_and_damage_is_found() {
 
 #[test]
 fn risky_manifests_are_reported_and_the_examples_are_not() {
-    for example in ["small", "production", "observers", "external"] {
-        assert_silent(&mut doctor_of("-f", format!("../deploy/examples/{example}.yaml")));
+    let example = |name| doctor_of("-f", format!("../deploy/examples/{name}.yaml"));
+    assert_silent(&mut example("production"));
+    assert_finds(&mut example("small"), "access", "may replace the access list of /");
+    for name in ["small", "observers", "external"] {
+        assert_silent(example(name).arg("--skip=access"));
     }
     let file = tempfile::NamedTempFile::new().unwrap();
     let examine = |text: &str| {
         fs::write(&file, text).unwrap();
-        run(&mut doctor_of("--manifest", &file))
+        run(doctor_of("--manifest", &file).arg("--skip=access"))
     };
     for (spec, check, expected) in [
         ("1", "size", 3),

@@ -56,7 +56,9 @@ fn explain_code(code: ErrorCode) -> &'static str {
         ErrorCode::NO_NODE => "the node does not exist",
         ErrorCode::NODE_EXISTS => "the node already exists",
         ErrorCode::NOT_EMPTY => "the node has children; deleteall deletes them, too",
-        ErrorCode::NO_AUTH => "permission denied; check --user and the password",
+        ErrorCode::NO_AUTH => {
+            "permission denied; check --user and the password, and on a shared ensemble the path"
+        }
         ErrorCode::BAD_VERSION => "the version does not match",
         ErrorCode::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral node can't have children",
         ErrorCode::INVALID_ACL => "the access control list is invalid",

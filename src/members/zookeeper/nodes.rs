@@ -1,144 +1,157 @@
-//! The nodes of a ZooKeeperUser: its own node with an access control list, and its quota.
+//! The nodes of a shared ensemble: see [`zk_protocol::tenant`]. All requests are the superuser's.
 
 use super::EnsembleError;
-use crate::crd::names::SHARED_ROOT;
-use crate::plan::shared_users::UserNodes;
-use zk_client::{RequestError, Session, read_multi_error};
-use zk_protocol::client::create::{CreateMode, CreateRequest};
-use zk_protocol::client::multi::{MultiRequest, WriteOp};
-use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Perms};
-use zk_protocol::jute::Record;
-use zk_protocol::quota::{QUOTA_ROOT, StatsTrack, limit_path, stat_path};
-
-/// The limits of the quota, as a node's data. None: the user has no quota.
-fn limits(nodes: &UserNodes) -> Option<String> {
-    let (count, bytes) = (nodes.nodes_max, nodes.bytes_max);
-    (count.is_some() || bytes.is_some()).then(|| {
-        let mut limits = StatsTrack::default();
-        limits.set("byteHardLimit", bytes.unwrap_or(-1));
-        limits.set("countHardLimit", count.unwrap_or(-1));
-        limits.to_data()
-    })
-}
+use crate::hex::hexadecimal;
+use crate::plan::tenants::UserNodes;
+use futures::future::{join_all, try_join_all};
+use std::collections::BTreeSet;
+use zk_client::{RequestError, Session};
+use zk_protocol::client::{Acl, ErrorCode, Id, Perms};
+use zk_protocol::quota::QUOTA_ROOT;
+use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant, TenantSettings};
 
 const ANY_VERSION: i32 = -1;
 
-/// Only the superuser can create nodes below `/zookeeper/config`. So this one proves that the operator
-/// created [`SHARED_ROOT`], and no client has prepared nodes or quotas there.
-const PROOF: &str = "/zookeeper/config/namespaces";
-
-/// Creates and corrects the nodes, as the superuser. Writes nothing if they are as they should be.
+/// Shares the ensemble between exactly these users. Writes nothing if the nodes are as they should
+/// be. `None` removes all users, and neither begins nor ends the sharing.
 ///
 /// # Errors
-/// The ensemble refused a request, or the root of all users' nodes belongs to somebody else.
+/// The ensemble refused a request, or has a node that the operator cannot rely on.
 pub async fn maintain_nodes(
     session: &Session,
-    nodes: Option<&UserNodes>,
+    users: Option<&[UserNodes]>,
 ) -> Result<(), EnsembleError> {
-    if !exists(session, PROOF).await? {
-        create_roots(session).await?;
-    }
-    let Some(nodes) = nodes else {
-        return Ok(());
+    let Some(users) = users else {
+        return remove_other_users(session, &[]).await;
     };
-    let parent = format!("{SHARED_ROOT}/{}", nodes.namespace);
-    create_or_correct(session, &parent, "", &closed()).await?;
-    let changes = Perms(Perms::ALL.0 & !Perms::ADMIN.0);
-    let own = [
-        Acl { perms: changes, id: Id::new("x509", format!("CN={}", nodes.user)) },
-        Acl { perms: changes, id: Id::new("sasl", &nodes.user) },
-    ];
-    create_or_correct(session, &nodes.path(), "", &own).await?;
-    maintain_quota(session, nodes).await
+    let owns_root = claim_root(session).await?;
+    let settings = users.iter().map(|user| write_settings(session, user, owns_root));
+    // A failure for one user must not keep the limits of the others from applying.
+    let settings = join_all(settings).await;
+    remove_other_users(session, users).await?;
+    settings.into_iter().collect::<Result<(), _>>()?;
+    if !owns_root {
+        return Err(EnsembleError::Refused(format!(
+            "the operator did not create the node {ROOT}, so no user may add data. As the superuser, \
+             move its data to another node, and delete it"
+        )));
+    }
+    let closed = for_anyone(Perms(0));
+    ensure_node(session, ROOT, b"", &closed).await?;
+    let parents: BTreeSet<_> = users.iter().map(|it| format!("{ROOT}/{}", it.namespace)).collect();
+    try_join_all(parents.iter().map(|path| ensure_node(session, path, b"", &closed))).await?;
+    let roots: Vec<_> = users.iter().map(|it| (it.path(), it.root_acl())).collect();
+    let roots = join_all(roots.iter().map(|(path, acl)| ensure_node(session, path, b"", acl)));
+    roots.await.into_iter().collect::<Result<(), _>>()?;
+    let quota = format!("{QUOTA_ROOT}{ROOT}");
+    match if_exists(session.stat(&quota).await)? {
+        None => Ok(()),
+        Some(_) => Err(EnsembleError::Refused(format!(
+            "a quota in {quota} could refuse the users' writes. As the superuser, delete that node"
+        ))),
+    }
+}
+
+/// The settings that apply to a tenant. `None` if they or its subtree are missing.
+///
+/// # Errors
+/// The ensemble refused a request.
+pub async fn read_settings(
+    session: &Session,
+    tenant: Tenant<'_>,
+) -> Result<Option<TenantSettings>, EnsembleError> {
+    let root = if_exists(session.stat(&tenant.path()).await)?;
+    let settings = if_exists(session.data(&tenant.settings_path()).await)?;
+    Ok(root.and(settings).and_then(|(data, _)| TenantSettings::parse(&data?)))
+}
+
+/// Shares the ensemble, so that only the superuser can change [`ROOT`]. Returns whether the operator
+/// has created that node, and so all nodes down to the users' own.
+///
+/// A restore can bring back a stranger's node with any access list and a new zxid. So the proof is a
+/// random token, which is the data of both roots, and which only the superuser can read.
+async fn claim_root(session: &Session) -> Result<bool, EnsembleError> {
+    let closed = for_anyone(Perms(0));
+    ensure_node(session, SETTINGS_ROOT, b"", &closed).await?;
+    let (token, stat) = session.data(SETTINGS_ROOT).await?;
+    let mut token = token.unwrap_or_default();
+    if token.is_empty() {
+        let mut random = [0; 16];
+        getrandom::fill(&mut random).map_err(|error| EnsembleError::Refused(error.to_string()))?;
+        token = hexadecimal(&random).into_bytes();
+        session.set_data(SETTINGS_ROOT, Some(&token), stat.version).await?;
+    }
+    if let Some((data, _)) = if_exists(session.data(ROOT).await)? {
+        return Ok(data == Some(token));
+    }
+    session.create(ROOT, Some(&token), &closed).await?;
+    Ok(true)
+}
+
+async fn write_settings(
+    session: &Session,
+    user: &UserNodes,
+    owns_root: bool,
+) -> Result<(), EnsembleError> {
+    let mut settings = user.settings.clone();
+    if !owns_root {
+        (settings.bytes, settings.grants) = (Some(0), Vec::new());
+    }
+    let data = serde_json::to_vec(&settings).expect("it has string keys only, so it serializes");
+    let path = user.tenant().settings_path();
+    // The server shows the node only to its tenant.
+    ensure_node(session, &path, &data, &for_anyone(Perms::READ)).await?;
+    if session.data(&path).await?.0.as_ref() != Some(&data) {
+        session.set_data(&path, Some(&data), ANY_VERSION).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the settings of former users. Their data stays.
+async fn remove_other_users(session: &Session, users: &[UserNodes]) -> Result<(), EnsembleError> {
+    let (names, _) = if_exists(session.children(SETTINGS_ROOT).await)?.unwrap_or_default();
+    for name in &names {
+        let is_former = |tenant: &Tenant<'_>| users.iter().all(|user| user.tenant() != *tenant);
+        let Some(tenant) = Tenant::of_user(name).filter(is_former) else {
+            continue;
+        };
+        session.delete(&tenant.settings_path(), ANY_VERSION).await?;
+        // No quota stops the operator, so a team could fill the memory with the roots of new users.
+        let root = if_exists(session.stat(&tenant.path()).await)?;
+        if let Some(empty) = root.filter(|it| it.num_children == 0 && it.data_length == 0) {
+            session.delete(&tenant.path(), empty.version).await?;
+        }
+    }
+    Ok(())
 }
 
 fn for_anyone(perms: Perms) -> [Acl; 1] {
     [Acl { perms, id: Id::new("world", "anyone") }]
 }
 
-/// Only the superuser can use the node, and create nodes below it.
-fn closed() -> [Acl; 1] {
-    for_anyone(Perms(0))
-}
-
-/// Creates the roots of all users' nodes and quotas. One transaction creates all nodes, or none.
-async fn create_roots(session: &Session) -> Result<(), EnsembleError> {
-    let mut paths = Vec::new();
-    for root in [SHARED_ROOT.to_owned(), format!("{QUOTA_ROOT}{SHARED_ROOT}")] {
-        // Anybody may delete the root while it is empty, because its parent is open.
-        paths.extend([root.clone(), format!("{root}/.keep")]);
-    }
-    paths.push(PROOF.to_owned());
-    let create = |path: &String| {
-        let (path, flags) = (path.clone(), CreateMode::Persistent as i32);
-        let request =
-            CreateRequest { path, data: Some(Default::default()), acl: closed().into(), flags };
-        WriteOp::Create(OpCode::CREATE, request)
-    };
-    let multi = MultiRequest { ops: paths.iter().map(create).collect() };
-    match session.request(OpCode::MULTI, SHARED_ROOT, multi.to_vec(), read_multi_error).await? {
-        None => Ok(()),
-        Some((_, ErrorCode::NODE_EXISTS)) => Err(EnsembleError::Refused(format!(
-            "the node {SHARED_ROOT} or {QUOTA_ROOT}{SHARED_ROOT} exists, and the operator did not create \
-             it. Move its data to another node, and delete it"
-        ))),
-        Some((index, code)) => {
-            Err(RequestError { code, path: paths.get(index).cloned().unwrap_or_default() }.into())
-        }
+fn if_exists<T>(reply: Result<T, RequestError>) -> Result<Option<T>, RequestError> {
+    match reply {
+        Err(error) if error.code == ErrorCode::NO_NODE => Ok(None),
+        reply => reply.map(Some),
     }
 }
 
-/// Source: `SetQuotaCommand.java`, createQuota.
-async fn maintain_quota(session: &Session, nodes: &UserNodes) -> Result<(), EnsembleError> {
-    let quota = format!("{QUOTA_ROOT}{}", nodes.path());
-    let limits_path = limit_path(&nodes.path());
-    let counts_path = stat_path(&nodes.path());
-    let Some(limits) = limits(nodes) else {
-        delete(session, &limits_path).await?;
-        return delete(session, &counts_path).await;
-    };
-    // Otherwise the user could change the quota.
-    let readable = for_anyone(Perms::READ);
-    let namespace = format!("{QUOTA_ROOT}{SHARED_ROOT}/{}", nodes.namespace);
-    for path in [&namespace, &quota] {
-        create_or_correct(session, path, "", &readable).await?;
-    }
-    create_or_correct(session, &limits_path, &limits, &readable).await?;
-    if session.data(&limits_path).await?.0.as_deref() != Some(limits.as_bytes()) {
-        session.set_data(&limits_path, Some(limits.as_bytes()), ANY_VERSION).await?;
-    }
-    // The server counts as soon as this node exists.
-    create_or_correct(session, &counts_path, &StatsTrack::from_counts(0, 0).to_data(), &readable)
-        .await
-}
-
-async fn exists(session: &Session, path: &str) -> Result<bool, RequestError> {
-    match session.stat(path).await {
-        Err(error) if error.code == ErrorCode::NO_NODE => Ok(false),
-        stat => stat.map(|_| true),
-    }
-}
-
-/// Creates a node, or corrects its access control list.
-async fn create_or_correct(
+/// Creates a node, or corrects its access list. It reads first, because members log a failed write.
+async fn ensure_node(
     session: &Session,
     path: &str,
-    data: &str,
+    data: &[u8],
     acl: &[Acl],
 ) -> Result<(), EnsembleError> {
-    // Members would log even a create that fails.
-    if !exists(session, path).await? {
-        session.create(path, Some(data.as_bytes()), acl).await?;
+    let Some((stored, stat)) = if_exists(session.acl(path).await)? else {
+        return Ok(session.create(path, Some(data), acl).await?);
+    };
+    if stat.ephemeral_owner.0 != 0 {
+        let message = format!("the node {path} is ephemeral. As the superuser, delete it");
+        return Err(EnsembleError::Refused(message));
     }
-    if session.acl(path).await?.0 != acl {
+    if stored != acl {
         session.set_acl(path, acl, ANY_VERSION).await?;
-    }
-    Ok(())
-}
-
-async fn delete(session: &Session, path: &str) -> Result<(), EnsembleError> {
-    if exists(session, path).await? {
-        session.delete(path, ANY_VERSION).await?;
     }
     Ok(())
 }

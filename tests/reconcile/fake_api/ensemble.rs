@@ -20,6 +20,7 @@ use zk_admin_api::member::{
 use zk_admin_api::settings::{SettingsReport, live_settings};
 use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Role;
+use zk_protocol::tenant::{Tenant, TenantSettings};
 use zookeeper_operator::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
 use zookeeper_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
 use zookeeper_operator::members::tls::OperatorTls;
@@ -30,7 +31,7 @@ use zookeeper_operator::plan::archive::ArchiveCommand;
 use zookeeper_operator::plan::membership::Membership;
 use zookeeper_operator::plan::observed::ReportError;
 use zookeeper_operator::plan::scale::Change;
-use zookeeper_operator::plan::shared_users::UserNodes;
+use zookeeper_operator::plan::tenants::UserNodes;
 use zookeeper_operator::spec::ClusterMember;
 
 /// The replicated state of the ensemble and the state of its disks. Members are named by server id.
@@ -807,15 +808,26 @@ impl EnsembleAdmin for FakeApi {
         _: &'a str,
         _: &'a OperatorTls,
         _: &'a Password,
-        nodes: Option<&'a UserNodes>,
+        nodes: Option<&'a [UserNodes]>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
         if self.state().has_foreign_shared_root {
             let refused = EnsembleError::Refused("the node exists".to_owned());
             return std::future::ready(Err(refused)).boxed();
         }
-        let all = &mut self.state().user_nodes;
-        all.extend(nodes.map(|nodes| (nodes.path(), nodes.clone())));
+        let nodes = nodes.into_iter().flatten();
+        self.state().user_nodes = nodes.map(|nodes| (nodes.path(), nodes.clone())).collect();
         std::future::ready(Ok(())).boxed()
+    }
+
+    fn read_settings<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a OperatorTls,
+        _: &'a Password,
+        tenant: Tenant<'a>,
+    ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>> {
+        let settings = self.state().user_nodes.get(&tenant.path()).map(|it| it.settings.clone());
+        std::future::ready(Ok(settings)).boxed()
     }
 
     fn hand_over<'a>(

@@ -23,6 +23,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, advance, sleep};
 use zk_admin_api::member::MemberReport;
+use zk_protocol::tenant::{Tenant, TenantSettings};
 use zookeeper_operator::controller::Operator;
 use zookeeper_operator::crd::names::LABEL_CLUSTER;
 use zookeeper_operator::members::tls::OperatorTls;
@@ -31,7 +32,7 @@ use zookeeper_operator::objects::Password;
 use zookeeper_operator::observe::MemberReader;
 use zookeeper_operator::plan::archive::ArchiveCommand;
 use zookeeper_operator::plan::observed::ReportError;
-use zookeeper_operator::plan::shared_users::UserNodes;
+use zookeeper_operator::plan::tenants::UserNodes;
 use zookeeper_operator::spec::ClusterMember;
 
 /// The duration of each request, to the API server or to a member.
@@ -422,11 +423,21 @@ impl EnsembleAdmin for Fleet {
         leader: &'a str,
         tls: &'a OperatorTls,
         password: &'a Password,
-        nodes: Option<&'a UserNodes>,
+        nodes: Option<&'a [UserNodes]>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
         self.command(leader, move |api, ip| {
             api.maintain_nodes(ip, tls, password, nodes).now_or_never()
         })
+    }
+
+    fn read_settings<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a OperatorTls,
+        _: &'a Password,
+        _: Tenant<'a>,
+    ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>> {
+        unreachable!("a fleet has no ZooKeeperUsers")
     }
 
     fn hand_over<'a>(

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
-use zookeeper_operator::plan::shared_users::UserNodes;
+use zookeeper_operator::plan::tenants::UserNodes;
 
 /// The creation time of all objects.
 pub(crate) const CREATED: &str = "2026-01-01T00:00:00Z";

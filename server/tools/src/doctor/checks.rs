@@ -94,6 +94,18 @@ pub(super) fn large_nodes(nodes: &LargestNodes, report: &mut DoctorReport) {
     }
 }
 
+pub(super) fn unprotected_root(name: &str, report: &mut DoctorReport) {
+    report.add(
+        Warning,
+        Check::Access,
+        format!(
+            "Anybody who reaches {name} may replace the access list of /, and lock others out."
+        ),
+        "Require a login (spec.auth.requireAuthentication, or enforce.auth.enabled). Or run \
+         `setAcl / world:anyone:cdrw` in the shell, which has no effect with skipACL.",
+    );
+}
+
 pub(super) fn size(name: &str, voters: u64, report: &mut DoctorReport) {
     let problem = match voters {
         1 => format!("{name} has one voter. Every restart interrupts service."),

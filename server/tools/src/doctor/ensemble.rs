@@ -6,7 +6,7 @@ use super::report::{Check, DoctorReport};
 use super::{checks, manifest};
 use crate::text::format_bytes;
 use jiff::Timestamp;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use zk_admin_api::member::{CertificateReports, MemberState};
 use zk_admin_api::usage::{Client, Counts};
 use zk_protocol::ids::ServerId;
@@ -49,6 +49,7 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
         certificates(member, facts.now, report);
         watches(member, report);
     }
+    access(&facts.members, report);
     clocks(&facts.members, report);
     load(&facts.members, report);
     if let Some(nodes) = report.require(Check::LargeNodes, &facts.largest_nodes) {
@@ -299,6 +300,26 @@ fn certificates(member: &MemberFacts, now: Timestamp, report: &mut DoctorReport)
                 "Repair the files before the member restarts. Until then, it uses the previous ones.",
             );
         }
+    }
+}
+
+fn access(members: &[MemberFacts], report: &mut DoctorReport) {
+    // A member that does not serve may have an empty tree.
+    let serving = members.iter().filter(|member| member.status.serving);
+    let pages: Vec<_> =
+        serving.filter_map(|it| report.require(Check::Access, &it.diagnostics)).collect();
+    if pages.iter().any(|page| page.is_root_unprotected) {
+        checks::unprotected_root("the ensemble", report);
+    }
+    let words: BTreeSet<_> = pages.iter().flat_map(|page| page.revealing_words.clone()).collect();
+    if !words.is_empty() {
+        let words = Vec::from_iter(words).join(", ");
+        report.add(
+            Warning,
+            Check::Access,
+            format!("The ensemble is shared, and anybody can list all teams' paths or sessions: {words}."),
+            "Remove these four-letter words from 4lw.commands.whitelist. The AdminServer has the same commands.",
+        );
     }
 }
 

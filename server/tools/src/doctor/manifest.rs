@@ -12,9 +12,13 @@ fn name(cluster: &Value) -> &str {
     cluster["metadata"]["name"].as_str().unwrap_or("The cluster")
 }
 
-/// Checks the planned size and placement. A running ensemble shows the actual ones.
+/// Checks the planned access, size and placement. A running ensemble shows the actual ones.
 pub(super) fn check_plan(cluster: &Value, report: &mut DoctorReport) {
     let (name, pod) = (name(cluster), &cluster["spec"]["pod"]);
+    let auth = &cluster["spec"]["auth"];
+    if auth["requireAuthentication"] != true && auth["userNamespaces"][0].is_null() {
+        checks::unprotected_root(name, report);
+    }
     let Some(voters) = cluster["spec"]["replicas"].as_u64() else {
         let problem = format!("{name} has no valid spec.replicas.");
         return report.add(Error, Check::Size, problem, "Set spec.replicas to 3 or 5.");

@@ -19,6 +19,7 @@ pub(super) enum Check {
     DiskSpace,
     Fsync,
     Certificates,
+    Access,
     Clocks,
     Load,
     Watches,

@@ -43,6 +43,7 @@ const INVALID: &str = r#"
 {"replicas": 3, "tls": {"clients": {"secretRef": {"name": "mine"}, "issuerRef": {"name": "corp"}}}} => remove issuerRef or secretRef
 {"replicas": 3, "tls": {"clients": {"issuerRef": {"name": "corp", "kind": "issuer"}}}} => set issuerRef.kind to Issuer or ClusterIssuer
 {"replicas": 3, "auth": {"requireAuthentication": true}} => add users to auth.users
+{"replicas": 3, "auth": {"users": [{"name": "john.doe"}], "userNamespaces": ["a"]}} => choose names without a dot
 {"replicas": 3, "auth": {"users": [{"name": "super", "passwordSecretRef": {"name": "x"}}]}} => choose a user name of letters
 {"replicas": 3, "auth": {"users": [{"name": "Alice"}]}} => set passwordSecretRef, or choose a name of lower-case letters
 {"replicas": 3, "auth": {"users": [{"name": "alice", "passwordSecretRef": {"key": "x"}}]}} => passwordSecretRef.name: Required value

@@ -2,7 +2,7 @@
 
 use super::users::connect;
 use crate::ensemble::READY_TIMEOUT;
-use crate::kube::{Kube, condition, manifest};
+use crate::kube::{Kube, condition, manifest, run_command};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use harness::Outcome;
@@ -41,7 +41,7 @@ fn share(suite: &Suite, [one, other, stranger]: &[Kube; 3]) -> Outcome {
             "auth": {"userNamespaces": [one.namespace, other.namespace]},
         }),
     ))?;
-    let user = json!({
+    let mut user = json!({
         "apiVersion": "zookeeper.ensemble.dev/v1beta1",
         "kind": "ZooKeeperUser",
         "metadata": {"name": USER},
@@ -67,19 +67,34 @@ fn share(suite: &Suite, [one, other, stranger]: &[Kube; 3]) -> Outcome {
 
     let service = suite.wait_until_ready(NAME)?.service;
     let root = format!("{service}/namespaces/{}/{USER}", one.namespace);
-    wait_until("the user writes", LOGIN_TIMEOUT, || {
-        let result = log_in(suite, one, &root)?;
-        ensure(result == "served", || result)
-    })?;
+    let request = |team: &Kube, action: &str, node: &str, expected: &str| -> Outcome {
+        let secret = format!("{USER}-zookeeper");
+        let login =
+            [team.read_secret(&secret, "username")?, team.read_secret(&secret, "password")?];
+        let mut command = suite.environment.script("tenant.py");
+        let result = run_command(command.arg(&root).args(login).args([action, node]))?;
+        ensure(result.trim() == expected, || format!("{action} {node}: {result}"))
+    };
+    wait_until("the user writes", LOGIN_TIMEOUT, || request(one, "create", "/public", "served"))?;
+    request(one, "create", "/private", "served")?;
+    request(one, "flood", "/private", "served")?;
     wait_until("the other team is refused", LOGIN_TIMEOUT, || {
-        let result = log_in(suite, other, &root)?;
-        ensure(result == "refused NoAuthError", || result)
-    })
-}
+        request(other, "get", "/public", "NoAuthError")
+    })?;
+    let anonymous = connect(suite, &format!("{root}/public"), &[])?;
+    ensure(anonymous == "refused NoAuthError", || anonymous)?;
 
-/// Logs in with the content of a team's Secret, and creates a node below `root`.
-fn log_in(suite: &Suite, team: &Kube, root: &str) -> Outcome<String> {
-    let secret = format!("{USER}-zookeeper");
-    let read = |key| team.read_secret(&secret, key);
-    connect(suite, root, &[&read("username")?, &read("password")?, "/item"])
+    let grantee = format!("{}.{USER}", other.namespace);
+    user["spec"]["grants"] = json!([{"user": grantee, "path": "/public"}]);
+    user["spec"]["quota"]["requestsPerSecond"] = json!(5);
+    one.apply(&user)?;
+    wait_until("the grant applies", LOGIN_TIMEOUT, || {
+        request(other, "flood", "/public", "served")
+    })?;
+    for (action, node) in [("set", "/public"), ("get", "/private"), ("get", "/missing")] {
+        request(other, action, node, "NoAuthError")?;
+    }
+    wait_until("the rate applies", LOGIN_TIMEOUT, || {
+        request(one, "flood", "/private", "SystemZookeeperError")
+    })
 }

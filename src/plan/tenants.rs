@@ -1,0 +1,113 @@
+//! Derives the limits and grants of a ZooKeeperUser, as the members enforce them.
+
+use crate::crd::user::{
+    GRANT_PATH_LENGTH_MAX, GRANTS_MAX, GrantAccess, UserGrant, ZooKeeperUserSpec,
+};
+use crate::objects::resources;
+use crate::quantity::parse_bytes;
+use crate::spec::{MemberGroup, ValidCluster, is_user_name, parse_quota};
+use std::collections::BTreeMap;
+use zk_protocol::client::{Acl, Id, Perms};
+use zk_protocol::paths;
+use zk_protocol::tenant::{Access, Grant, Tenant, TenantSettings};
+
+/// What a user gets in the tree.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct UserNodes {
+    /// The resource's namespace.
+    pub namespace: String,
+    /// The resource's name.
+    pub name: String,
+    /// Its limits and grants.
+    pub settings: TenantSettings,
+}
+
+impl UserNodes {
+    /// Also returns how to correct each invalid field. Such a field counts as unset, so that the
+    /// owner's limits always apply.
+    pub(super) fn new(
+        cluster: &ValidCluster,
+        tenant: Tenant<'_>,
+        spec: &ZooKeeperUserSpec,
+    ) -> (Self, Vec<String>) {
+        let (own, mut mistakes) = parse_quota("spec.quota", spec.quota.as_ref());
+        let mut grants = Vec::new();
+        for (index, grant) in spec.grants.iter().flatten().take(GRANTS_MAX).enumerate() {
+            match parse_grant(grant) {
+                Some(grant) => grants.push(grant),
+                None => mistakes.push(format!(
+                    "give spec.grants[{index}] a user such as team-b.billing, and a path such as /public"
+                )),
+            }
+        }
+        let most = &cluster.max_user_quota;
+        let settings = TenantSettings {
+            nodes: lower(own.nodes, most.nodes),
+            bytes: lower(own.bytes, most.bytes),
+            namespace_bytes: most.namespace_bytes.or_else(|| default_namespace_bytes(cluster)),
+            requests_per_second: lower(own.requests_per_second, most.requests_per_second),
+            bytes_per_second: lower(own.bytes_per_second, most.bytes_per_second),
+            grants,
+        };
+        let (namespace, name) = (tenant.namespace.to_owned(), tenant.name.to_owned());
+        (Self { namespace, name, settings }, mistakes)
+    }
+
+    /// The user's name in the ensemble.
+    pub fn tenant(&self) -> Tenant<'_> {
+        Tenant { namespace: &self.namespace, name: &self.name }
+    }
+
+    /// The user's own node.
+    pub fn path(&self) -> String {
+        self.tenant().path()
+    }
+
+    /// The access list of the user's own node. It names each user once, as the server stores it.
+    pub(crate) fn root_acl(&self) -> Vec<Acl> {
+        let mut users = BTreeMap::from([(self.tenant().to_string(), Access::ReadWrite)]);
+        for grant in self.settings.grants.iter().filter(|grant| grant.path == "/") {
+            let access = users.entry(grant.user.clone()).or_insert(grant.access);
+            *access = grant.access.max(*access);
+        }
+        let entries = users.into_iter().flat_map(|(user, access)| {
+            let perms = match access {
+                Access::Read => Perms::READ,
+                Access::ReadWrite => Perms(Perms::ALL.0 & !Perms::ADMIN.0),
+            };
+            [Id::new("x509", format!("CN={user}")), Id::new("sasl", user)]
+                .map(|id| Acl { perms, id })
+        });
+        entries.collect()
+    }
+}
+
+fn lower<T: Ord>(own: Option<T>, most: Option<T>) -> Option<T> {
+    own.into_iter().chain(most).min()
+}
+
+/// None if the server would refuse the grant, or an access list with its user.
+fn parse_grant(UserGrant { user, path, access }: &UserGrant) -> Option<Grant> {
+    let is_valid = is_user_name(user)
+        && user.matches('@').count() <= 1
+        && path.chars().count() <= GRANT_PATH_LENGTH_MAX
+        && paths::validate(path).is_ok();
+    let access = match access.unwrap_or_default() {
+        GrantAccess::Read => Access::Read,
+        GrantAccess::ReadWrite => Access::ReadWrite,
+    };
+    is_valid.then(|| Grant { user: user.clone(), path: path.clone(), access })
+}
+
+/// An equal share of a quarter of the smallest member's memory. The rest is for watches, replies,
+/// and the nodes that change during a snapshot. Without a limit, only the request is guaranteed.
+fn default_namespace_bytes(cluster: &ValidCluster) -> Option<i64> {
+    let memory = |group: &MemberGroup| {
+        let resources = resources(&group.pod);
+        let mut amounts = resources.limits.iter().chain(&resources.requests);
+        amounts.find_map(|amounts| parse_bytes(&amounts.get("memory")?.0))
+    };
+    let observers = memory(&cluster.observers).filter(|_| cluster.observers.count > 0);
+    let namespaces = i64::try_from(cluster.user_namespaces.len()).ok()?;
+    lower(memory(&cluster.voters), observers)?.checked_div(4 * namespaces)
+}
