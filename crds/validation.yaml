@@ -60,3 +60,425 @@ spec:
   policyName: config.zookeeper.ensemble.dev
   validationActions:
   - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: rights.zookeeperclusters.zookeeper.ensemble.dev
+spec:
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - zookeeper.ensemble.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - zookeeperclusters
+      scope: '*'
+  validations:
+  - expression: size(variables.create_certificates) == 0 || authorizer.group('cert-manager.io').resource('certificates').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_certificates.join('', '') + '', you need the right to create certificates.cert-manager.io in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_configmaps) == 0 || authorizer.group('').resource('configmaps').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_configmaps.join('', '') + '', you need the right to create configmaps in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_networkpolicies) == 0 || authorizer.group('networking.k8s.io').resource('networkpolicies').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_networkpolicies.join('', '') + '', you need the right to create networkpolicies.networking.k8s.io in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_poddisruptionbudgets) == 0 || authorizer.group('policy').resource('poddisruptionbudgets').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_poddisruptionbudgets.join('', '') + '', you need the right to create poddisruptionbudgets.policy in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_secrets.join('', '') + '', you need the right to create secrets in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_serviceaccounts) == 0 || authorizer.group('').resource('serviceaccounts').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_serviceaccounts.join('', '') + '', you need the right to create serviceaccounts in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_services) == 0 || authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_services.join('', '') + '', you need the right to create services in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_statefulsets) == 0 || authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_statefulsets.join('', '') + '', you need the right to create statefulsets.apps in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.delete_persistentvolumeclaims) == 0 || authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_persistentvolumeclaims.join('', '') + '', you need the right to delete persistentvolumeclaims in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.delete_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_secrets.join('', '') + '', you need the right to delete secrets in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.delete_statefulsets) == 0 || authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_statefulsets.join('', '') + '', you need the right to delete statefulsets.apps in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.get_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    messageExpression: '''to set or change '' + variables.get_secrets.join('', '') + '', you need the right to get secrets in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.patch_configmaps) == 0 || authorizer.group('').resource('configmaps').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_configmaps.join('', '') + '', you need the right to patch configmaps in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.patch_networkpolicies) == 0 || authorizer.group('networking.k8s.io').resource('networkpolicies').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_networkpolicies.join('', '') + '', you need the right to patch networkpolicies.networking.k8s.io in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.patch_persistentvolumeclaims) == 0 || authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_persistentvolumeclaims.join('', '') + '', you need the right to patch persistentvolumeclaims in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.patch_poddisruptionbudgets) == 0 || authorizer.group('policy').resource('poddisruptionbudgets').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_poddisruptionbudgets.join('', '') + '', you need the right to patch poddisruptionbudgets.policy in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.patch_pods) == 0 || authorizer.group('').resource('pods').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_pods.join('', '') + '', you need the right to patch pods in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.patch_serviceaccounts) == 0 || authorizer.group('').resource('serviceaccounts').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_serviceaccounts.join('', '') + '', you need the right to patch serviceaccounts in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.patch_services) == 0 || authorizer.group('').resource('services').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_services.join('', '') + '', you need the right to patch services in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.patch_statefulsets) == 0 || authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_statefulsets.join('', '') + '', you need the right to patch statefulsets.apps in the namespace '' + request.namespace'
+    reason: Forbidden
+  variables:
+  - expression: 'oldObject == null ? dyn({}) : oldObject'
+    name: old
+  - expression: |-
+      [
+      object.?spec.?tls.?clients.?issuerRef.orValue(null) != null && object.?spec.?tls.?clients.?issuerRef.orValue(null) != variables.old.?spec.?tls.?clients.?issuerRef.orValue(null) ? 'spec.tls.clients.issuerRef' : '',
+      object.?spec.?tls.?clients.?issuerRef.orValue(null) != null && object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : '',
+      object.?spec.?tls.?clients.?issuerRef.orValue(null) != null && object.?spec.?overrides.?clientService.orValue(null) != variables.old.?spec.?overrides.?clientService.orValue(null) ? 'spec.overrides.clientService' : '',
+      object.?spec.?tls.?clients.?issuerRef.orValue(null) != null && object.?spec.?overrides.?memberService.orValue(null) != variables.old.?spec.?overrides.?memberService.orValue(null) ? 'spec.overrides.memberService' : '',
+      object.?spec.?tls.?clients.?issuerRef.orValue(null) != null && object.?spec.?services.orValue(null) != variables.old.?spec.?services.orValue(null) ? 'spec.services' : ''
+      ].filter(field, field != '')
+    name: create_certificates
+  - expression: |-
+      [
+      object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : ''
+      ].filter(field, field != '')
+    name: create_configmaps
+  - expression: |-
+      [
+      object.?spec.?networkPolicy.orValue(null) != variables.old.?spec.?networkPolicy.orValue(null) ? 'spec.networkPolicy' : ''
+      ].filter(field, field != '')
+    name: create_networkpolicies
+  - expression: |-
+      [
+      object.?spec.?overrides.?podDisruptionBudget.orValue(null) != variables.old.?spec.?overrides.?podDisruptionBudget.orValue(null) ? 'spec.overrides.podDisruptionBudget' : ''
+      ].filter(field, field != '')
+    name: create_poddisruptionbudgets
+  - expression: |-
+      [
+      object.?metadata.?annotations[?'zookeeper.ensemble.dev/rotate-authorities'].orValue(null) != variables.old.?metadata.?annotations[?'zookeeper.ensemble.dev/rotate-authorities'].orValue(null) ? 'zookeeper.ensemble.dev/rotate-authorities' : '',
+      object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : ''
+      ].filter(field, field != '')
+    name: create_secrets
+  - expression: |-
+      [
+      object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : '',
+      object.?spec.?overrides.?serviceAccount.orValue(null) != variables.old.?spec.?overrides.?serviceAccount.orValue(null) ? 'spec.overrides.serviceAccount' : ''
+      ].filter(field, field != '')
+    name: create_serviceaccounts
+  - expression: |-
+      [
+      object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
+      object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : '',
+      object.?spec.?overrides.?clientService.orValue(null) != variables.old.?spec.?overrides.?clientService.orValue(null) ? 'spec.overrides.clientService' : '',
+      object.?spec.?overrides.?headlessService.orValue(null) != variables.old.?spec.?overrides.?headlessService.orValue(null) ? 'spec.overrides.headlessService' : '',
+      object.?spec.?overrides.?memberService.orValue(null) != variables.old.?spec.?overrides.?memberService.orValue(null) ? 'spec.overrides.memberService' : '',
+      object.?spec.?overrides.?observerService.orValue(null) != variables.old.?spec.?overrides.?observerService.orValue(null) ? 'spec.overrides.observerService' : '',
+      object.?spec.?services.orValue(null) != variables.old.?spec.?services.orValue(null) ? 'spec.services' : ''
+      ].filter(field, field != '')
+    name: create_services
+  - expression: |-
+      [
+      object.?metadata.?annotations[?'zookeeper.ensemble.dev/allow-version-change'].orValue(null) != variables.old.?metadata.?annotations[?'zookeeper.ensemble.dev/allow-version-change'].orValue(null) ? 'zookeeper.ensemble.dev/allow-version-change' : '',
+      object.?metadata.?annotations[?'zookeeper.ensemble.dev/operator'].orValue(null) != variables.old.?metadata.?annotations[?'zookeeper.ensemble.dev/operator'].orValue(null) ? 'zookeeper.ensemble.dev/operator' : '',
+      object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : '',
+      object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
+      object.?spec.?backup.?retention.orValue(null) != variables.old.?spec.?backup.?retention.orValue(null) ? 'spec.backup.retention' : '',
+      object.?spec.?config.orValue(null) != variables.old.?spec.?config.orValue(null) ? 'spec.config' : '',
+      object.?spec.?image.orValue(null) != variables.old.?spec.?image.orValue(null) ? 'spec.image' : '',
+      object.?spec.?imagePullPolicy.orValue(null) != variables.old.?spec.?imagePullPolicy.orValue(null) ? 'spec.imagePullPolicy' : '',
+      object.?spec.?imagePullSecrets.orValue(null) != variables.old.?spec.?imagePullSecrets.orValue(null) ? 'spec.imagePullSecrets' : '',
+      object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : '',
+      object.?spec.?observers.?pod.orValue(null) != variables.old.?spec.?observers.?pod.orValue(null) ? 'spec.observers.pod' : '',
+      object.?spec.?observers.?storage.orValue(null) != variables.old.?spec.?observers.?storage.orValue(null) ? 'spec.observers.storage' : '',
+      object.?spec.?overrides.?serviceAccount.orValue(null) != variables.old.?spec.?overrides.?serviceAccount.orValue(null) ? 'spec.overrides.serviceAccount' : '',
+      object.?spec.?overrides.?statefulSet.orValue(null) != variables.old.?spec.?overrides.?statefulSet.orValue(null) ? 'spec.overrides.statefulSet' : '',
+      object.?spec.?overrides.?volumeClaim.orValue(null) != variables.old.?spec.?overrides.?volumeClaim.orValue(null) ? 'spec.overrides.volumeClaim' : '',
+      object.?spec.?pod.orValue(null) != variables.old.?spec.?pod.orValue(null) ? 'spec.pod' : '',
+      object.?spec.?restoreFrom.orValue(null) != variables.old.?spec.?restoreFrom.orValue(null) ? 'spec.restoreFrom' : '',
+      object.?spec.?storage.?data.?storageClassName.orValue(null) != variables.old.?spec.?storage.?data.?storageClassName.orValue(null) ? 'spec.storage.data.storageClassName' : '',
+      object.?spec.?storage.?log.?storageClassName.orValue(null) != variables.old.?spec.?storage.?log.?storageClassName.orValue(null) ? 'spec.storage.log.storageClassName' : ''
+      ].filter(field, field != '')
+    name: create_statefulsets
+  - expression: |-
+      [
+      object.?metadata.?annotations[?'zookeeper.ensemble.dev/bootstrap'].orValue(null) != variables.old.?metadata.?annotations[?'zookeeper.ensemble.dev/bootstrap'].orValue(null) ? 'zookeeper.ensemble.dev/bootstrap' : '',
+      object.?metadata.?annotations[?'zookeeper.ensemble.dev/recover-quorum'].orValue(null) != variables.old.?metadata.?annotations[?'zookeeper.ensemble.dev/recover-quorum'].orValue(null) ? 'zookeeper.ensemble.dev/recover-quorum' : '',
+      object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
+      object.?spec.?storage.?retention.orValue(null) != variables.old.?spec.?storage.?retention.orValue(null) ? 'spec.storage.retention' : '',
+      object.?spec.?storage.?updatePolicy.orValue(null) != variables.old.?spec.?storage.?updatePolicy.orValue(null) ? 'spec.storage.updatePolicy' : ''
+      ].filter(field, field != '')
+    name: delete_persistentvolumeclaims
+  - expression: |-
+      [
+      object.?spec.?storage.?retention.orValue(null) != variables.old.?spec.?storage.?retention.orValue(null) ? 'spec.storage.retention' : ''
+      ].filter(field, field != '')
+    name: delete_secrets
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: delete_statefulsets
+  - expression: |-
+      [
+      object.?metadata.?name.orValue(null) != variables.old.?metadata.?name.orValue(null) ? 'metadata.name' : '',
+      object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
+      object.?spec.?auth.orValue(null) != variables.old.?spec.?auth.orValue(null) ? 'spec.auth' : '',
+      object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
+      object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : '',
+      object.?spec.?overrides.?clientService.orValue(null) != variables.old.?spec.?overrides.?clientService.orValue(null) ? 'spec.overrides.clientService' : '',
+      object.?spec.?overrides.?memberService.orValue(null) != variables.old.?spec.?overrides.?memberService.orValue(null) ? 'spec.overrides.memberService' : '',
+      object.?spec.?restoreFrom.orValue(null) != variables.old.?spec.?restoreFrom.orValue(null) ? 'spec.restoreFrom' : '',
+      object.?spec.?services.orValue(null) != variables.old.?spec.?services.orValue(null) ? 'spec.services' : '',
+      object.?spec.?tls.orValue(null) != variables.old.?spec.?tls.orValue(null) ? 'spec.tls' : ''
+      ].filter(field, field != '')
+    name: get_secrets
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_configmaps
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_networkpolicies
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_persistentvolumeclaims
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_poddisruptionbudgets
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_pods
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_serviceaccounts
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_services
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_statefulsets
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: rights.zookeeperclusters.zookeeper.ensemble.dev
+spec:
+  policyName: rights.zookeeperclusters.zookeeper.ensemble.dev
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: rights.zookeeperusers.zookeeper.ensemble.dev
+spec:
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - zookeeper.ensemble.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - zookeeperusers
+      scope: '*'
+  validations:
+  - expression: size(variables.create_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_secrets.join('', '') + '', you need the right to create secrets in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.get_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    messageExpression: '''to set or change '' + variables.get_secrets.join('', '') + '', you need the right to get secrets in the namespace '' + request.namespace'
+    reason: Forbidden
+  variables:
+  - expression: 'oldObject == null ? dyn({}) : oldObject'
+    name: old
+  - expression: |-
+      [
+      object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : ''
+      ].filter(field, field != '')
+    name: create_secrets
+  - expression: |-
+      [
+      object.?spec.?grants.orValue(null) != variables.old.?spec.?grants.orValue(null) ? 'spec.grants' : '',
+      object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : ''
+      ].filter(field, field != '')
+    name: get_secrets
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: rights.zookeeperusers.zookeeper.ensemble.dev
+spec:
+  policyName: rights.zookeeperusers.zookeeper.ensemble.dev
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: rights.zookeeperbackups.zookeeper.ensemble.dev
+spec:
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - zookeeper.ensemble.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - zookeeperbackups
+      scope: '*'
+  validations:
+  - expression: size(variables.get_zookeeperclusters) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperclusters').namespace(request.namespace).check('get').allowed()
+    messageExpression: '''to set or change '' + variables.get_zookeeperclusters.join('', '') + '', you need the right to get zookeeperclusters.zookeeper.ensemble.dev in the namespace '' + request.namespace'
+    reason: Forbidden
+  variables:
+  - expression: 'oldObject == null ? dyn({}) : oldObject'
+    name: old
+  - expression: |-
+      [
+      object.?spec.?clusterRef.orValue(null) != variables.old.?spec.?clusterRef.orValue(null) ? 'spec.clusterRef' : ''
+      ].filter(field, field != '')
+    name: get_zookeeperclusters
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: rights.zookeeperbackups.zookeeper.ensemble.dev
+spec:
+  policyName: rights.zookeeperbackups.zookeeper.ensemble.dev
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: rights.pravega.zookeeper.ensemble.dev
+spec:
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - zookeeper.pravega.io
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - zookeeperclusters
+      scope: '*'
+  validations:
+  - expression: size(variables.create_configmaps) == 0 || authorizer.group('').resource('configmaps').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_configmaps.join('', '') + '', you need the right to create configmaps in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_secrets.join('', '') + '', you need the right to create secrets in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_services) == 0 || authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_services.join('', '') + '', you need the right to create services in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.create_statefulsets) == 0 || authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('create').allowed()
+    messageExpression: '''to set or change '' + variables.create_statefulsets.join('', '') + '', you need the right to create statefulsets.apps in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.delete_persistentvolumeclaims) == 0 || authorizer.group('').resource('persistentvolumeclaims').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_persistentvolumeclaims.join('', '') + '', you need the right to delete persistentvolumeclaims in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.delete_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_secrets.join('', '') + '', you need the right to delete secrets in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.delete_statefulsets) == 0 || authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_statefulsets.join('', '') + '', you need the right to delete statefulsets.apps in the namespace '' + request.namespace'
+    reason: Forbidden
+  - expression: size(variables.get_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    messageExpression: '''to set or change '' + variables.get_secrets.join('', '') + '', you need the right to get secrets in the namespace '' + request.namespace'
+    reason: Forbidden
+  variables:
+  - expression: 'oldObject == null ? dyn({}) : oldObject'
+    name: old
+  - expression: |-
+      [
+      object.?spec.orValue(null) != variables.old.?spec.orValue(null) ? 'spec' : ''
+      ].filter(field, field != '')
+    name: create_configmaps
+  - expression: |-
+      [
+      object.?spec.orValue(null) != variables.old.?spec.orValue(null) ? 'spec' : ''
+      ].filter(field, field != '')
+    name: create_secrets
+  - expression: |-
+      [
+      object.?spec.orValue(null) != variables.old.?spec.orValue(null) ? 'spec' : ''
+      ].filter(field, field != '')
+    name: create_services
+  - expression: |-
+      [
+      object.?metadata.?name.orValue(null) != variables.old.?metadata.?name.orValue(null) ? 'metadata.name' : '',
+      object.?spec.orValue(null) != variables.old.?spec.orValue(null) ? 'spec' : ''
+      ].filter(field, field != '')
+    name: create_statefulsets
+  - expression: |-
+      [
+      object.?spec.?persistence.?reclaimPolicy.orValue(null) != variables.old.?spec.?persistence.?reclaimPolicy.orValue(null) ? 'spec.persistence.reclaimPolicy' : ''
+      ].filter(field, field != '')
+    name: delete_persistentvolumeclaims
+  - expression: |-
+      [
+      object.?spec.?persistence.?reclaimPolicy.orValue(null) != variables.old.?spec.?persistence.?reclaimPolicy.orValue(null) ? 'spec.persistence.reclaimPolicy' : ''
+      ].filter(field, field != '')
+    name: delete_secrets
+  - expression: |-
+      [
+      object.?metadata.?ownerReferences.orValue(null) != variables.old.?metadata.?ownerReferences.orValue(null) ? 'metadata.ownerReferences' : ''
+      ].filter(field, field != '')
+    name: delete_statefulsets
+  - expression: |-
+      [
+      object.?metadata.?name.orValue(null) != variables.old.?metadata.?name.orValue(null) ? 'metadata.name' : '',
+      object.?spec.orValue(null) != variables.old.?spec.orValue(null) ? 'spec' : ''
+      ].filter(field, field != '')
+    name: get_secrets

@@ -44,6 +44,9 @@ struct Run {
     /// Namespaces to watch, separated by commas. Unset: all namespaces.
     #[arg(long, env = "WATCH_NAMESPACE", value_delimiter = ',')]
     watch_namespace: Vec<String>,
+    /// More namespaces, in which only ZooKeeperUsers are watched.
+    #[arg(long, env = "USER_NAMESPACE", value_delimiter = ',')]
+    user_namespace: Vec<String>,
     /// Server image of clusters that do not set `spec.image`.
     #[arg(long, env = "DEFAULT_SERVER_IMAGE", default_value = concat!("ensemble.dev/zookeeper:", env!("CARGO_PKG_VERSION")))]
     default_image: String,
@@ -193,11 +196,12 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         assigns_user_ids,
         "starting"
     );
-    // WATCH_NAMESPACE may be set and empty.
-    let namespaces: BTreeSet<String> = run.watch_namespace.into_iter().collect();
-    let namespaces: Vec<String> = namespaces.into_iter().filter(|n| !n.is_empty()).collect();
+    let [namespaces, user_namespaces] = [run.watch_namespace, run.user_namespace].map(|names| {
+        // A variable may be set and empty.
+        BTreeSet::from_iter(names).into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>()
+    });
     let Some(lease_namespace) = &run.operator_namespace else {
-        controller::run(operator, &namespaces, stop).await;
+        controller::run(operator, &namespaces, &user_namespaces, stop).await;
         return Ok(());
     };
     let identity = run.identity.unwrap_or_else(|| format!("process-{}", std::process::id()));
@@ -207,7 +211,7 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         () = election.acquire() => {}
     }
     let lost = tokio::select! {
-        () = controller::run(operator, &namespaces, stop) => None,
+        () = controller::run(operator, &namespaces, &user_namespaces, stop) => None,
         lost = election.renew_until_lost() => Some(lost),
     };
     match lost {

@@ -47,6 +47,9 @@ topologySpreadConstraints:
 # The namespaces that the operator manages. They must exist, because the chart creates a Role in each of them.
 # Default: all namespaces, which needs a ClusterRole.
 watchNamespaces: []
+# With `watchNamespaces`: more namespaces, which have only ZooKeeperUsers. The operator's Role there covers only those
+# and Secrets.
+userNamespaces: []
 
 updates:
   # The number of ensembles that are updated at the same time after an upgrade of the operator. If the update of an
@@ -62,11 +65,14 @@ pravega:
   enabled: false
 
 crds:
-  # Whether the chart installs and upgrades the CustomResourceDefinitions and their admission policy. `helm uninstall`
+  # Whether the chart installs and upgrades the CustomResourceDefinitions and their admission policies. `helm uninstall`
   # does not delete them, because that would delete all ensembles.
   install: true
   # Installs no operator: only the above, and the roles of `rbac.aggregate`.
   only: false
+  # Whether the author of a resource needs the rights that the operator uses for it. With false, violations appear only
+  # in Kubernetes' audit log, and every author of a ZooKeeperCluster can run any pod in its namespace.
+  enforceRights: true
 
 rbac:
   # Whether the chart creates any role or binding.

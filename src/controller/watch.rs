@@ -57,10 +57,11 @@ fn cluster_controller(client: &Client, namespace: Option<&String>) -> Controller
 }
 
 /// Reconciles the clusters of these namespaces, or of all if there are none, until `stop` resolves.
-/// Reconciliations in progress are completed.
+/// In `user_namespaces` it serves only ZooKeeperUsers. Reconciliations in progress are completed.
 pub async fn run(
     operator: Arc<Operator>,
     namespaces: &[String],
+    user_namespaces: &[String],
     stop: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     let queue = Arc::new(Queue::new());
@@ -81,16 +82,21 @@ pub async fn run(
     let clusters = controllers.into_iter().map(|(namespace, controller)| {
         run_controller(&operator, &queue, namespace, controller, stop.clone())
     });
+    let only_users =
+        user_namespaces.iter().filter(|it| !namespaces.is_empty() && !namespaces.contains(it));
+    let user_scopes = scopes.iter().copied().chain(only_users.map(Some));
     let (controllers, users): (Vec<_>, Vec<_>) =
-        scopes.iter().map(|namespace| user_controller(&operator.client, *namespace)).unzip();
+        user_scopes.map(|namespace| user_controller(&operator.client, namespace)).unzip();
     let users: Arc<[WatchedUsers]> = users.into();
-    let users = controllers.into_iter().enumerate().map(|(own, controller)| {
-        let users = users.clone();
-        let controller = controller.watches(
-            api_in::<WatchedCluster>(&operator.client, scopes[own]),
-            watch_config(),
-            move |cluster| trigger_users(&users, own, &cluster),
-        );
+    let users = controllers.into_iter().enumerate().map(|(own, mut controller)| {
+        if let Some(namespace) = scopes.get(own) {
+            let users = users.clone();
+            controller = controller.watches(
+                api_in::<WatchedCluster>(&operator.client, *namespace),
+                watch_config(),
+                move |cluster| trigger_users(&users, own, &cluster),
+            );
+        }
         run_user_controller(&operator, controller, stop.clone())
     });
     let backups =

@@ -1,7 +1,7 @@
 //! The resources: `ZooKeeperCluster` with its [`spec`] and [`status`], [`user`] with
 //! `ZooKeeperUser`, and [`backup`] with `ZooKeeperBackup`; the API server's validation [`rules`],
 //! [`protections`] that `spec.config` cannot disable, [`names`] of labels and annotations, and
-//! the [`reference`](fn@reference) of its fields.
+//! the [`reference`](fn@reference) of its fields. `rights` has what the author of each field needs.
 
 pub mod adoption;
 pub mod backup;
@@ -10,6 +10,7 @@ pub mod names;
 mod policy;
 pub mod protections;
 mod reference;
+mod rights;
 pub mod rules;
 pub mod spec;
 pub mod status;
@@ -49,12 +50,13 @@ pub fn definitions_yaml() -> Result<[(&'static str, String); 4], serde_norway::E
     const HEADER: &str =
         "# Printed by `zookeeper-operator crd` from the types in src/crd; do not edit.\n";
     let yaml = |definition| serde_norway::to_string(&definition);
-    let [policy, binding] = policy::policy().map(|object| serde_norway::to_string(&object));
+    let policies = policy::config_policy().into_iter().chain(rights::policies());
+    let policies: Result<Vec<_>, _> = policies.map(|it| serde_norway::to_string(&it)).collect();
     let files = [
         ("zookeeperclusters", yaml(definition::<ZooKeeperCluster>())?),
         ("zookeeperusers", yaml(definition::<ZooKeeperUser>())?),
         ("zookeeperbackups", yaml(definition::<ZooKeeperBackup>())?),
-        ("validation", [policy?, binding?].join("---\n")),
+        ("validation", policies?.join("---\n")),
     ];
     Ok(files.map(|(name, yaml)| (name, format!("{HEADER}{yaml}"))))
 }

@@ -13,21 +13,40 @@ use serde_json::{Value, json};
 
 const CONFIG: &str = "object.spec.config";
 
-/// The policy and its binding.
-pub(super) fn policy() -> [Value; 2] {
-    let metadata = json!({"name": format!("config.{GROUP}")});
+/// A policy with the fields of `spec`, for each creation and update of a resource.
+pub(super) fn policy(name: &str, group: &str, resource: &str, mut spec: Value) -> Value {
+    // With its defaults: the field is atomic, so a second server-side apply would conflict.
+    spec["matchConstraints"] = json!({
+        "matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {},
+        "resourceRules": [{
+            "apiGroups": [group], "apiVersions": ["*"], "resources": [resource],
+            "operations": ["CREATE", "UPDATE"], "scope": "*",
+        }],
+    });
+    object("ValidatingAdmissionPolicy", name, &spec)
+}
+
+/// Enforces the policy of this name in all namespaces.
+pub(super) fn binding(name: &str) -> Value {
+    let spec = json!({"policyName": name, "validationActions": ["Deny"]});
+    object("ValidatingAdmissionPolicyBinding", name, &spec)
+}
+
+fn object(kind: &str, name: &str, spec: &Value) -> Value {
+    json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": kind,
+        "metadata": {"name": name}, "spec": spec,
+    })
+}
+
+/// The policy for `spec.config`, and its binding.
+pub(super) fn config_policy() -> [Value; 2] {
+    let name = format!("config.{GROUP}");
     let validations = validations().into_iter();
     let validations: Vec<Value> = validations
         .map(|(expression, message)| json!({"expression": expression, "message": message}))
         .collect();
-    let object = |kind: &str, spec: Value| json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": metadata, "spec": spec});
-    let policy = json!({
-        // With its defaults: the field is atomic, so a second server-side apply would conflict.
-        "matchConstraints": {"matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {},
-            "resourceRules": [{
-            "apiGroups": [GROUP], "apiVersions": ["*"], "resources": ["zookeeperclusters"],
-            "operations": ["CREATE", "UPDATE"], "scope": "*",
-        }]},
+    let spec = json!({
         // A resource that is older than a rule can still be changed elsewhere, and deleted.
         "matchConditions": [{
             "name": "config-changed",
@@ -38,11 +57,7 @@ pub(super) fn policy() -> [Value; 2] {
         }],
         "validations": validations,
     });
-    let binding = json!({"policyName": metadata["name"], "validationActions": ["Deny"]});
-    [
-        object("ValidatingAdmissionPolicy", policy),
-        object("ValidatingAdmissionPolicyBinding", binding),
-    ]
+    [policy(&name, GROUP, "zookeeperclusters", spec), binding(&name)]
 }
 
 fn list(words: impl IntoIterator<Item = impl AsRef<str>>) -> String {

@@ -307,7 +307,7 @@ async fn read_pods(
             cluster.hold().is_some()
                 || controller.is_none_or(|controller| set_uids.contains(&controller.uid))
         })
-        .map(|pod| (pod.name_any(), pods::view(&pod, leaderless_since)))
+        .map(|pod| (pod.name_any(), pods::view(pod, leaderless_since)))
         .collect())
 }
 

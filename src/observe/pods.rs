@@ -8,14 +8,16 @@ use crate::objects::INIT_CONTAINER;
 use crate::plan::admission::pod_usage;
 use crate::plan::observed::{ContainerView, Failure, PodView, RestoreView};
 use k8s_openapi::api::core::v1::{
-    ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
+    Container, ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 /// Converts a pod. `leaderless_since` is the time since which there has been no quorum, or the
 /// current time if there is one.
-pub(super) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
+pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
+    hide_foreign_output(&mut pod);
+    let pod = &pod;
     let annotation = |key: &str| pod.annotations().get(key).cloned();
     let created = pod.creation_timestamp().map_or(Timestamp::UNIX_EPOCH, |time| time.0);
     let ready = condition(pod, "Ready");
@@ -91,6 +93,34 @@ pub(super) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
         partly_unready_since,
         node_unready_since: partly_unready_since.filter(|_| is_node_unready),
     }
+}
+
+/// Replaces all termination messages but the server's own. They may contain Secrets, and the readers
+/// of a cluster's status and Events may have no right to read its pods.
+fn hide_foreign_output(pod: &mut Pod) {
+    let (Some(spec), Some(status)) = (&pod.spec, &mut pod.status) else {
+        return;
+    };
+    let statuses = status.init_container_statuses.iter_mut().chain(&mut status.container_statuses);
+    for container in statuses.flatten() {
+        let mut all = spec.init_containers.iter().flatten().chain(&spec.containers);
+        if all.any(|it| it.name == container.name && has_only_server_output(it)) {
+            continue;
+        }
+        let states = container.state.iter_mut().chain(&mut container.last_state);
+        for run in states.filter_map(|state| state.terminated.as_mut()) {
+            run.message = Some(format!("exit code {}; see `kubectl describe pod`", run.exit_code));
+        }
+    }
+}
+
+fn has_only_server_output(container: &Container) -> bool {
+    let words = || container.command.iter().chain(&container.args).flatten();
+    [SERVER_CONTAINER, INIT_CONTAINER].contains(&container.name.as_str())
+        && words().next().is_some_and(|program| program == "/zookeeper-server")
+        // The kubelet expands variables, and the server repeats an invalid argument.
+        && !words().any(|word| word.contains("$("))
+        && container.termination_message_path.as_ref().is_none_or(|it| it == "/dev/termination-log")
 }
 
 fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {

@@ -290,7 +290,14 @@ fn member_hosts(
     let known = ensemble.membership.iter().chain(stored).chain(&reported);
     let known = known.flat_map(|Membership { hosts, .. }| hosts.values().cloned());
     let own = cluster.member(Role::Participant, 0).map(|member| cluster.host(&member));
-    known.chain(own).filter_map(|host| Some(format!("*.{}", host.split_once('.')?.1))).collect()
+    let service = Kind::HeadlessService.name(&cluster.name);
+    let wildcard = |host: String| {
+        let (_, domain) = host.split_once('.')?;
+        // The superuser can add any host to the membership, and an image can report any.
+        let mut labels = domain.split('.').zip([service.as_str(), &cluster.namespace, "svc"]);
+        labels.all(|(label, own)| label == own).then(|| format!("*.{domain}"))
+    };
+    known.chain(own).filter_map(wildcard).collect()
 }
 
 /// All names by which clients reach the members.

@@ -55,6 +55,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::Ipv6Addr;
 use std::ops::Deref;
 use zk_admin_api::member::PeerTlsMode;
 use zk_protocol::server_list::Role;
@@ -376,7 +377,7 @@ impl ValidCluster {
             metadata,
             overrides,
             client_service: services.client.unwrap_or_default(),
-            member_services: services.members,
+            member_services: member_services(services.members, &settings.cluster_domain)?,
             superuser_secret: auth.superuser.and_then(|superuser| superuser.password_secret_ref),
             users,
             user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
@@ -501,6 +502,24 @@ fn client_certificate(tls: &ClientTls) -> Result<ClientCertificateSource, Invali
         },
         (Some(_), Some(_)) => return Err(invalid(ONE_CLIENT_CERTIFICATE)),
     })
+}
+
+/// The host becomes part of connect strings, and of a certificate that other namespaces trust.
+fn member_services(
+    services: Option<MemberServices>,
+    domain: &str,
+) -> Result<Option<MemberServices>, InvalidSpec> {
+    if let Some(host) = services.as_ref().and_then(|services| services.host.as_ref()) {
+        let host = host.replace("{pod}", "pod").replace("{ordinal}", "0").to_ascii_lowercase();
+        let is_service = host.ends_with(".svc") || host.ends_with(&format!(".svc.{domain}"));
+        if is_service || !(is_object_name(&host) || host.parse::<Ipv6Addr>().is_ok()) {
+            return Err(invalid(
+                "set services.members.host to one IP address, or to one DNS name that is not that of \
+                 a Service: it becomes a name in the members' certificate",
+            ));
+        }
+    }
+    Ok(services)
 }
 
 fn certificate_lifetime(tls: Option<&Tls>) -> Result<SignedDuration, InvalidSpec> {

@@ -123,7 +123,7 @@ fn setting_warnings(
     if !observed.unreadable_namespaces.is_empty() {
         let message = format!(
             "the operator may not read the ZooKeeperUsers in {}: no new user there gets a login, and \
-             existing logins stay without their grants. Add the namespaces to watchNamespaces in the \
+             existing logins stay without their grants. Add the namespaces to userNamespaces in the \
              chart's values, or remove them from auth.userNamespaces",
             observed.unreadable_namespaces.join(", ")
         );

@@ -79,6 +79,16 @@ fn trusted_by_members(cluster: &TestCluster) -> String {
 }
 
 #[tokio::test]
+async fn a_foreign_host_in_the_membership_gets_into_no_certificate() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    let before = in_use(&cluster);
+    cluster.state().ensemble.hosts.insert(1, "vault.bank.svc.cluster.local".to_owned());
+    cluster.touch();
+    cluster.run(3).await;
+    assert!(in_use(&cluster) == before, "the certificate was issued again");
+}
+
+#[tokio::test]
 async fn an_issuer_of_cert_manager_replaces_the_operators_certificate_and_back_without_a_restart() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     let (own, own_authority) = (in_use(&cluster), authority_in_binding(&cluster));

@@ -339,6 +339,27 @@ async fn a_server_that_exceeds_its_memory_limit_is_reported_as_such() {
 }
 
 #[tokio::test]
+async fn the_status_repeats_the_output_of_the_server_and_of_no_other_program_or_file() {
+    for (field, value, is_repeated) in [
+        ("terminationMessagePath", json!("/dev/termination-log"), true),
+        ("terminationMessagePath", json!("/secret/password"), false),
+        ("command", json!(["cat", "/secret/password"]), false),
+        ("args", json!(["$(PASSWORD)"]), false),
+    ] {
+        let cluster = TestCluster::ready(size(3, 0)).await;
+        cluster.edit_object(&pod_path(0), |pod| {
+            pod["spec"]["containers"][0][field] = value;
+            let server = &mut pod["status"]["containerStatuses"][0];
+            server["state"] = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+            server["lastState"] = json!({"terminated": {"exitCode": 1, "message": "sesame"}});
+        });
+        cluster.run(1).await;
+        let message = cluster.assert_degraded("MemberCannotRun");
+        assert_eq!(message.contains("sesame"), is_repeated, "{field}: {message}");
+    }
+}
+
+#[tokio::test]
 async fn a_crash_loop_is_also_reported_between_its_back_offs() {
     const UNREADY: &str = "2026-01-01T00:00:00Z";
     // A run that started earlier was ready, so its end is no crash loop yet.

@@ -35,6 +35,22 @@ async fn user_names_that_need_an_escape_or_occur_twice_are_refused() {
 }
 
 #[tokio::test]
+async fn the_members_host_is_one_name_and_not_that_of_a_service() {
+    for (host, is_valid) in [
+        ("{pod}.zk.example.com", true),
+        ("2001:db8::{ordinal}", true),
+        ("kubernetes.default.svc", false),
+        ("vault.bank.SVC.cluster.local", false),
+        ("vault.bank.svc.cluster.local.", false),
+        ("[vault.bank.svc]", false),
+        ("one.test:2181,other.test", false),
+    ] {
+        let error = validation_error("services", &json!({"members": {"host": host}})).await;
+        assert_eq!(error.is_none(), is_valid, "{host}: {error:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_user_without_a_secret_needs_a_name_that_a_secret_can_have() {
     for (user, setting) in [
         (json!({"name": "Alice"}), "passwordSecretRef"),

@@ -249,6 +249,13 @@ fn check_permissions(chart: &Chart) -> Result<()> {
     ensure!(watched == "one,two", "the operator watches `{watched}`");
     let scraped = &find(&objects, "PodMonitor")?["spec"]["namespaceSelector"];
     ensure!(*scraped == json!({"matchNames": ["one", "two"]}), "the PodMonitor has {scraped}");
+
+    let objects = chart.render(&[r#"watchNamespaces=["one"]"#, r#"userNamespaces=["a-team"]"#])?;
+    let role = find(&objects, "Role")?;
+    let mut rules = role["rules"].as_array().into_iter().flatten();
+    let is_for_users = |it: &Value| it == "secrets" || text(it).starts_with("zookeeperusers");
+    ensure!(rules.all(|rule| is_for_users(&rule["resources"][0])), "a team's namespace has {role}");
+    ensure!(variable(&objects, "USER_NAMESPACE")? == "a-team", "a team's users are not watched");
     Ok(())
 }
 

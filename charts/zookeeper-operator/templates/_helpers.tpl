@@ -81,31 +81,42 @@ annotations: {{- toYaml . | nindent 2 }}
 {{ .Values.serviceAccount.name | default (include "zookeeper-operator.fullname" .) }}
 {{- end -}}
 
-{{- /* The operator's permissions in the namespaces that it manages. */ -}}
-{{- define "zookeeper-operator.rules" -}}
-- apiGroups: [zookeeper.ensemble.dev]
-  resources: [zookeeperclusters, zookeeperbackups]
-  verbs: [get, list, watch]
+{{- /* The operator's permissions in a namespace that has only ZooKeeperUsers. */ -}}
+{{- define "zookeeper-operator.userRules" -}}
 - apiGroups: [zookeeper.ensemble.dev]
   resources: [zookeeperusers]
   verbs: [list, watch]
 - apiGroups: [zookeeper.ensemble.dev]
-  resources: [zookeeperclusters/status, zookeeperusers/status, zookeeperbackups/status]
+  resources: [zookeeperusers/status]
   verbs: [patch]
-# The admission plugin OwnerReferencesPermissionEnforcement, which OpenShift enables, requires two permissions for
-# setting an owner: to update the owner's finalizers, and to delete the object. So the operator needs the verb delete
-# for all objects that it creates or adopts.
 - apiGroups: [zookeeper.ensemble.dev]
-  resources: [zookeeperclusters/finalizers, zookeeperusers/finalizers]
+  resources: [zookeeperusers/finalizers]
   verbs: [update]
-- apiGroups: [""]
-  resources: [configmaps, serviceaccounts, services]
-  verbs: [get, list, watch, create, patch, delete]
 # For the passwords of users, and for service bindings. Without list and watch, the operator can read only Secrets
 # whose names it knows.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, create, patch, delete]
+{{- end -}}
+
+{{- /* The operator's permissions in the namespaces that it manages. */ -}}
+{{- define "zookeeper-operator.rules" -}}
+{{ include "zookeeper-operator.userRules" . }}
+- apiGroups: [zookeeper.ensemble.dev]
+  resources: [zookeeperclusters, zookeeperbackups]
+  verbs: [get, list, watch]
+- apiGroups: [zookeeper.ensemble.dev]
+  resources: [zookeeperclusters/status, zookeeperbackups/status]
+  verbs: [patch]
+# The admission plugin OwnerReferencesPermissionEnforcement, which OpenShift enables, requires two permissions for
+# setting an owner: to update the owner's finalizers, and to delete the object. So the operator needs the verb delete
+# for all objects that it creates or adopts.
+- apiGroups: [zookeeper.ensemble.dev]
+  resources: [zookeeperclusters/finalizers]
+  verbs: [update]
+- apiGroups: [""]
+  resources: [configmaps, serviceaccounts, services]
+  verbs: [get, list, watch, create, patch, delete]
 # To expand volumes, the operator deletes the StatefulSet without its pods and creates it with new volume templates.
 - apiGroups: [apps]
   resources: [statefulsets]

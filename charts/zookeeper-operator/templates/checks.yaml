@@ -6,6 +6,12 @@
 {{- if and .crds.only (not .crds.install) }}
 {{- fail "crds.only needs crds.install: set one of them back" }}
 {{- end }}
+{{- if not (or .crds.enforceRights .crds.install .pravega.enabled) }}
+{{- fail "crds.enforceRights has no effect without crds.install: set it in the release that installs the CRDs" }}
+{{- end }}
+{{- if and .userNamespaces (not .watchNamespaces) }}
+{{- fail "userNamespaces has no effect while the operator manages all namespaces: set watchNamespaces" }}
+{{- end }}
 {{- if and .image.digest (contains "@" .image.tag) }}
 {{- fail "image.tag contains a digest, and image.digest is set: remove one of them" }}
 {{- end }}

@@ -12,6 +12,9 @@
 {{- range $.Files.Get (printf "files/%s.yaml" $name) | splitList "\n---\n" }}
 {{- with fromYaml . }}
 {{- $_ := merge .metadata $metadata }}
+{{- if and (hasPrefix "rights." (.spec.policyName | default "")) (not $.Values.crds.enforceRights) }}
+{{- $_ := set .spec "validationActions" (list "Audit") }}
+{{- end }}
 ---
 {{ toYaml . }}
 {{- end }}

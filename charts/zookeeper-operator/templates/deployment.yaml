@@ -64,6 +64,10 @@ spec:
             - name: WATCH_NAMESPACE
               value: {{ . | quote }}
             {{- end }}
+            {{- with .Values.userNamespaces }}
+            - name: USER_NAMESPACE
+              value: {{ sortAlpha . | join "," | quote }}
+            {{- end }}
             {{- if .Values.pravega.enabled }}
             - name: SERVE_PRAVEGA
               value: "true"

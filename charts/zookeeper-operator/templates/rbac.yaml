@@ -3,7 +3,7 @@
 {{- $account := include "zookeeper-operator.serviceAccount" . -}}
 {{- $namespaces := include "zookeeper-operator.watchNamespaces" . -}}
 {{- if $namespaces }}
-{{- range splitList "," $namespaces }}
+{{- range concat .Values.watchNamespaces (.Values.userNamespaces | default list) | uniq | sortAlpha }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -11,7 +11,11 @@ metadata:
   namespace: {{ . | quote }}
   {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
 rules:
+  {{- if has . $.Values.watchNamespaces }}
   {{- include "zookeeper-operator.rules" $ | nindent 2 }}
+  {{- else }}
+  {{- include "zookeeper-operator.userRules" $ | nindent 2 }}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -66,6 +70,26 @@ subjects:
   - kind: ServiceAccount
     name: {{ $account | quote }}
     namespace: {{ .Release.Namespace | quote }}
+---
+{{- end }}
+{{- if .Values.pravega.enabled }}
+# Checks the authors of pravega's resource. Elsewhere, that resource is the business of pravega's operator.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ .Release.Namespace }}-{{ $name }}-pravega
+  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+spec:
+  policyName: rights.pravega.zookeeper.ensemble.dev
+  validationActions: [{{ .Values.crds.enforceRights | ternary "Deny" "Audit" }}]
+  {{- with .Values.watchNamespaces }}
+  matchResources:
+    matchPolicy: Equivalent
+    objectSelector: {}
+    namespaceSelector:
+      matchExpressions:
+        - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}
+  {{- end }}
 ---
 {{- end }}
 # For the Lease that the active replica of the operator holds.

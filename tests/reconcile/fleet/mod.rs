@@ -24,7 +24,7 @@ const SECOND: Duration = Duration::from_secs(1);
 async fn with_operator(fleet: &Fleet, work: impl Future<Output = ()>) {
     let (stop, stopped) = oneshot::channel::<()>();
     let operator = Arc::new(fleet.new_operator());
-    let running = tokio::spawn(controller::run(operator, &[], stopped.map(drop)));
+    let running = tokio::spawn(controller::run(operator, &[], &[], stopped.map(drop)));
     work.await;
     drop(stop);
     running.await.expect("the controller does not panic");

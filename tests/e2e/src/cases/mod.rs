@@ -24,6 +24,7 @@ mod policies;
 mod quorum_recovery;
 mod reapply;
 mod reinstall;
+mod rights;
 mod roles;
 mod rolling_restart;
 mod scale;
@@ -47,6 +48,7 @@ pub(crate) const MAIN: &[(&str, Case)] = &[
         "every_invalid_manifest_is_rejected_with_a_message_that_says_what_to_change",
         InLane(First, invalid_specs::run),
     ),
+    ("an_author_needs_the_rights_that_the_operator_uses_for_a_field", InLane(First, rights::run)),
     (
         "deleting_the_leader_the_followers_and_the_operator_loses_no_write",
         InLane(First, deletion::run),
@@ -126,7 +128,6 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "holders_of_view_can_read_and_holders_of_edit_can_create_and_scale",
         InLane(Second, roles::run),
     ),
-    ("teams_share_an_ensemble_and_cannot_read_each_others_nodes", InLane(Second, sharing::run)),
     (
         "a_full_disk_during_a_rollout_and_a_scale_up_is_reported_and_both_complete_once_space_is_free",
         InLane(Second, faults::full_disk::run),
@@ -147,6 +148,7 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "an_operator_killed_at_every_write_is_replaced_by_one_that_completes_its_work",
         Alone(operator_crashes::run),
     ),
+    ("teams_share_an_ensemble_and_cannot_read_each_others_nodes", Alone(sharing::run)),
     (
         "the_solr_operators_resource_becomes_an_ensemble_in_which_solr_keeps_a_collection",
         Alone(solr::run),

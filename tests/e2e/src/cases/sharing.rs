@@ -2,7 +2,8 @@
 
 use super::users::connect;
 use crate::ensemble::READY_TIMEOUT;
-use crate::kube::{Kube, condition, manifest, run_command};
+use crate::kube::{Kube, OPERATOR_NAMESPACE, condition, manifest, run_command};
+use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use harness::Outcome;
@@ -23,7 +24,14 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     for team in &teams {
         team.create_namespace()?;
     }
-    let outcome = share(suite, &teams);
+    // In the teams' namespaces, the operator has only its small Role.
+    let (kube, environment) = (&suite.kube, &suite.environment);
+    let watched = format!("watchNamespaces={}", json!([kube.namespace]));
+    let users = format!("userNamespaces={}", json!(teams.each_ref().map(|team| &team.namespace)));
+    let outcome =
+        operator::install_with(kube, environment, OPERATOR_NAMESPACE, &[&watched, &users])
+            .and_then(|()| share(suite, &teams))
+            .and(operator::install(kube, environment));
     for team in &teams {
         team.delete_namespace(&team.namespace)?;
     }

@@ -32,6 +32,7 @@ fn serve(suite: &Suite) -> Outcome {
     kube.run(&["create", "configmap", CLOUD])?;
     create_resource(kube)?;
     wait_for_accepted(kube, "ignores spec.image, spec.probes")?;
+    super::rights::check_pravega(kube)?;
     run_solr(suite)?;
 
     kube.patch_spec(NAME, &json!({"logLevel": "Warn"}))?;
