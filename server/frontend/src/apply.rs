@@ -1,6 +1,6 @@
 //! Applies committed transactions to the tree, and answers and notifies this member's clients.
 
-use crate::connection::{CloseReason, ConnState, Connection, Phase, Queued, StateGuard};
+use crate::connection::{CloseReason, ConnState, Connection, EventPath, Phase, Queued, StateGuard};
 use crate::connections::Registry;
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
@@ -108,7 +108,7 @@ impl Frontend {
             finished,
             barriers: Vec::new(),
         };
-        let mut origin = Origin::default();
+        let (mut origin, mut long_paths) = (Origin::default(), Vec::new());
         for (entry, operations) in first_piece(batch) {
             if events >= EVENTS_PER_LOCK {
                 break;
@@ -135,8 +135,12 @@ impl Frontend {
                 wake: answers.wake,
                 events: &mut events,
                 tenants: db.tree.tenants().cloned(),
+                long_paths: &mut long_paths,
             };
             let applied = db.apply(entry, &mut delivery, watches.lock());
+            if entry.header.op == OpCode::CLOSE_SESSION {
+                self.admission.shares.end_session(entry.header.client_id);
+            }
             // Pings report this without a lock: only after the events, but before the reply.
             self.replica.publish_applied(&db);
             if let Some((connection, state)) = origin.lock() {
@@ -153,6 +157,7 @@ impl Frontend {
                 record_applied(sample, entry);
             }
         }
+        self.admission.shares.follow(&db);
         origin.unlock();
         self.stats.answered(&answers.latency);
         self.admission.request_throttle.finish_writes(answers.writes);
@@ -450,6 +455,21 @@ struct Delivery<'a, 'registry> {
     /// Counts the events.
     events: &'a mut usize,
     tenants: Option<Arc<Tenants>>,
+    /// The path of the current event, if it is long, for each share among its recipients.
+    long_paths: &'a mut Vec<Arc<EventPath>>,
+}
+
+impl Delivery<'_, '_> {
+    #[cold]
+    fn store_path(&mut self, path: &Arc<str>, recipient: &ConnState) -> Arc<EventPath> {
+        if let Some(stored) = self.long_paths.iter().find(|it| it.is_counted_for(recipient)) {
+            return Arc::clone(stored);
+        }
+        let memory = self.frontend.admission.memory.counter();
+        let stored = Arc::new(EventPath::new(Arc::clone(path), memory, recipient));
+        self.long_paths.push(Arc::clone(&stored));
+        stored
+    }
 }
 
 impl EventSink for Delivery<'_, '_> {
@@ -461,6 +481,7 @@ impl EventSink for Delivery<'_, '_> {
             EventKind::NodeChildrenChanged => &METRICS.node_children_watch_count,
         };
         metric.add(watchers as f64);
+        self.long_paths.clear();
     }
 
     fn fire(&mut self, fired: FiredEvent) {
@@ -485,15 +506,15 @@ impl EventSink for Delivery<'_, '_> {
             return;
         }
         let sample = frontend.load.sample(&mut state.sampler);
-        let bytes = state.output.write_event(&fired.event);
+        let stored = (path.len() >= EventPath::BYTES_MIN).then(|| self.store_path(path, &state));
+        let bytes = state.output.write_event(&fired.event, stored);
         if sample.is_some() || bytes >= LARGE_BYTES {
             let counts = Counts { bytes: bytes as u64, ..Counts::default() };
             let describe = || (connection.load_key(&state), &fired.event.path);
             frontend.load.record(sample, OpCode::NOTIFICATION, counts, describe);
         }
-        // Output that is being sent does not count: a single reply may have any size, and a slow
-        // client may still be reading it.
-        if state.output.buffer.len() > frontend.admission.memory.output_bytes_max(registry.len()) {
+        let bytes_max = frontend.admission.memory.output_bytes_max(&state, registry.len());
+        if state.output.backlog_bytes() > bytes_max {
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
                 bytes = state.output.unsent_bytes(),
                 "closing a client's connection: it reads its events too slowly");

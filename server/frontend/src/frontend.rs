@@ -145,6 +145,8 @@ impl Frontend {
             let db = self.replica.read();
             self.replica.publish_applied(&db);
             self.replica.count_quotas(&db);
+            self.admission.shares.follow(&db);
+            self.admission.shares.retain_sessions(&db);
         }
         self.serving.store(serving.code(), Ordering::Release);
     }

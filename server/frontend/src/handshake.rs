@@ -32,13 +32,22 @@ impl Frontend {
 
     /// Removes a connection whose task ends.
     pub(crate) fn remove_connection(&self, connection: &Arc<Connection>) {
+        let shares = &self.admission.shares;
+        let db = shares.is_shared().then(|| self.replica.read());
         let mut state = connection.lock();
         state.abort(CloseReason::ClientGone);
-        let orphans = self.admission.orphaned_writes.add(&state.queue);
-        let sync = orphans.map(|permit| WriteRequest {
+        let orphans = self.admission.orphaned_writes.add(&state).into_iter();
+        let syncs = orphans.map(|permit| WriteRequest {
             permit: Some(permit),
             ..state.barrier_sync(connection.id)
         });
+        let mut requests: Vec<_> = syncs.collect();
+        if db.is_some_and(|db| shares.remove(connection, &state, &db)) {
+            requests.push(WriteRequest {
+                request: Request::internal(state.session.id, OpCode::CLOSE_SESSION, Bytes::new()),
+                ..state.barrier_sync(connection.id)
+            });
+        }
         record_stale(&state.queue);
         let unanswered = state.queue.take_all();
         let (session, timeout_ms) = (state.session.id, state.session.timeout_ms);
@@ -53,7 +62,7 @@ impl Frontend {
             throttle.wake_next();
         }
         self.connections.lock().remove(connection, session, timeout_ms);
-        self.submit(Vec::from_iter(sync));
+        self.submit(requests);
         self.replica.remove_watches(connection.id);
     }
 

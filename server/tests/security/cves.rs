@@ -1,7 +1,7 @@
 //! The attacks of Apache ZooKeeper's CVEs that no other test covers. `docs/reference/cves.md` lists all.
 
 use crate::security::access::{Access, OPEN};
-use crate::security::sasl::{log_in, log_in_for};
+use crate::security::sasl::{log_in, try_log_in};
 use crate::security::server::connect;
 use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::wire::{ALL, code, op, xid};
@@ -195,7 +195,10 @@ fn invalid_quota_nodes_stop_neither_the_server_nor_its_restart() {
 fn a_sasl_client_cannot_choose_another_identity() {
     let server = start("sasl.user.eve@ELSEWHERE=password\nsuperUser=root");
     let mut client = connect(&server);
-    assert_eq!(log_in_for(&mut client, "eve@ELSEWHERE", "password", Some("root")).error, code::OK);
+    assert_eq!(
+        try_log_in(&mut client, "eve@ELSEWHERE", "password", Some("root")).unwrap().error,
+        code::OK
+    );
     assert_eq!(client.who_am_i(), ["sasl:eve@ELSEWHERE"]);
 }
 

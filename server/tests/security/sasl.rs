@@ -66,23 +66,24 @@ fn challenge(client: &mut Client) -> String {
 
 /// Logs in and returns the reply. Checks that the server proves that it knows the password.
 pub(crate) fn log_in(client: &mut Client, user: &str, password: &str) -> Reply {
-    log_in_for(client, user, password, None)
+    try_log_in(client, user, password, None).unwrap()
 }
 
-/// The same for a client that asks for the identity `authzid`.
-pub(crate) fn log_in_for(
+/// The same for a client that asks for the identity `authzid`. Fails if the server closes the connection.
+pub(crate) fn try_log_in(
     client: &mut Client,
     user: &str,
     password: &str,
     authzid: Option<&str>,
-) -> Reply {
-    let challenge = challenge(client);
+) -> std::io::Result<Reply> {
+    let mut send = |token: &str| client.ask(op::SASL, &Encoder::default().string(token).0);
+    let challenge = Decoder(&send("")?.body).string()?;
     let (response, expected) = responses(&challenge, user, password, authzid);
-    let reply = send_token(client, &response);
+    let reply = send(&response)?;
     if reply.error == code::OK && reply.body != NULL {
         assert_eq!(Decoder(&reply.body).string().unwrap(), expected);
     }
-    reply
+    Ok(reply)
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! connection is not read from: the client's requests stay in order, and their bytes stay counted.
 
 use super::wait_state::WaitState;
-use crate::connection::{Connection, Wait};
+use crate::connection::{ConnState, Connection, Wait};
 use crate::request::ClientRequest;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -34,6 +34,7 @@ impl LargeWrites {
         &self,
         write: ClientRequest<'_>,
         connection: &Connection,
+        state: &ConnState,
         waiting: &mut WaitState,
     ) -> Result<Option<OwnedSemaphorePermit>, Wait> {
         let len_bytes = REQUEST_HEADER + write.body.len();
@@ -42,7 +43,8 @@ impl LargeWrites {
         }
         let kilobytes = u32::try_from(len_bytes >> 10).unwrap_or(u32::MAX).min(KILOBYTES_MAX);
         Arc::clone(&self.kilobytes).try_acquire_many_owned(kilobytes).map(Some).map_err(|_| {
-            waiting.large_write.request(&self.kilobytes, kilobytes, connection);
+            let namespace = state.share().map(|share| &share.namespace.large_write);
+            waiting.large_write.request(&self.kilobytes, kilobytes, namespace, connection);
             Wait::Semaphore
         })
     }

@@ -5,10 +5,10 @@
 //! sent after that reply. While a view lives, writes copy what they change, so only a few long
 //! reads run at a time.
 
-use super::wait_state::WaitState;
-use crate::connection::{Connection, Wait};
+use super::wait_state::{Permits, WaitState};
+use crate::connection::{Connection, Share, Wait};
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 
 /// Long reads that run at a time, each on its own thread.
 const PERMITS: usize = 4;
@@ -37,7 +37,7 @@ pub(crate) struct ReadBudget<'a> {
     /// No read can be postponed: the database is about to change.
     pub(crate) is_urgent: bool,
     /// For a long read, which continues without the lock.
-    pub(crate) permit: Option<OwnedSemaphorePermit>,
+    pub(crate) permit: Option<Permits>,
     pub(crate) needs_permit: bool,
 }
 
@@ -47,7 +47,7 @@ impl<'a> ReadBudget<'a> {
     /// Queued reads are limited to [`Self::NODES`], but their nodes can grow while they wait.
     const URGENT_NODES: usize = 16 * Self::NODES;
 
-    pub(crate) fn new(long_reads: &'a LongReads, permit: Option<OwnedSemaphorePermit>) -> Self {
+    pub(crate) fn new(long_reads: &'a LongReads, permit: Option<Permits>) -> Self {
         ReadBudget {
             long_reads,
             nodes_left: Self::NODES,
@@ -75,10 +75,16 @@ impl<'a> ReadBudget<'a> {
     }
 
     /// Releases an unused permit, and has the connection woken for what this budget has postponed.
-    pub(crate) fn continue_later(&mut self, connection: &Connection, waiting: &mut WaitState) {
+    pub(crate) fn continue_later(
+        &mut self,
+        connection: &Connection,
+        share: Option<&Arc<Share>>,
+        waiting: &mut WaitState,
+    ) {
         self.permit = None;
         if self.needs_permit {
-            waiting.long_read.request(&self.long_reads.permits, 1, connection);
+            let namespace = share.map(|share| &share.namespace.long_read);
+            waiting.long_read.request(&self.long_reads.permits, 1, namespace, connection);
         }
         if self.is_exhausted() {
             // Other connections are served first.
@@ -100,7 +106,11 @@ impl<'a> ReadBudget<'a> {
     ///
     /// # Errors
     /// If the read must wait for the next budget or for a permit.
-    pub(crate) fn try_spend(&mut self, nodes: usize) -> Result<bool, Wait> {
+    pub(crate) fn try_spend(
+        &mut self,
+        nodes: usize,
+        share: Option<&Arc<Share>>,
+    ) -> Result<bool, Wait> {
         let is_short = nodes <= Self::NODES;
         if is_short && nodes <= self.nodes_left {
             self.spend(nodes);
@@ -110,17 +120,25 @@ impl<'a> ReadBudget<'a> {
             self.nodes_left = 0;
             return Err(Wait::NextTurn);
         }
-        let acquire = |permits: &Arc<Semaphore>| Arc::clone(permits).try_acquire_owned().ok();
-        let mut permit = self.permit.take();
-        permit = permit.or_else(|| acquire(&self.long_reads.permits));
-        if self.is_urgent {
-            permit = permit.or_else(|| acquire(&self.long_reads.urgent_permits));
-        }
+        let permit = self.permit.take().or_else(|| self.try_acquire(share));
         self.needs_permit = permit.is_none();
         self.permit = permit;
         if self.needs_permit {
             return Err(Wait::Semaphore);
         }
         Ok(false)
+    }
+
+    fn try_acquire(&self, share: Option<&Arc<Share>>) -> Option<Permits> {
+        let acquire = |usual: &Arc<Semaphore>, urgent: &Arc<Semaphore>| {
+            let mut allowed = [usual].into_iter().chain(self.is_urgent.then_some(urgent));
+            allowed.find_map(|permits| Arc::clone(permits).try_acquire_owned().ok())
+        };
+        let namespace = match share.map(|share| &share.namespace) {
+            Some(namespace) => Some(acquire(&namespace.long_read, &namespace.urgent_long_read)?),
+            None => None,
+        };
+        let member = acquire(&self.long_reads.permits, &self.long_reads.urgent_permits)?;
+        Some(Permits { member, namespace })
     }
 }

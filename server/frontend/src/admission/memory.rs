@@ -4,21 +4,29 @@
 //! From three quarters of the limit on, long replies and requests wait, and short ones pass. To
 //! free memory for those that wait, the server closes connections of slow clients. It also closes
 //! waiting connections if their own requests hold that memory.
+//!
+//! On a shared ensemble, the same happens within each namespace once it has used its share.
 
-use crate::connection::{CloseReason, ConnState, Connection, MemoryUse, StateGuard, Wait};
+use crate::connection::{
+    Budget, CloseReason, ConnState, Connection, MemoryUse, Namespace, StateGuard, Wait,
+};
 use crate::connections::{Connections, Registry};
 use crate::request::announced_length;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use zk_protocol::client::OpCode;
 use zk_protocol::client::watches::WatchedRead;
+use zk_protocol::client::{Id, OpCode};
 use zk_protocol::jute::Reader;
-use zk_tree::Database;
+use zk_protocol::tenant::Access;
+use zk_tree::{Database, NodeRef};
 
 /// Replies and requests up to this length never wait for memory.
 const SMALL_BYTES: usize = 16 << 10;
+/// However small a share is, a reply may be this long.
+const SHARE_REPLY_BYTES_MIN: usize = 4 << 20;
 /// Events up to this length may always be buffered for a client.
 const EVENT_BYTES_MIN: usize = 4 << 10;
 /// A client that takes longer than this to read or send a twentieth of its bytes is slow: its
@@ -51,7 +59,7 @@ impl MemoryLimit {
     }
 
     /// Where a new connection counts its memory.
-    pub(super) fn counter(&self) -> Arc<MemoryUse> {
+    pub(crate) fn counter(&self) -> Arc<MemoryUse> {
         Arc::clone(&self.used)
     }
 
@@ -73,28 +81,45 @@ impl MemoryLimit {
         self.closed.load(Ordering::Relaxed)
     }
 
-    /// Whether only short replies and requests may be added.
-    pub(crate) fn is_scarce(&self) -> bool {
-        self.held_bytes() >= self.scarce_from_bytes()
+    /// Whether the connection may add only short replies and requests.
+    #[inline]
+    pub(crate) fn is_scarce(&self, state: &ConnState) -> bool {
+        match state.share() {
+            Some(_) => self.is_share_used_up(state),
+            None => self.held_bytes() >= scarce_from(self.bytes_max),
+        }
     }
 
-    fn scarce_from_bytes(&self) -> usize {
-        self.bytes_max / 4 * 3
+    /// Whether the connection has a share, and its memory is scarce. It then gets one request at a
+    /// time, because the short ones of hundreds of connections would add up.
+    #[inline]
+    pub(crate) fn is_share_used_up(&self, state: &ConnState) -> bool {
+        state.share().is_some_and(|share| !share.allows(Budget::Memory, 0, self.bytes_max))
     }
 
-    /// Whether the limit is exceeded, as by events, which can't wait.
-    pub(crate) fn is_exhausted(&self) -> bool {
-        self.held_bytes() > self.bytes_max
+    /// Whether the limit, or twice the connection's share, is exceeded, as by events, which can't wait.
+    #[inline]
+    pub(crate) fn is_exhausted(&self, state: &ConnState) -> bool {
+        match state.share() {
+            Some(share) => !share.allows(Budget::Memory, 0, self.bytes_max.saturating_mul(2)),
+            None => self.held_bytes() > self.bytes_max,
+        }
+    }
+
+    /// The longest reply to a connection that has a share.
+    pub(crate) fn share_reply_bytes_max(&self) -> usize {
+        (self.bytes_max / 4).max(SHARE_REPLY_BYTES_MIN)
     }
 
     /// The output that a connection may have in its buffer after an event. While the limit is
-    /// exceeded, that is an equal share, so that all together hold about twice the limit at most.
-    pub(crate) fn output_bytes_max(&self, connections: usize) -> usize {
-        if !self.is_exhausted() {
+    /// exceeded, that is an equal part, so that all together hold about twice the limit at most.
+    #[inline]
+    pub(crate) fn output_bytes_max(&self, state: &ConnState, connections: usize) -> usize {
+        if !self.is_exhausted(state) {
             return self.output_bytes_max;
         }
-        let share = (self.bytes_max / connections.max(1)).max(EVENT_BYTES_MIN);
-        share.min(self.output_bytes_max)
+        let bytes_max = if state.share().is_some() { self.bytes_max / 4 } else { self.bytes_max };
+        (bytes_max / connections.max(1)).max(EVENT_BYTES_MIN).min(self.output_bytes_max)
     }
 
     /// Counts the input that the task keeps after `consumed` bytes were processed: waiting requests,
@@ -119,15 +144,15 @@ impl MemoryLimit {
             && is_open
             && let Some(announced) = announced_length(rest).filter(|bytes| *bytes > SMALL_BYTES)
         {
-            if has_begun || !self.is_scarce() {
-                kept.held_bytes = rest.len().max(announced);
+            if has_begun || !self.is_scarce(state) {
+                state.input.held_bytes = rest.len().max(announced);
             } else {
                 wait = Some(Wait::Memory);
             }
         }
         // Otherwise the client waits for the server, not the server for the client.
-        kept.is_partial = wait.is_none() && !rest.is_empty();
-        kept.wait = wait;
+        state.input.is_partial = wait.is_none() && !rest.is_empty();
+        state.input.wait = wait;
         wait
     }
 
@@ -142,27 +167,58 @@ impl MemoryLimit {
                 .is_ok()
     }
 
-    /// Closes connections of slow clients if memory is scarce.
+    /// Closes connections of slow clients where memory is scarce.
     pub(crate) fn free(&self, connections: &Connections) {
-        if self.is_scarce() && self.try_start_check() {
-            let registry = connections.lock();
-            self.close_stalled(&registry);
-            self.close_deadlocked(&registry);
+        if self.try_start_check() {
+            self.free_now(&connections.lock());
         }
     }
 
-    /// Closes connections of slow clients if the limit is exceeded.
+    /// The same, if the limit is exceeded.
     pub(crate) fn free_for_events(&self, registry: &Registry) {
-        if self.is_exhausted() && self.try_start_check() {
-            self.close_stalled(registry);
+        if self.held_bytes() > self.bytes_max && self.try_start_check() {
+            self.free_now(registry);
         }
     }
 
-    /// Closes connections of slow clients until half of the limit is free. Those that hold the most
-    /// for the longest time are closed first.
-    fn close_stalled(&self, registry: &Registry) {
+    fn free_now(&self, registry: &Registry) {
+        let (mut namespaces, mut candidates) = (BTreeMap::new(), Vec::new());
+        for connection in registry.all() {
+            match connection.lock().share().map(|share| Arc::clone(&share.namespace)) {
+                Some(it) => {
+                    namespaces.entry(it.name.clone()).or_insert((it, Vec::new())).1.push(connection)
+                }
+                None => candidates.push(connection),
+            }
+        }
+        let held = |namespace: &Namespace| namespace.used.of(Budget::Memory);
+        // Three quarters of it are a namespace's share.
+        let namespace_bytes_max = self.bytes_max / 3;
+        for (namespace, connections) in namespaces.values() {
+            self.close_stalled(connections, || held(namespace), namespace_bytes_max);
+            self.close_deadlocked(connections.iter().copied(), namespace_bytes_max);
+        }
+        // A namespace loses no connection because another one holds far more.
+        let most = namespaces.values().map(|(it, _)| held(it)).max().unwrap_or(0);
+        let heavy = namespaces.into_values().filter(|(it, _)| held(it) >= most / 2);
+        candidates.extend(heavy.flat_map(|(_, connections)| connections));
+        self.close_stalled(&candidates, || self.held_bytes(), self.bytes_max);
+        self.close_deadlocked(registry.all(), self.bytes_max);
+    }
+
+    /// If memory is scarce, closes connections of slow clients until half of `bytes_max` is free. Those
+    /// that hold the most for the longest time are closed first.
+    fn close_stalled(
+        &self,
+        connections: &[&Arc<Connection>],
+        held_bytes: impl Fn() -> usize,
+        bytes_max: usize,
+    ) {
+        if held_bytes() < scarce_from(bytes_max) {
+            return;
+        }
         let now = Instant::now();
-        let stalled = registry.all().filter_map(|connection| {
+        let stalled = connections.iter().filter_map(|&connection| {
             let state = connection.lock();
             let bytes = state.stalled_bytes();
             let since = now.saturating_duration_since(state.account.stalled_since);
@@ -171,14 +227,13 @@ impl MemoryLimit {
         });
         let mut stalled: Vec<(u128, &Arc<Connection>)> = stalled.collect();
         stalled.sort_unstable_by_key(|(weight, _)| Reverse(*weight));
-        let bytes_max = self.bytes_max;
         for (_, connection) in stalled {
-            if self.held_bytes() <= bytes_max / 2 {
+            if held_bytes() <= bytes_max / 2 {
                 return;
             }
             let state = connection.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
-                bytes = state.stalled_bytes(), connectionMemoryMaxBytes = bytes_max,
+                bytes = state.stalled_bytes(), connectionMemoryMaxBytes = self.bytes_max,
                 "closing a client's connection: it reads or sends too slowly, and others need the memory");
             self.close_for_memory(connection, state, CloseReason::SlowReader);
         }
@@ -186,26 +241,29 @@ impl MemoryLimit {
 
     /// If the requests that wait for memory keep it scarce by themselves, none would ever continue.
     /// Then this closes the connections with most of them, until they hold half of the limit.
-    fn close_deadlocked(&self, registry: &Registry) {
-        let waiting = registry.all().filter_map(|connection| {
+    fn close_deadlocked<'a>(
+        &self,
+        connections: impl Iterator<Item = &'a Arc<Connection>>,
+        bytes_max: usize,
+    ) {
+        let waiting = connections.filter_map(|connection| {
             let state = connection.lock();
             let waits = state.close_reason().is_none() && state.input.wait == Some(Wait::Memory);
             waits.then(|| (state.queue.held_bytes() + state.input.held_bytes, connection))
         });
         let mut waiting: Vec<_> = waiting.collect();
         let mut waiting_bytes: usize = waiting.iter().map(|(bytes, _)| bytes).sum();
-        if waiting_bytes < self.scarce_from_bytes() {
+        if waiting_bytes < scarce_from(bytes_max) {
             return;
         }
         waiting.sort_unstable_by_key(|(bytes, _)| *bytes);
-        let bytes_max = self.bytes_max;
         while waiting_bytes > bytes_max / 2
             && let Some((bytes, connection)) = waiting.pop()
         {
             waiting_bytes -= bytes;
             let state = connection.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
-                bytes, connectionMemoryMaxBytes = bytes_max,
+                bytes, connectionMemoryMaxBytes = self.bytes_max,
                 "closing a client's connection: waiting requests hold the memory that they wait for");
             self.close_for_memory(connection, state, CloseReason::Overloaded);
         }
@@ -224,23 +282,35 @@ impl MemoryLimit {
     }
 }
 
-/// Whether the reply to a read may be long.
-pub(crate) fn has_long_reply(db: &Database, op: OpCode, body: &[u8]) -> bool {
-    /// Typical length of a child's name in a list, with its prefix.
-    const CHILD_BYTES: usize = 16;
-    let node = || {
-        let request = WatchedRead::read(&mut Reader::new(body)).ok()?;
-        db.tree.get(&request.path)
-    };
+fn scarce_from(bytes_max: usize) -> usize {
+    bytes_max / 4 * 3
+}
+
+/// Whether the ensemble is shared, and keeps the client from reading `path`.
+#[inline]
+pub(crate) fn is_isolated(db: &Database, auth: &[Id], path: &str) -> bool {
+    db.tree.tenants().is_some_and(|tenants| !tenants.allows(auth, path, Access::Read))
+}
+
+/// Whether the reply to a read may be long. A wait must not reveal another tenant's node.
+pub(crate) fn has_long_reply(db: &Database, auth: &[Id], op: OpCode, body: &[u8]) -> bool {
     match op {
-        OpCode::GET_DATA => {
-            let data = node().and_then(|node| node.data());
-            data.is_some_and(|data| data.len() > SMALL_BYTES)
-        }
-        OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => {
-            node().is_some_and(|node| node.num_children() > SMALL_BYTES / CHILD_BYTES)
+        OpCode::GET_DATA | OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => {
+            let request = WatchedRead::read(&mut Reader::new(body)).ok();
+            let request = request.filter(|it| !is_isolated(db, auth, &it.path));
+            let node = request.and_then(|it| db.tree.get(&it.path));
+            node.is_some_and(|node| subtract_result(SMALL_BYTES, op, &node).is_none())
         }
         OpCode::MULTI_READ | OpCode::GET_EPHEMERALS | OpCode::GET_ACL => true,
         _ => false,
     }
+}
+
+/// What is left of `bytes` after the node's data, or the names of its children. `None` if they are longer.
+pub(crate) fn subtract_result(bytes: usize, op: OpCode, node: &NodeRef<'_>) -> Option<usize> {
+    if op == OpCode::GET_DATA {
+        return bytes.checked_sub(node.data().map_or(0, <[u8]>::len));
+    }
+    let bytes = bytes.checked_sub(node.num_children() * size_of::<i32>())?;
+    node.children().try_fold(bytes, |left, child| left.checked_sub(child.name().len()))
 }

@@ -8,6 +8,8 @@
 //! | the connect request | [`CONNECT_BYTES_MAX`] | `Task::serve_first` | closed |
 //! | new sessions in a period | `connection_throttle_*` | [`connection_throttle`] | closed |
 //! | failed logins of its address | `failedLoginsPerSecond` | [`crate::LoginLimit`] | it and its logins wait |
+//! | connections before their login, on a shared ensemble | [`shares`] | `accept` | another one is closed |
+//! | the sessions of a login, on a shared ensemble | [`shares`] | `Shares::assign` | closed |
 //! | its identities | `identityMaxBytes` | `Identities::try_add` | login refused |
 //! | **each request, before it is processed** | | | |
 //! | its length | `jute.maxbuffer` | `next_frame` | closed |
@@ -22,7 +24,7 @@
 //! | outstanding long writes | [`large_writes`] | `admit` | [`Wait::Semaphore`] |
 //! | the time at the request throttle | `throttled_op_wait_time` | `admit` | `ThrottledOp` |
 //! | **a request in its turn** | | | |
-//! | the rates of a user or subtree | `limit.NAME.*PerSecond` | [`RateLimits::allows`] | `OVER_LIMIT` |
+//! | the rates of a user or subtree | `limit.NAME.*PerSecond`, a tenant's settings | [`RateLimits::allows`] | `OVER_LIMIT` |
 //! | outstanding large requests | `largeRequestMaxBytes` | [`large_requests`] | closed |
 //! | reads of thousands of nodes | [`long_reads`] | [`ReadBudget::try_spend`] | [`Wait::Semaphore`] |
 //! | the reply to multiRead or getEphemerals | [`RESULTS_BYTES_MAX`] | `serve/queries.rs` | `MarshallingError` |
@@ -30,6 +32,9 @@
 //! | the memory of watches | `watchMaxBytes`, `sessionWatchMaxBytes` | [`zk_tree::Watches`] | `OVER_LIMIT` |
 //! | **an event** | | | |
 //! | the connection's unsent output | [`FrontendConfig::output_bytes_max`] | [`MemoryLimit::output_bytes_max`] | closed |
+//!
+//! On a shared ensemble, each login has a share of the limits across connections
+//! (`connection/share.rs`).
 //!
 //! Limits that depend on the data, such as quotas, are the leader's: see [`zk_tree::prepare`].
 //!
@@ -61,16 +66,17 @@ mod memory;
 mod orphaned_writes;
 mod rates;
 mod request_throttle;
+mod shares;
 mod wait_state;
 pub(crate) mod watches;
 
 pub(crate) use long_reads::ReadBudget;
 pub use memory::MemoryLimit;
-pub(crate) use memory::has_long_reply;
+pub(crate) use memory::{has_long_reply, is_isolated, subtract_result};
 pub use wait_state::WaitState;
 
 use crate::config::FrontendConfig;
-use crate::connection::{CloseReason, ConnState, Connection, LimitState, Queued, Wait};
+use crate::connection::{Budget, CloseReason, ConnState, Connection, LimitState, Queued, Wait};
 use crate::connections::Connections;
 use crate::request::{Class, ClientRequest, class_of_op, is_limitable, is_set_watches};
 use connection_count::ConnectionCountLimit;
@@ -82,6 +88,7 @@ use orphaned_writes::OrphanedWrites;
 use parking_lot::{Mutex, MutexGuard};
 use rates::RateLimits;
 use request_throttle::RequestThrottle;
+use shares::Shares;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -104,6 +111,7 @@ pub(crate) const RESULTS_BYTES_MAX: usize = 64 << 20;
 pub struct Admission {
     /// The memory of all connections.
     pub memory: MemoryLimit,
+    pub(crate) shares: Shares,
     pub(crate) rates: Arc<RateLimits>,
     pub(crate) request_throttle: RequestThrottle,
     pub(crate) orphaned_writes: OrphanedWrites,
@@ -148,6 +156,7 @@ impl Admission {
             ConnectionThrottle::new(client.connection_throttle.clone(), 0, seed);
         Admission {
             memory: MemoryLimit::new(client.connection_bytes_max, config.output_bytes_max),
+            shares: Shares::new(client),
             rates: Arc::new(RateLimits::new(&client.limits)),
             request_throttle: RequestThrottle::new(client),
             orphaned_writes: OrphanedWrites::new(client.connection_bytes_max / 4),
@@ -171,6 +180,7 @@ impl Admission {
         connections: &Connections,
     ) {
         self.connection_count.set_limits(config);
+        self.shares.set_limits(config);
         self.global_outstanding_limit.store(config.global_outstanding_limit.into(), Relaxed);
         self.request_throttle.set_limits(config);
         if config.connection_throttle != previous.connection_throttle {
@@ -200,6 +210,10 @@ impl Admission {
         let connection = Connection::new(registry.next_id(), peer, self.memory.counter(), limits);
         let connection = Arc::new(connection);
         registry.insert(Arc::clone(&connection));
+        drop(registry);
+        if self.shares.is_shared() {
+            self.shares.add_newcomer(&connection);
+        }
         Ok(connection)
     }
 
@@ -222,8 +236,8 @@ impl Admission {
     ) -> Result<Permit<'_>, Wait> {
         let ClientRequest { op, body, .. } = request;
         let is_write = class_of_op(op) == Class::Write;
-        if self.rates.must_pause(from.connection, op)
-            || (is_write && self.orphaned_writes.exceeds_limit())
+        if self.rates.must_pause(from.connection, from.state, op)
+            || (is_write && self.orphaned_writes.exceeds_limit(from.state))
         {
             return Err(Wait::Pause);
         }
@@ -236,12 +250,19 @@ impl Admission {
         if is_write && op != OpCode::CLOSE_SESSION {
             self.request_throttle.admit_or_enqueue(from.connection, from.was_woken_by_throttle)?;
         }
-        if self.memory.is_scarce() && from.db.is_some_and(|db| has_long_reply(db, op, body)) {
+        if self.memory.is_scarce(from.state)
+            && from.db.is_some_and(|db| has_long_reply(db, from.state.identities.all(), op, body))
+        {
             return Err(Wait::Memory);
         }
-        let mut large_write = waiting.large_write.take();
+        let mut large_write = waiting.large_write.take().map(|permits| permits.member);
         if is_write && large_write.is_none() {
-            large_write = self.large_writes.admit_or_enqueue(request, from.connection, waiting)?;
+            large_write = self.large_writes.admit_or_enqueue(
+                request,
+                from.connection,
+                from.state,
+                waiting,
+            )?;
         }
         let waited = waiting.arrivals.remove(from.now, request.wire_bytes());
         let is_refused = self.request_throttle.is_late(waited) && is_limitable(op);
@@ -266,7 +287,17 @@ impl Admission {
             || queue.len() >= self.queue_len_max
             || queue.held_bytes() >= self.queue_bytes_max
             // Source: ZooKeeperServer.java shouldThrottle: one outstanding request is always allowed.
-            || (!queue.is_empty() && self.outstanding_writes() > self.global_outstanding_limit.load(Relaxed))
+            || (!queue.is_empty() && self.has_too_many_outstanding(state))
+            || (self.memory.is_share_used_up(state) && queue.len() + output.unsent_bytes() > 0)
+    }
+
+    #[inline]
+    fn has_too_many_outstanding(&self, state: &ConnState) -> bool {
+        let max = self.global_outstanding_limit.load(Relaxed);
+        let Some(share) = state.share() else {
+            return self.outstanding_writes() > max;
+        };
+        !share.allows(Budget::Requests, state.uncounted_requests(), max.try_into().unwrap_or(0))
     }
 
     /// Subtracts a request that has left its connection's queue. Returns the number of outstanding

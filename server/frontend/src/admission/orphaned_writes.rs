@@ -3,7 +3,7 @@
 //! They stay in memory until they are applied, but no longer count for any connection. Under Apache's
 //! leader, resuming a session needs no commit, so a client could add writes without limit.
 
-use crate::connection::{Queued, RequestQueue};
+use crate::connection::{ConnState, Queued};
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -21,23 +21,31 @@ impl OrphanedWrites {
         OrphanedWrites { bytes: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)), bytes_max }
     }
 
-    /// Whether new writes must wait.
-    pub(crate) fn exceeds_limit(&self) -> bool {
-        Semaphore::MAX_PERMITS - self.bytes.available_permits() > self.bytes_max
+    /// Whether the connection's new writes must wait. A namespace without orphans never waits.
+    #[inline]
+    pub(crate) fn exceeds_limit(&self, state: &ConnState) -> bool {
+        let counted = |bytes: &Semaphore| Semaphore::MAX_PERMITS - bytes.available_permits();
+        let is_exceeded = counted(&self.bytes) > self.bytes_max;
+        state.share().map_or(is_exceeded, |share| {
+            let bytes_max = if is_exceeded { 0 } else { self.bytes_max / 4 };
+            counted(&share.namespace.orphaned_bytes) > bytes_max
+        })
     }
 
-    /// Counts the outstanding writes of an ending connection until the permit is dropped. Returns
-    /// `None` if there are none.
-    pub(crate) fn add(&self, queue: &RequestQueue) -> Option<OwnedSemaphorePermit> {
-        let bytes: usize = queue
+    /// Counts the outstanding writes of an ending connection until the permits are dropped.
+    pub(crate) fn add(&self, state: &ConnState) -> Vec<OwnedSemaphorePermit> {
+        let bytes: usize = state
+            .queue
             .iter()
             .filter(|queued| matches!(queued, Queued::Write { known: None, .. }))
             .map(|write| write.held_bytes() + WRITE_OVERHEAD_BYTES)
             .sum();
         if bytes == 0 {
-            return None;
+            return Vec::new();
         }
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        Arc::clone(&self.bytes).try_acquire_many_owned(bytes).ok()
+        let of_namespace = state.share().map(|share| &share.namespace.orphaned_bytes);
+        let counters = of_namespace.into_iter().chain([&self.bytes]);
+        counters.filter_map(|it| Arc::clone(it).try_acquire_many_owned(bytes).ok()).collect()
     }
 }

@@ -1,16 +1,20 @@
-//! Enforces the rates of [`Limit`]s. A write is checked when it arrives, a read in its turn.
+//! Enforces the rates of [`Limit`]s and of tenants. A write is checked when it arrives, a read in its
+//! turn.
 
-use crate::connection::{ConnState, Connection, RateBuckets};
+use crate::connection::{ConnState, Connection, RateBuckets, Share};
 use crate::log_limit::LogLimit;
 use crate::request::{ClientRequest, is_limitable, is_set_watches};
 use parking_lot::RwLock;
+use std::fmt;
 use std::num::NonZeroU64;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Instant;
 use zk_metrics::METRICS;
 use zk_protocol::client::record::paths_in_request;
 use zk_protocol::client::watches::SetWatches;
 use zk_protocol::client::{Id, OpCode};
+use zk_protocol::paths::is_same_or_below;
 use zk_tree::Limit;
 
 /// A refusal costs as much as a read. So a connection with more refusals is not read from, or a
@@ -18,6 +22,15 @@ use zk_tree::Limit;
 const REFUSALS_PER_SECOND: NonZeroU64 = NonZeroU64::new(1000).unwrap();
 /// Receiving this many bytes counts as another refusal.
 const BYTES_PER_REFUSAL: usize = 16 << 10;
+
+/// The number of the request's operations that count against a rate of the subtree `root`.
+fn operations_in(root: &str, ClientRequest { op, body, .. }: ClientRequest<'_>) -> usize {
+    let covered = match is_set_watches(op) {
+        true => SetWatches::paths_in(body).filter(|path| is_same_or_below(path, root)).count(),
+        false => paths_in_request(op, body).filter(|path| is_same_or_below(path, root)).count(),
+    };
+    covered.max(usize::from(root == "/"))
+}
 
 /// A limit with a rate.
 struct RateLimit {
@@ -29,15 +42,7 @@ struct RateLimit {
 impl RateLimit {
     /// The number of the request's operations that count against this limit.
     fn operations(&self, auth: &[Id], request: ClientRequest<'_>) -> usize {
-        let (limit, ClientRequest { op, body, .. }) = (&self.limit, request);
-        if !is_limitable(op) || !limit.applies_to(auth) {
-            return 0;
-        }
-        let covered = match is_set_watches(op) {
-            true => SetWatches::paths_in(body).filter(|path| limit.covers(path)).count(),
-            false => paths_in_request(op, body).filter(|path| limit.covers(path)).count(),
-        };
-        covered.max(usize::from(limit.path == "/"))
+        if self.limit.applies_to(auth) { operations_in(&self.limit.path, request) } else { 0 }
     }
 
     /// Calls `visit` with the buckets of a connection. `index` is the position of this limit.
@@ -62,6 +67,7 @@ pub(crate) struct RateLimits {
     all: RwLock<Vec<RateLimit>>,
     /// Whether `all` has an entry. Without one, requests take no lock.
     has_any: AtomicBool,
+    tenant_log: LogLimit,
     started: Instant,
 }
 
@@ -70,6 +76,7 @@ impl RateLimits {
         let rates = RateLimits {
             all: RwLock::default(),
             has_any: AtomicBool::default(),
+            tenant_log: LogLimit::default(),
             started: Instant::now(),
         };
         rates.set_limits(limits);
@@ -90,14 +97,24 @@ impl RateLimits {
         self.has_any.store(!all.is_empty(), Relaxed);
     }
 
+    #[inline]
+    fn may_apply(&self, share: Option<&Arc<Share>>) -> bool {
+        self.has_any.load(Relaxed) || share.is_some()
+    }
+
     fn now_ns(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
     /// Whether the connection's next request has to wait, because too many were refused.
     #[inline]
-    pub(super) fn must_pause(&self, connection: &Connection, op: OpCode) -> bool {
-        self.has_any.load(Relaxed)
+    pub(super) fn must_pause(
+        &self,
+        connection: &Connection,
+        state: &ConnState,
+        op: OpCode,
+    ) -> bool {
+        self.may_apply(state.share())
             && is_limitable(op)
             && connection.limits.refusals.is_empty(self.now_ns())
     }
@@ -110,21 +127,19 @@ impl RateLimits {
         state: &ConnState,
         request: ClientRequest<'_>,
     ) -> bool {
-        if !self.has_any.load(Relaxed) {
-            return true;
-        }
-        for (index, rate) in self.all.read().iter().enumerate() {
-            if rate.operations(state.identities.all(), request) == 0 {
-                continue;
-            }
-            let now_ns = self.now_ns();
-            let are_empty =
-                |it: &RateBuckets| (it.requests.is_empty(now_ns), it.bytes.is_empty(now_ns));
-            let key = match rate.with_buckets(connection, index, are_empty) {
-                (true, _) => "requestsPerSecond",
-                (_, true) => "bytesPerSecond",
-                _ => continue,
-            };
+        !self.may_apply(state.share())
+            || !is_limitable(request.op)
+            || self.check(connection, state, request)
+    }
+
+    fn check(
+        &self,
+        connection: &Connection,
+        state: &ConnState,
+        request: ClientRequest<'_>,
+    ) -> bool {
+        let now_ns = self.now_ns();
+        let refuse = |log: &LogLimit, rate: fmt::Arguments<'_>| {
             // Thousands of queued reads may be refused at once. The pause must stay short.
             let refusals = &connection.limits.refusals;
             if !refusals.is_empty(now_ns) {
@@ -132,12 +147,23 @@ impl RateLimits {
                 refusals.take(tokens as u64, REFUSALS_PER_SECOND, now_ns);
             }
             METRICS.requests_over_limit.add(1);
-            if rate.log.allows_now() {
+            if log.allows_now() {
                 tracing::warn!(peer = %connection.peer, session = %state.session.id,
                     user = %connection.load_key(state).user.escape_debug(),
-                    "refusing requests: they exceed limit.{}.{key}", rate.limit.name);
+                    "refusing requests: they exceed {rate}");
             }
-            return false;
+            false
+        };
+        let exceeded = |share: &Arc<Share>| share.rates.read().as_ref()?.buckets.exceeded(now_ns);
+        if let Some(key) = state.share().and_then(exceeded) {
+            return refuse(&self.tenant_log, format_args!("the tenant's {key}"));
+        }
+        for (index, rate) in self.all.read().iter().enumerate() {
+            if rate.operations(state.identities.all(), request) > 0
+                && let Some(key) = rate.with_buckets(connection, index, |it| it.exceeded(now_ns))
+            {
+                return refuse(&rate.log, format_args!("limit.{}.{key}", rate.limit.name));
+            }
         }
         true
     }
@@ -147,27 +173,39 @@ impl RateLimits {
     pub(crate) fn charge(
         &self,
         connection: &Connection,
-        auth: &[Id],
+        state: &ConnState,
         request: ClientRequest<'_>,
         bytes: usize,
     ) {
-        if !self.has_any.load(Relaxed) {
-            return;
+        if self.may_apply(state.share()) && is_limitable(request.op) {
+            self.take_tokens(connection, state, request, bytes);
+        }
+    }
+
+    fn take_tokens(
+        &self,
+        connection: &Connection,
+        state: &ConnState,
+        request: ClientRequest<'_>,
+        bytes: usize,
+    ) {
+        if let Some(share) = state.share()
+            && let Some(rates) = &*share.rates.read()
+        {
+            rates.buckets.take(
+                [operations_in("/", request), bytes],
+                rates.per_second,
+                self.now_ns(),
+            );
         }
         for (index, rate) in self.all.read().iter().enumerate() {
-            let operations = rate.operations(auth, request);
-            if operations == 0 {
-                continue;
+            let operations = rate.operations(state.identities.all(), request);
+            if operations > 0 {
+                let per_second = [rate.limit.requests_per_second, rate.limit.bytes_per_second];
+                rate.with_buckets(connection, index, |buckets| {
+                    buckets.take([operations, bytes], per_second, self.now_ns());
+                });
             }
-            let now_ns = self.now_ns();
-            rate.with_buckets(connection, index, |buckets| {
-                if let Some(per_second) = rate.limit.requests_per_second {
-                    buckets.requests.take(operations as u64, per_second, now_ns);
-                }
-                if let Some(per_second) = rate.limit.bytes_per_second {
-                    buckets.bytes.take(bytes as u64, per_second, now_ns);
-                }
-            });
         }
     }
 }

@@ -37,19 +37,39 @@ impl WaitState {
     }
 }
 
+/// A permit of the member, and on a shared ensemble one of the client's namespace.
+pub(crate) struct Permits {
+    pub(crate) member: OwnedSemaphorePermit,
+    pub(crate) namespace: Option<OwnedSemaphorePermit>,
+}
+
 /// A permit that a connection waits for, or has got.
 #[derive(Default)]
 pub(crate) struct PermitSlot {
-    requested: Option<BoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>,
-    granted: Option<OwnedSemaphorePermit>,
+    requested: Option<BoxFuture<'static, Result<Permits, AcquireError>>>,
+    granted: Option<Permits>,
 }
 
 impl PermitSlot {
-    /// Joins the semaphore's queue, unless the connection is in it.
+    /// Joins the semaphore's queue, unless the connection is in it. A permit of `namespace` comes
+    /// first, so that namespaces take turns however many connections they have.
     #[cold]
-    pub(super) fn request(&mut self, from: &Arc<Semaphore>, count: u32, connection: &Connection) {
+    pub(super) fn request(
+        &mut self,
+        from: &Arc<Semaphore>,
+        count: u32,
+        namespace: Option<&Arc<Semaphore>>,
+        connection: &Connection,
+    ) {
         if self.requested.is_none() {
-            self.requested = Some(Arc::clone(from).acquire_many_owned(count).boxed());
+            let (from, namespace) = (Arc::clone(from), namespace.cloned());
+            self.requested = Some(Box::pin(async move {
+                let namespace = match namespace {
+                    Some(namespace) => Some(namespace.acquire_owned().await?),
+                    None => None,
+                };
+                Ok(Permits { member: from.acquire_many_owned(count).await?, namespace })
+            }));
             // The future joins the queue only when the task polls it.
             connection.wake();
         }
@@ -65,7 +85,7 @@ impl PermitSlot {
     }
 
     #[inline]
-    pub(crate) fn take(&mut self) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn take(&mut self) -> Option<Permits> {
         self.granted.take()
     }
 }

@@ -15,8 +15,30 @@ pub(crate) struct Bucket {
 /// The buckets of one rate limit.
 #[derive(Debug, Default)]
 pub(crate) struct RateBuckets {
-    pub requests: Bucket,
-    pub bytes: Bucket,
+    requests: Bucket,
+    bytes: Bucket,
+}
+
+impl RateBuckets {
+    /// The name of a rate that allows no request now.
+    pub(crate) fn exceeded(&self, now_ns: u64) -> Option<&'static str> {
+        let requests = self.requests.is_empty(now_ns).then_some("requestsPerSecond");
+        requests.or_else(|| self.bytes.is_empty(now_ns).then_some("bytesPerSecond"))
+    }
+
+    /// Both arrays have the requests first, then the bytes.
+    pub(crate) fn take(
+        &self,
+        tokens: [usize; 2],
+        per_second: [Option<NonZeroU64>; 2],
+        now_ns: u64,
+    ) {
+        for (index, bucket) in [&self.requests, &self.bytes].into_iter().enumerate() {
+            if let Some(per_second) = per_second[index] {
+                bucket.take(tokens[index] as u64, per_second, now_ns);
+            }
+        }
+    }
 }
 
 impl Bucket {

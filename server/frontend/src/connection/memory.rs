@@ -1,8 +1,10 @@
 //! Counts the memory that connections hold. `admission/memory.rs` limits it.
 
+use super::share::{Budget, Share};
 use super::state::ConnState;
 use parking_lot::MutexGuard;
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
@@ -26,7 +28,8 @@ impl MemoryUse {
         self.identities.load(Relaxed)
     }
 
-    pub(super) fn release(&self, account: &Account) {
+    pub(super) fn release(&self, account: &mut Account) {
+        account.set_share(None);
         adjust(&self.held, account.held_bytes, 0);
         adjust(&self.identities, account.identity_bytes, 0);
     }
@@ -41,9 +44,49 @@ fn adjust(sum: &AtomicUsize, before: usize, now: usize) {
     }
 }
 
+/// The long path of an event. Its memory counts once for all recipients with the same share.
+#[derive(Debug)]
+pub(crate) struct EventPath {
+    pub(super) text: Arc<str>,
+    memory: Arc<MemoryUse>,
+    share: Option<Arc<Share>>,
+}
+
+impl EventPath {
+    /// Shorter paths are copied for each recipient.
+    pub(crate) const BYTES_MIN: usize = 1 << 10;
+
+    pub(crate) fn new(text: Arc<str>, memory: Arc<MemoryUse>, recipient: &ConnState) -> Self {
+        let path = EventPath { text, memory, share: recipient.share().cloned() };
+        path.count(0, path.text.len());
+        path
+    }
+
+    pub(crate) fn is_counted_for(&self, recipient: &ConnState) -> bool {
+        self.share.as_ref().map(Arc::as_ptr) == recipient.share().map(Arc::as_ptr)
+    }
+
+    fn count(&self, before: usize, now: usize) {
+        adjust(&self.memory.held, before, now);
+        if let Some(share) = &self.share {
+            share.adjust(Budget::Memory, before, now);
+        }
+    }
+}
+
+impl Drop for EventPath {
+    fn drop(&mut self) {
+        self.count(self.text.len(), 0);
+    }
+}
+
 /// One connection's part of the [`MemoryUse`], and how fast its client frees it.
 #[derive(Debug)]
 pub(crate) struct Account {
+    share: Option<Arc<Share>>,
+    /// What the share has counted for this connection.
+    share_bytes: usize,
+    share_requests: usize,
     held_bytes: usize,
     identity_bytes: usize,
     /// Memory is held until the client reads or sends more.
@@ -57,11 +100,33 @@ pub(crate) struct Account {
 impl Account {
     pub(super) fn new(now: Instant) -> Self {
         Account {
+            share: None,
+            share_bytes: 0,
+            share_requests: 0,
             held_bytes: 0,
             identity_bytes: 0,
             waits_for_client: false,
             stalled_since: now,
             progress_bytes: 0,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn share(&self) -> Option<&Arc<Share>> {
+        self.share.as_ref()
+    }
+
+    /// The new share counts the connection's use when the connection is unlocked.
+    pub(crate) fn set_share(&mut self, share: Option<Arc<Share>>) {
+        self.update_share(0, 0);
+        self.share = share;
+    }
+
+    fn update_share(&mut self, bytes: usize, requests: usize) {
+        if let Some(share) = &self.share {
+            share.adjust(Budget::Memory, self.share_bytes, bytes);
+            share.adjust(Budget::Requests, self.share_requests, requests);
+            (self.share_bytes, self.share_requests) = (bytes, requests);
         }
     }
 
@@ -72,6 +137,11 @@ impl Account {
 }
 
 impl ConnState {
+    /// Requests that were queued since the connection was locked.
+    pub(crate) fn uncounted_requests(&self) -> usize {
+        self.queue.len().saturating_sub(self.account.share_requests)
+    }
+
     /// Bytes that are held until the client reads or sends more.
     pub(crate) fn stalled_bytes(&self) -> usize {
         let unfinished = if self.input.is_partial { self.input.held_bytes } else { 0 };
@@ -117,7 +187,11 @@ impl DerefMut for StateGuard<'_> {
 impl Drop for StateGuard<'_> {
     fn drop(&mut self) {
         let state = &mut *self.state;
-        let held = state.output.unsent_bytes() + state.queue.held_bytes() + state.input.held_bytes;
+        let held = state.output.held_bytes() + state.queue.held_bytes() + state.input.held_bytes;
+        if state.account.share.is_some() {
+            let restoring = state.watch_restore.as_ref().map_or(0, |it| it.held_bytes);
+            state.account.update_share(held + restoring, state.queue.len());
+        }
         if held != state.account.held_bytes {
             let waits = state.stalled_bytes() > 0;
             let account = &mut state.account;

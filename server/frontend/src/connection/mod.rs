@@ -5,18 +5,18 @@ mod identities;
 mod memory;
 mod output;
 mod queue;
+mod share;
 mod state;
 mod summary;
 
 pub(crate) use bucket::{Bucket, RateBuckets};
 pub(crate) use identities::{host_address, user_name};
-pub(crate) use memory::{MemoryUse, StateGuard};
-#[cfg(test)]
-pub(crate) use output::PendingReply;
+pub(crate) use memory::{EventPath, MemoryUse, StateGuard};
 pub(crate) use output::{IDLE_CAPACITY, TryWrite};
 pub(crate) use queue::{Queued, RequestQueue};
+pub(crate) use share::{Budget, Namespace, Share, TenantRates, Total};
 pub use state::{CloseReason, Wait};
-pub(crate) use state::{ConnState, Lease, Phase, WatchRestore};
+pub(crate) use state::{ConnState, Lease, Phase, Standing, WatchRestore};
 pub use summary::{ConnectionStats, ConnectionSummary};
 
 use crate::audit::Event;
@@ -24,10 +24,11 @@ use crate::load::shorten;
 use atomic_waker::AtomicWaker;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::SystemTime;
+use tokio::task::AbortHandle;
 use zk_admin_api::usage::Client;
 use zk_protocol::client::Id;
 use zk_protocol::ids::ConnId;
@@ -66,6 +67,8 @@ pub(crate) struct LimitState {
     pub(crate) rates: Mutex<Vec<RateBuckets>>,
     /// Requests that a rate limit has refused.
     pub(crate) refusals: Bucket,
+    /// Ends the connection's task.
+    pub(crate) task: OnceLock<AbortHandle>,
 }
 
 impl Connection {
@@ -179,6 +182,6 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.memory.release(&self.state.get_mut().account);
+        self.memory.release(&mut self.state.get_mut().account);
     }
 }

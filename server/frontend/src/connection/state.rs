@@ -4,6 +4,7 @@ use super::identities::Identities;
 use super::memory::Account;
 use super::output::{Output, ReplyLost};
 use super::queue::RequestQueue;
+use super::share::Share;
 use super::summary::ConnectionStats;
 use crate::consensus::WriteRequest;
 use crate::load::Sampler;
@@ -11,6 +12,7 @@ use crate::request::short_name;
 use bytes::Bytes;
 use std::mem;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use zk_metrics::METRICS;
 use zk_protocol::client::OpCode;
@@ -96,8 +98,19 @@ pub(crate) enum Phase {
     Closed(CloseReason),
 }
 
+/// How far a connection is admitted to a shared ensemble. See `admission/shares.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// The ensemble was not shared when the connection was last served.
+    Unshared,
+    /// Its session counts against no share yet.
+    Newcomer,
+    Admitted,
+}
+
 #[derive(Debug)]
 pub(crate) struct ConnState {
+    pub standing: Standing,
     pub phase: Phase,
     pub session: Session,
     pub identities: Identities,
@@ -168,6 +181,7 @@ pub(crate) struct WatchRestore {
     pub op: OpCode,
     pub at: Instant,
     pub watches: SetWatches,
+    pub held_bytes: usize,
     /// The request is so long that the client may have split its watches.
     pub may_have_more: bool,
 }
@@ -176,6 +190,7 @@ impl ConnState {
     pub(super) fn new(id: ConnId, ip: IpAddr) -> Self {
         let now = Instant::now();
         ConnState {
+            standing: Standing::Unshared,
             phase: Phase::New,
             session: Session {
                 id: SessionId(0),
@@ -195,6 +210,12 @@ impl ConnState {
             stats: ConnectionStats::default(),
             is_on_secure_port: false,
         }
+    }
+
+    /// `None` for the superuser, and unless the ensemble is shared.
+    #[inline]
+    pub(crate) fn share(&self) -> Option<&Arc<Share>> {
+        self.account.share()
     }
 
     pub(crate) fn is_open(&self) -> bool {

@@ -96,8 +96,9 @@ impl ConnectionTasks {
                         };
                         set_options(&stream, peer, &self.frontend);
                         let (frontend, words) = (Arc::clone(&self.frontend), Arc::clone(&self.words));
-                        let guard = ConnectionGuard::new(frontend, words, connection);
-                        self.tasks.spawn(secure::serve(stream, self.security.clone(), guard));
+                        let guard = ConnectionGuard::new(frontend, words, Arc::clone(&connection));
+                        let task = self.tasks.spawn(secure::serve(stream, self.security.clone(), guard));
+                        connection.limits.task.get_or_init(|| task);
                     }
                     Err(error) => {
                         tracing::warn!(%error, "can't accept a client's connection; retrying");

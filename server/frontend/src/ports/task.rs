@@ -66,6 +66,8 @@ pub(super) struct Task<S> {
     unflushed: bool,
     /// An unfinished request, or requests that a limit delays.
     input: Vec<u8>,
+    /// The most bytes of the next read.
+    read_bytes: usize,
     /// Why those requests, or queued ones, wait.
     wait: Option<Wait>,
     waiting: WaitState,
@@ -102,6 +104,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             stream,
             unflushed: false,
             input: Vec::new(),
+            read_bytes: IDLE_CAPACITY,
             wait: None,
             waiting: WaitState::default(),
             connect_request: None,
@@ -191,7 +194,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             return Ok(false);
         }
         SCRATCH.with_borrow_mut(|scratch| {
-            let mut buffer = ReadBuf::new(scratch);
+            let mut buffer = ReadBuf::new(&mut scratch[..self.read_bytes]);
             match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
                 Poll::Pending => Ok(false),
                 Poll::Ready(Err(error)) => Err(error),
@@ -236,8 +239,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         input.drain(..consumed);
         if input.is_empty() && input.capacity() > IDLE_CAPACITY {
             input = Vec::new();
-        } else if consumed > 0 && self.must_retry() {
-            // While the rest waits for memory, only its length is counted.
+        } else if consumed > 0 && (self.must_retry() || self.frontend.admission.shares.is_shared())
+        {
+            // Only the length of the rest counts against the limit or the share.
             input.shrink_to(IDLE_CAPACITY);
         }
         self.input = input;
@@ -449,6 +453,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         let (timeout, opened_at) = (state.session.timeout(), state.session.opened_at);
         let has_work =
             !state.output.pending_replies.is_empty() || self.waiting.has_requested_permit();
+        // The rest of a long request is counted already.
+        let reads_little = self.frontend.admission.memory.is_share_used_up(&state)
+            && state.input.held_bytes < state.input.received_bytes + READ_BYTES;
+        self.read_bytes = if reads_little { IDLE_CAPACITY } else { READ_BYTES };
         drop(state);
         let mut is_active = false;
         if self.timeout == Timeout::Handshake {

@@ -2,19 +2,18 @@
 
 use super::guard::ConnectionGuard;
 use super::task::Task;
-use crate::connection::PendingReply;
 use crate::testing::new_frontend;
 use crate::{CloseReason, Connection, Frontend, FrontendConfig, Serving};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Fuse};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt as _, DuplexStream};
 use tokio::time::{advance, timeout};
 use zk_protocol::client::OpCode;
 use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::ids::{SessionId, Zxid};
-use zk_protocol::jute::{Record as _, Writer};
+use zk_protocol::jute::Record as _;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const SOCKET_BYTES: usize = 1_000;
@@ -75,15 +74,10 @@ impl Client {
         self.send([1, op.0].map(i32::to_be_bytes).as_flattened()).await;
     }
 
-    /// Begins a long read behind this many bytes of output. Its reply is sent to the result.
-    async fn begin_long_read(&mut self, preceding_bytes: usize) -> mpsc::Sender<Vec<u8>> {
-        let (sender, reply) = mpsc::channel();
-        let read = PendingReply {
-            preceding_output: Writer::append_to(vec![0; preceding_bytes]),
-            reply,
-            reply_bytes: Arc::default(),
-        };
-        self.connection.lock().output.pending_replies.push_back(read);
+    /// Begins a long read behind this many bytes of output. Its reply is passed to the result.
+    async fn begin_long_read(&mut self, preceding_bytes: usize) -> impl FnOnce(Vec<u8>) + use<> {
+        self.connection.lock().output.buffer.raw(&vec![0; preceding_bytes]);
+        let sender = self.connection.lock().output.reserve_reply();
         self.run_for(Duration::ZERO).await;
         sender
     }
@@ -165,7 +159,7 @@ async fn a_ping_behind_a_throttled_write_renews_its_session() {
 async fn a_long_read_does_not_keep_the_session_of_a_client_that_stopped_reading() {
     let mut client = Client::connect(FrontendConfig::default()).await;
     let reply = client.begin_long_read(2 * SOCKET_BYTES).await;
-    reply.send(vec![0]).unwrap();
+    reply(vec![0]);
     assert!(client.take_activity());
     client.run_for(2 * TIMEOUT).await;
     assert_eq!(client.close_reason(), Some(CloseReason::TimedOut));
@@ -177,7 +171,7 @@ async fn the_timeout_restarts_after_a_long_read() {
     let mut client = Client::connect(FrontendConfig::default()).await;
     let reply = client.begin_long_read(0).await;
     advance(TIMEOUT).await;
-    reply.send(vec![0]).unwrap();
+    reply(vec![0]);
     client.request(OpCode::PING).await;
     assert_eq!(client.close_reason(), None);
 }

@@ -8,7 +8,7 @@ pub(crate) use read::{answer_queued_pings, answer_reads_before_write};
 
 use crate::admission::{OUTPUT_HIGH_WATER, Permit, ReadBudget, Requester, WaitState};
 use crate::audit::path_in_request;
-use crate::connection::{CloseReason, Connection, Queued, Wait};
+use crate::connection::{CloseReason, Connection, Queued, Standing, Wait};
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
 use crate::load::{LARGE_BYTES, one_request};
@@ -69,6 +69,9 @@ impl Frontend {
         let wants_tree = has_ready_work || needs_tree(input, bytes_max, is_read_only);
         let db = wants_tree.then(|| self.replica.read());
         let mut state = connection.lock();
+        if self.admission.shares.is_outdated(&state) {
+            self.admission.shares.assign(connection, &mut state);
+        }
         let budget = ReadBudget::new(&self.admission.long_reads, waiting.long_read.take());
         let mut dispatcher = Dispatcher {
             turn: Turn::new(self, connection, &mut state, budget, now),
@@ -135,6 +138,12 @@ impl<'a> Dispatcher<'a> {
                 break;
             }
             frontend.check_lease(self.turn.connection, self.turn.state, read_at)?;
+            let Turn { connection, state, .. } = &mut self.turn;
+            if state.standing == Standing::Newcomer
+                && !frontend.admission.shares.admit_newcomer(connection, state, request.op)
+            {
+                break;
+            }
             let from = Requester {
                 connection: self.turn.connection,
                 state: self.turn.state,
@@ -161,7 +170,9 @@ impl<'a> Dispatcher<'a> {
         }
         let bytes_max = frontend.config.client.jute_buffer_bytes_max;
         match after_watches(&self.input[self.consumed..], bytes_max) {
-            AfterWatches::Incomplete if frontend.admission.memory.is_scarce() => Err(Wait::Memory),
+            AfterWatches::Incomplete if frontend.admission.memory.is_scarce(state) => {
+                Err(Wait::Memory)
+            }
             AfterWatches::Incomplete => Ok(true),
             AfterWatches::Sasl(position) => {
                 waiting.overtaking = Some(position);
@@ -205,7 +216,10 @@ impl<'a> Dispatcher<'a> {
         let ClientRequest { xid, op, body } = request;
         let Turn { frontend, connection, state, .. } = &mut self.turn;
         match class_of_request(op, body, self.is_read_only) {
-            Class::Auth => self.log_in(request)?,
+            Class::Auth => {
+                self.log_in(request)?;
+                self.turn.frontend.admission.shares.assign(self.turn.connection, self.turn.state);
+            }
             _ if !login::is_authenticated(state, &frontend.config.auth) => {
                 let err = ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH;
                 let refused =
@@ -239,7 +253,7 @@ impl<'a> Dispatcher<'a> {
             Some(db) if is_first => {
                 return self.turn.read(db, &mut self.watches, request, self.turn.now);
             }
-            Some(db) => estimate_cost(db, op, body),
+            Some(db) => estimate_cost(db, self.turn.state.identities.all(), op, body),
             None => {
                 // The read is behind those that `needs_tree` checked, or behind a login, which
                 // released the lock. Or it is a malformed write. Retry with the lock.
@@ -265,7 +279,7 @@ impl<'a> Dispatcher<'a> {
         let sample = frontend.load.sample(&mut state.sampler);
         let is_allowed = rates.allows(connection, state, request);
         if is_allowed {
-            rates.charge(connection, state.identities.all(), request, bytes);
+            rates.charge(connection, state, request, bytes);
         }
         if !is_allowed {
             self.turn.refuse_throttled(request.xid, request.op, ErrorCode::OVER_LIMIT);
@@ -355,9 +369,9 @@ impl<'a> Dispatcher<'a> {
         waiting.reads_ahead = is_measured && input_wait.is_some();
         // Other connections may wait for a permit that this one could not use.
         drop(waiting.large_write.take());
-        budget.continue_later(connection, waiting);
+        budget.continue_later(connection, state.share(), waiting);
         let queue_wait = match state.queue.is_first_ready() {
-            true if *lacks_memory || admission.memory.is_scarce() => Some(Wait::Memory),
+            true if *lacks_memory || admission.memory.is_scarce(state) => Some(Wait::Memory),
             // Reads that wait for space in the output are retried once some of it is sent.
             true => Some(Wait::Backlog),
             false => state.watch_restore.as_ref().map(|_| Wait::NextTurn),

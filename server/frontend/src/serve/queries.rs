@@ -1,9 +1,10 @@
 //! Writes the bodies of replies from this member's tree. Source: `FinalRequestProcessor.java`.
 
 use crate::admission::watches::WatchLimits;
-use crate::admission::{RESULTS_BYTES_MAX, ReadBudget};
-use crate::connection::{Wait, user_name};
+use crate::admission::{MemoryLimit, RESULTS_BYTES_MAX, ReadBudget, is_isolated, subtract_result};
+use crate::connection::{Budget, ConnState, Share, Wait, user_name};
 use crate::replica::{LazyWatches, WATCHES_AT_ONCE};
+use std::sync::Arc;
 use zk_metrics::METRICS;
 use zk_protocol::client::describe::cut;
 use zk_protocol::client::multi::{MultiHeader, MultiRead};
@@ -16,7 +17,7 @@ use zk_protocol::paths::is_same_or_below;
 use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, Usage};
 use zk_tree::{
     Database, FrozenDatabase, NodeRef, PreviousWatches, WatchEvent, WatchMode, WatcherType,
-    Watches, WatchesFull,
+    Watches, WatchesFull, session_cost,
 };
 
 /// Why a read is refused or postponed.
@@ -67,6 +68,19 @@ fn refuse_long_reply() -> ReadError {
     ReadError::Bare(ErrorCode::MARSHALLING_ERROR)
 }
 
+const REPLY_EXCEEDS_SHARE: ReadError =
+    ReadError::OverLimit("its reply exceeds its login's share of connectionMemoryMaxBytes");
+
+/// Subtracts a node's result from the bytes that a reply may still have, if they are limited.
+#[inline]
+fn spend_bytes(
+    left: Option<usize>,
+    op: OpCode,
+    node: &NodeRef<'_>,
+) -> Result<Option<usize>, ReadError> {
+    left.map(|left| subtract_result(left, op, node).ok_or(REPLY_EXCEEDS_SHARE)).transpose()
+}
+
 /// Writes a reply's body from a frozen view, without a lock.
 pub(super) type WriteBody =
     Box<dyn FnOnce(&FrozenDatabase, &mut Writer) -> Result<(), ReadError> + Send>;
@@ -101,6 +115,8 @@ pub(super) struct ReadContext<'a, 'w, 't> {
     pub(super) conn: ConnId,
     pub(super) session: SessionId,
     pub(super) auth: &'a [Id],
+    pub(super) share: Option<&'a Arc<Share>>,
+    pub(super) memory: &'a MemoryLimit,
     pub(super) skip_acl: bool,
     pub(super) has_set_watch: bool,
     /// The first path that the client may not read, for the audit log.
@@ -193,6 +209,17 @@ impl<'a> ReadContext<'a, '_, '_> {
                 "its watch exceeds a key limit.NAME.watchesPerSession",
             ));
         }
+        if let Some(share) = self.share {
+            let tables = if kind == WatcherType::Persistent { 2 } else { 1 };
+            if !share.allows(Budget::Watches, tables * session_cost(path), watches.bytes_max())
+                && !watches.contains(path, conn, kind)
+            {
+                return Err(ReadError::OverLimit(
+                    "its watch exceeds its login's share of watchMaxBytes",
+                ));
+            }
+        }
+        let before = watches.len();
         match kind {
             WatcherType::Data | WatcherType::Any => watches.add_data(path, conn),
             WatcherType::Children => watches.add_child(path, conn),
@@ -201,8 +228,16 @@ impl<'a> ReadContext<'a, '_, '_> {
                 watches.add(path, conn, WatchMode::PersistentRecursive)
             }
         }?;
+        // This also moves the watches from before a login, which a full share must not take.
+        if let Some(share) = self.share.filter(|_| watches.len() > before) {
+            watches.charge(conn, share);
+        }
         self.has_set_watch = true;
         Ok(())
+    }
+
+    fn reply_bytes_max(&self) -> Option<usize> {
+        self.share.map(|_| self.memory.share_reply_bytes_max())
     }
 
     fn allows(&self, node: &NodeRef<'_>, wanted: Perms) -> bool {
@@ -275,14 +310,15 @@ impl<'a> ReadContext<'a, '_, '_> {
     }
 
     fn get_data(&mut self, path: &str, watch: bool, out: &mut Writer) -> Result<(), ReadError> {
-        match self.find_readable(path) {
-            Ok(node) => write_data(&node, out),
+        let node = match self.find_readable(path) {
+            Ok(node) => node,
             Err(ErrorCode::NO_NODE) => return self.get_usage(path, out),
             Err(err) => return Err(err.into()),
-        }
+        };
         if watch {
             self.add_watch(path, WatcherType::Data)?;
         }
+        write_data(&node, out);
         Ok(())
     }
 
@@ -303,16 +339,19 @@ impl<'a> ReadContext<'a, '_, '_> {
         out: &mut Writer,
     ) -> Result<Answer, ReadError> {
         let node = self.readable(path)?;
-        let is_short = self.budget.try_spend(node.num_children())?;
+        let is_short = self.budget.try_spend(node.num_children(), self.share)?;
+        let bytes_max = self.reply_bytes_max();
         if watch {
             self.add_watch(path, WatcherType::Children)?;
         }
         if is_short {
+            spend_bytes(bytes_max, OpCode::GET_CHILDREN, &node)?;
             write_children(&node, with_stat, out);
             return Ok(Answer::Written);
         }
         let slot = node.slot();
         Answer::in_background(move |view, out| {
+            spend_bytes(bytes_max, OpCode::GET_CHILDREN, &view.at(slot))?;
             write_children(&view.at(slot), with_stat, out);
             Ok(())
         })
@@ -331,7 +370,7 @@ impl<'a> ReadContext<'a, '_, '_> {
             _ => {
                 // Stops one node past the budget.
                 let few = node.subtree().take(ReadBudget::NODES + 1).count();
-                if !self.budget.try_spend(few)? {
+                if !self.budget.try_spend(few, self.share)? {
                     let slot = node.slot();
                     return Answer::in_background(move |view, out| {
                         write_count(view.at(slot).subtree().count() - 1, out);
@@ -373,7 +412,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         input: &mut Reader<'_>,
         out: &mut Writer,
     ) -> Result<Answer, ReadError> {
-        let session = self.session;
+        let (session, bytes_max) = (self.session, self.reply_bytes_max());
         // A session can be resumed without its login.
         let isolation = self.db.tree.tenants().map(|it| (it.clone(), self.auth.to_vec()));
         let prefix = input.string_or_null()?.unwrap_or_default();
@@ -388,6 +427,9 @@ impl<'a> ReadContext<'a, '_, '_> {
                 if is_visible && (all || path.starts_with(&prefix)) {
                     out.string(&path);
                     count += 1;
+                }
+                if bytes_max.is_some_and(|max| out.len() - count_at > max) {
+                    return Err(REPLY_EXCEEDS_SHARE);
                 }
                 if out.len() > RESULTS_BYTES_MAX {
                     return Err(refuse_long_reply());
@@ -404,7 +446,7 @@ impl<'a> ReadContext<'a, '_, '_> {
                 break;
             }
         }
-        if self.budget.try_spend(cost)? {
+        if self.budget.try_spend(cost, self.share)? {
             write(&self.db.freeze(), out)?;
             return Ok(Answer::Written);
         }
@@ -432,34 +474,32 @@ impl<'a> ReadContext<'a, '_, '_> {
             cost += cost_of_node(op, node.as_ref().ok());
             found.push((op, node));
         }
+        let bytes_max = self.reply_bytes_max();
         let end = move || match whole {
             true => Ok(()),
             false => Err(ReadError::WithBody(invalid)),
         };
-        if self.budget.try_spend(cost)? {
-            write_results(found.into_iter(), out)?;
+        if self.budget.try_spend(cost, self.share)? {
+            write_results(found.iter().copied(), bytes_max, out)?;
             return end().map(|()| Answer::Written);
         }
         let found: Vec<_> =
             found.into_iter().map(|(op, node)| (op, node.map(|node| node.slot()))).collect();
         Answer::in_background(move |view, out| {
-            let nodes = found.into_iter();
+            let nodes = found.iter().copied();
             let nodes = nodes.map(|(op, node)| (op, node.map(|slot| view.at(slot))));
-            write_results(nodes, out)?;
+            write_results(nodes, bytes_max, out)?;
             end()
         })
     }
 }
 
-/// Whether the ensemble is shared, and keeps the client from reading `path`.
-#[inline]
-fn is_isolated(db: &Database, auth: &[Id], path: &str) -> bool {
-    db.tree.tenants().is_some_and(|tenants| !tenants.allows(auth, path, Access::Read))
-}
-
-/// What a read would cost now, in nodes. Permissions are ignored, because they may still change.
-pub(super) fn estimate_cost(db: &Database, op: OpCode, body: &[u8]) -> usize {
-    let cost = |op, path: &str| cost_of_node(op, db.tree.get(path).as_ref());
+/// What a read would cost now, in nodes. Access lists are ignored, because they may still change. But
+/// a wait must not reveal another tenant's node.
+pub(super) fn estimate_cost(db: &Database, auth: &[Id], op: OpCode, body: &[u8]) -> usize {
+    let cost = |op, path: &str| {
+        cost_of_node(op, db.tree.get(path).filter(|_| !is_isolated(db, auth, path)).as_ref())
+    };
     let mut input = Reader::new(body);
     match op {
         OpCode::GET_DATA | OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 | OpCode::GET_ACL => {
@@ -494,14 +534,27 @@ pub(super) fn restore_watches(
     db: &Database,
     watches: &mut Watches,
     conn: ConnId,
-    auth: &[Id],
+    state: &ConnState,
     skip_acl: bool,
     request: &mut SetWatches,
 ) -> Result<Vec<WatchEvent>, WatchesFull> {
+    let auth = state.identities.all();
     let mut part = request.take(WATCHES_AT_ONCE);
     let SetWatches { data, exist, child, persistent, persistent_recursive, .. } = &mut part;
     for paths in [data, exist, child, persistent, persistent_recursive] {
         paths.retain(|path| !is_isolated(db, auth, path));
+    }
+    if let Some(share) = state.share() {
+        // A persistent watch is in two tables.
+        let lists = [&part.data, &part.exist, &part.child, &part.persistent_recursive];
+        let paths = lists.into_iter().chain([&part.persistent; 2]).flatten();
+        let bytes = paths.map(|path| session_cost(path)).sum();
+        if bytes == 0 {
+            return Ok(Vec::new());
+        }
+        if !share.allows(Budget::Watches, bytes, watches.bytes_max()) {
+            return Err(WatchesFull);
+        }
     }
     let lost = PreviousWatches {
         data: &part.data,
@@ -510,9 +563,13 @@ pub(super) fn restore_watches(
         persistent: &part.persistent,
         persistent_recursive: &part.persistent_recursive,
     };
-    watches.restore(&db.tree, conn, request.relative_zxid, lost, |list| {
+    let missed = watches.restore(&db.tree, conn, request.relative_zxid, lost, |list| {
         skip_acl || list.allows(Perms::READ, auth)
-    })
+    });
+    if let Some(share) = state.share() {
+        watches.charge(conn, share);
+    }
+    missed
 }
 
 fn write_count(count: usize, out: &mut Writer) {
@@ -537,9 +594,12 @@ fn write_children(node: &NodeRef<'_>, with_stat: bool, out: &mut Writer) {
 /// Writes the results of a multiRead, up to a limit: a request of a megabyte can name a large node
 /// tens of thousands of times. Java runs out of memory then.
 fn write_results<'n>(
-    nodes: impl Iterator<Item = (OpCode, Result<NodeRef<'n>, ErrorCode>)>,
+    nodes: impl Iterator<Item = (OpCode, Result<NodeRef<'n>, ErrorCode>)> + Clone,
+    bytes_max: Option<usize>,
     out: &mut Writer,
 ) -> Result<(), ReadError> {
+    let mut found = nodes.clone().filter_map(|(op, node)| Some((op, node.ok()?)));
+    found.try_fold(bytes_max, |left, (op, node)| spend_bytes(left, op, &node))?;
     for (op, node) in nodes {
         let (op, err) = match &node {
             Ok(_) => (op, ErrorCode::OK),

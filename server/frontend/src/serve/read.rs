@@ -54,6 +54,8 @@ impl Turn<'_> {
             conn: connection.id,
             session: state.session.id,
             auth,
+            share: state.account.share(),
+            memory: &frontend.admission.memory,
             skip_acl: frontend.config.auth.skip_acl,
             has_set_watch: false,
             refused: None,
@@ -82,7 +84,7 @@ impl Turn<'_> {
             Ok(Answer::Restore(lost)) => {
                 frame.discard(out);
                 if !is_exempt {
-                    rates.charge(connection, auth, request, request.wire_bytes());
+                    rates.charge(connection, state, request, request.wire_bytes());
                 }
                 self.begin_watch_restore(request, lost, at);
                 self.continue_watch_restore(db, watches);
@@ -99,7 +101,7 @@ impl Turn<'_> {
             let reply_bytes = self.state.output.buffer.len() - reply_start;
             let bytes = request.wire_bytes() + reply_bytes;
             if is_allowed {
-                rates.charge(connection, self.state.identities.all(), request, bytes);
+                rates.charge(connection, self.state, request, bytes);
             }
             if (sample.is_some() || bytes >= LARGE_BYTES) && op != OpCode::PING {
                 self.record_load(
@@ -188,9 +190,13 @@ impl Turn<'_> {
         };
         let memory = &self.frontend.admission.memory;
         // An urgent read can't wait, so it may use the last quarter, too.
-        let is_used_up =
-            if self.budget.is_urgent { memory.is_exhausted() } else { memory.is_scarce() };
-        self.lacks_memory = is_used_up && has_long_reply(db, *op, body);
+        let is_used_up = if self.budget.is_urgent {
+            memory.is_exhausted(self.state)
+        } else {
+            memory.is_scarce(self.state)
+        };
+        self.lacks_memory =
+            is_used_up && has_long_reply(db, self.state.identities.all(), *op, body);
         self.lacks_memory
     }
 
@@ -206,8 +212,7 @@ impl Turn<'_> {
             return;
         };
         let (xid, op, body) = (request.xid, request.op, request.body.to_vec());
-        let (connection, auth) =
-            (Arc::clone(self.connection), Arc::clone(self.state.identities.all()));
+        let connection = Arc::clone(self.connection);
         let (rates, load) =
             (Arc::clone(&self.frontend.admission.rates), Arc::clone(&self.frontend.load));
         let client = connection.load_key(self.state);
@@ -223,14 +228,20 @@ impl Turn<'_> {
             RESPONSE_SIZES.add(out.len().saturating_sub(FRAME_PREFIX), true);
             let request = ClientRequest { xid, op, body: &body };
             let bytes = request.wire_bytes() + out.len();
-            rates.charge(&connection, &auth, request, bytes);
+            rates.charge(&connection, &connection.lock(), request, bytes);
             let path = paths_in_request(op, &body).next().unwrap_or_default();
             let counts = one_request(bytes, has_set_watch, false);
             load.record(Some(sample), op, counts, || (client, path));
             // The permit limits the number of views.
             drop(view);
-            drop(permit);
-            deliver(out.into_vec());
+            drop(permit.member);
+            let mut reply = out.into_vec();
+            // Only its length is counted, and an error may have replaced megabytes.
+            reply.shrink_to(2 * reply.len());
+            deliver(reply);
+            // Unlocking counts the reply, before the namespace begins its next one.
+            drop(connection.lock());
+            drop(permit.namespace);
             connection.wake();
         };
         if let Err(error) = low_priority::spawn("long-read", work) {
@@ -249,8 +260,9 @@ impl Turn<'_> {
     ) {
         let ClientRequest { xid, op, body } = request;
         let may_have_more = body.len() >= SPLIT_WATCHES_BYTES_MIN;
+        let held_bytes = body.len() + SetWatches::paths_in(body).count() * size_of::<String>();
         self.state.watch_restore =
-            Some(Box::new(WatchRestore { xid, op, at, watches, may_have_more }));
+            Some(Box::new(WatchRestore { xid, op, at, watches, held_bytes, may_have_more }));
         let counts = one_request(request.wire_bytes(), false, false);
         self.record_load(Some(LoadSample::start(1)), op, body, counts);
     }
@@ -263,7 +275,7 @@ impl Turn<'_> {
         let (conn, lost, watches) = (self.connection.id, &mut restoring.watches, watches.lock());
         let (before, sample) = (watches.len(), LoadSample::start(1));
         let (auth, skip_acl) = (self.state.identities.all(), self.frontend.config.auth.skip_acl);
-        let restored = restore_watches(db, watches, conn, auth, skip_acl, lost);
+        let restored = restore_watches(db, watches, conn, self.state, skip_acl, lost);
         let counts = Counts { watches: (watches.len() - before) as u64, ..Counts::default() };
         self.record_load(Some(sample), restoring.op, &[], counts);
         let exceeds_limit = !self.state.session.is_reconnecting(restoring.at)
@@ -272,7 +284,7 @@ impl Turn<'_> {
             Ok(_) if exceeds_limit => ErrorCode::OVER_LIMIT,
             Ok(missed) => {
                 for event in missed {
-                    self.state.output.write_event(&event);
+                    self.state.output.write_event(&event, None);
                 }
                 if !lost.is_empty() {
                     self.state.watch_restore = Some(restoring);
@@ -296,7 +308,7 @@ impl Turn<'_> {
         if err == ErrorCode::OVER_LIMIT {
             // Clients ignore this error and would miss events.
             tracing::warn!(peer = %self.connection.peer, session = %self.state.session.id,
-                "closing a client's connection: its watches exceed watchMaxBytes, sessionWatchMaxBytes or watchesPerSession");
+                "closing a client's connection: its watches exceed watchMaxBytes, sessionWatchMaxBytes or watchesPerSession, or its share");
             self.state.close(CloseReason::WatchesFull);
         }
     }
@@ -315,7 +327,7 @@ pub(crate) fn answer_reads_before_write(
         return;
     }
     let mut bytes_max = frontend.config.output_bytes_max;
-    if frontend.admission.memory.is_exhausted() {
+    if frontend.admission.memory.is_exhausted(state) {
         bytes_max = bytes_max.min(OUTPUT_HIGH_WATER);
     }
     let budget = ReadBudget::urgent(&frontend.admission.long_reads);

@@ -2,7 +2,7 @@
 //! the rest is done without the lock and still in order.
 
 use crate::admission::ReadBudget;
-use crate::connection::Queued;
+use crate::connection::{Namespace, Queued, Share};
 use crate::serve::LOGINS_AT_ONCE;
 use crate::testing::{self, frontend_with, new_frontend, open_connection};
 use crate::{Connection, Frontend, FrontendConfig, Served, Wait, WaitState};
@@ -92,13 +92,18 @@ fn enqueue_read(connection: &Connection, xid: i32, op: OpCode, path: &str) {
 
 /// All packets, including long reads: xid, zxid and the first int after the header.
 fn packets(connection: &Connection) -> Vec<(i32, i64, i32)> {
-    let mut state = connection.lock();
     let mut bytes = Vec::new();
-    for unfinished in std::mem::take(&mut state.output.pending_replies) {
-        bytes.extend(unfinished.preceding_output.into_vec());
-        bytes.extend(unfinished.reply.recv().unwrap());
+    loop {
+        let mut state = connection.lock();
+        match state.take_output(Vec::new()) {
+            Some(output) => bytes.extend(output),
+            None if state.output.pending_replies.is_empty() => break,
+            None => {
+                drop(state);
+                std::thread::yield_now();
+            }
+        }
     }
-    bytes.extend(std::mem::take(&mut state.output.buffer).into_vec());
     let mut all = Reader::new(&bytes);
     let mut packets = Vec::new();
     while !all.is_empty() {
@@ -260,7 +265,7 @@ fn few_long_reads_run_at_a_time_and_a_waiting_one_has_no_effect() {
     // Other reads take all permits.
     let others = std::iter::repeat_with(|| ReadBudget::new(long_reads, None));
     let mut others: Vec<_> = others
-        .map_while(|mut other| other.try_spend(CHILDREN as usize).is_ok().then_some(other))
+        .map_while(|mut other| other.try_spend(CHILDREN as usize, None).is_ok().then_some(other))
         .collect();
     assert_eq!(others.len(), 4);
     let waiting = &mut WaitState::default();
@@ -394,7 +399,7 @@ fn each_outstanding_write_counts_with_the_identities_of_its_connection() {
     connection.lock().identities.bytes *= 2;
     assert_eq!(frontend.admission.memory.held_bytes(), held_bytes);
     frontend.remove_connection(&connection);
-    assert!(frontend.admission.orphaned_writes.exceeds_limit());
+    assert!(frontend.admission.orphaned_writes.exceeds_limit(&connection.lock()));
 }
 
 #[test]
@@ -482,4 +487,40 @@ fn refused_writes_count_as_outstanding_only_for_their_connection() {
     assert_eq!(frontend.admission.outstanding_writes(), 1);
     frontend.remove_connection(&connection);
     assert_eq!(frontend.admission.outstanding_writes(), 0);
+}
+
+/// Connections of one login.
+fn of_namespace<const N: usize>(frontend: &Frontend, name: &str) -> [Arc<Connection>; N] {
+    let share = Arc::new(Share::new(Arc::new(Namespace::new(name)), Arc::default()));
+    std::array::from_fn(|_| {
+        let connection = open_connection(frontend, SessionId(0));
+        connection.lock().account.set_share(Some(Arc::clone(&share)));
+        connection
+    })
+}
+
+#[test]
+fn a_namespace_runs_one_long_read_at_a_time() {
+    let (frontend, _connection) = frontend();
+    let ([a], [b]) = (of_namespace::<1>(&frontend, "a"), of_namespace::<1>(&frontend, "b"));
+    let mut running = ReadBudget::new(&frontend.admission.long_reads, None);
+    assert_eq!(running.try_spend(CHILDREN as usize, a.lock().share()), Ok(false));
+    let list = request(1, OpCode::GET_CHILDREN, &watched_read("/p"));
+    assert_eq!(serve(&frontend, &a, &list).wait, Some(Wait::Semaphore));
+    assert_eq!(serve(&frontend, &b, &list).consumed, list.len());
+}
+
+#[test]
+fn outstanding_and_orphaned_writes_delay_only_their_own_namespace() {
+    let mut config = FrontendConfig::default();
+    config.client.connection_bytes_max = 1 << 20;
+    let frontend = new_frontend(config);
+    let ([a, a2], [b]) = (of_namespace::<2>(&frontend, "a"), of_namespace::<1>(&frontend, "b"));
+    let write = request(1, OpCode::MULTI, &[0; 100]);
+    let accepted = |connection: &Arc<Connection>| {
+        serve(&frontend, connection, &write.repeat(1000)).consumed / write.len()
+    };
+    assert_eq!(accepted(&a), 251);
+    frontend.remove_connection(&a);
+    assert_eq!([accepted(&a2), accepted(&b)], [0, 251]);
 }

@@ -11,7 +11,7 @@ use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
 use zk_tree::{WatchMode, open_unsafe};
 
 const CONNECTION_BYTES_MAX: usize = 1 << 20;
-const LONG: usize = 10_000;
+const LONG: usize = 1_000;
 
 fn frontend() -> Arc<Frontend> {
     let mut config = FrontendConfig::default();
@@ -66,7 +66,7 @@ fn many_long_events_of_one_transaction_stay_within_the_memory_limit() {
     let watchers: Vec<_> = (0..100).map(|_| watcher(&frontend, &long)).collect();
     let bystander = watcher(&frontend, "/short");
     let mut parts = vec![create(&long)];
-    parts.extend((0..20).map(|_| set(&long)));
+    parts.extend((0..200).map(|_| set(&long)));
     parts.push(create("/short"));
     frontend.apply(&[multi(parts)]);
     let held = frontend.admission.memory.held_bytes();
@@ -77,6 +77,22 @@ fn many_long_events_of_one_transaction_stay_within_the_memory_limit() {
     assert!(slow.count() > 0);
     let bystander = bystander.lock();
     assert_eq!((bystander.close_reason(), bystander.output.packets), (None, 1));
+}
+
+#[test]
+fn a_long_event_counts_once_until_its_last_recipient_has_read_it() {
+    let frontend = frontend();
+    let long = format!("/{}", "é".repeat(100_000));
+    let watchers: Vec<_> = (0..100).map(|_| watcher(&frontend, &long)).collect();
+    frontend.apply(&[multi(vec![create(&long)])]);
+    for watcher in &watchers {
+        let held = frontend.admission.memory.held_bytes();
+        assert!((long.len()..2 * long.len()).contains(&held), "{held} bytes");
+        let output: Vec<_> =
+            std::iter::from_fn(|| watcher.lock().take_output(Vec::new())).collect();
+        assert!(output.concat().ends_with(long.as_bytes()));
+    }
+    assert_eq!(frontend.admission.memory.held_bytes(), 0);
 }
 
 #[test]
@@ -147,7 +163,7 @@ fn an_invalid_length_holds_no_memory_while_its_connection_ends() {
     let connection = watcher(&frontend, "/a");
     frontend.serve(&connection, &i32::MAX.to_be_bytes(), &mut WaitState::default());
     assert!(!connection.summary().is_open);
-    assert!(!frontend.admission.memory.is_scarce());
+    assert!(!frontend.admission.memory.is_scarce(&connection.lock()));
 }
 
 #[test]

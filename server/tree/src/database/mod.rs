@@ -53,7 +53,7 @@ pub use snapshot::{SnapshotPart, read_leader_snapshot, scan_snapshot};
 pub use store::Tree;
 pub use tenants::Tenants;
 pub(crate) use tenants::{UsageTable, node_usage, usage_roots};
-pub use watch_memory::{WatchLimits, WatchesFull};
+pub use watch_memory::{WatchAccount, WatchLimits, WatchesFull, session_cost};
 pub use watches::{
     EventKind, EventSink, FiredEvent, PreviousWatches, WatchEvent, WatchMode, WatcherType, Watches,
 };

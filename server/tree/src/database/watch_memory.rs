@@ -20,12 +20,19 @@ impl Default for WatchLimits {
 #[error("the watch would exceed watchMaxBytes or sessionWatchMaxBytes")]
 pub struct WatchesFull;
 
+/// Sums up the [`session_cost`] of several connections' watches.
+pub trait WatchAccount: std::fmt::Debug + Send + Sync {
+    /// Replaces `before` by `now` in the sum.
+    fn replace_bytes(&self, before: usize, now: usize);
+}
+
 /// Memory of a watched path, besides its own bytes.
 pub(super) const PATH_BYTES: usize = 128;
 /// Memory of each connection that watches a path.
 pub(super) const WATCHER_BYTES: usize = 64;
 
 /// What a watched path counts against its session's limit, whether or not others watch it too.
-pub(super) fn session_cost(path: &str) -> usize {
+#[must_use]
+pub fn session_cost(path: &str) -> usize {
     path.len() + PATH_BYTES + WATCHER_BYTES
 }

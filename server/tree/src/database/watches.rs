@@ -8,11 +8,13 @@ use super::access_list::AccessList;
 use super::path_set::PathSet;
 use super::sharded::ShardedTable;
 use super::store::Tree;
-use super::watch_memory::{PATH_BYTES, WATCHER_BYTES, WatchLimits, WatchesFull, session_cost};
+use super::watch_memory::{
+    PATH_BYTES, WATCHER_BYTES, WatchAccount, WatchLimits, WatchesFull, session_cost,
+};
 use super::watchers::{Recipients, Watchers};
 use crate::hash::{HashMap, HashSet, RandomState};
 use crate::limit::Limit;
-use crate::sparse_tables::ShrinkIfSparse as _;
+use crate::sparse_tables::{ShrinkIfSparse as _, shrunk_capacity};
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 use zk_protocol::ids::{ConnId, Zxid};
@@ -154,6 +156,22 @@ struct ConnWatches {
     paths: HashSet<Arc<str>>,
     /// Their [`session_cost`].
     bytes: usize,
+    account: Option<Arc<dyn WatchAccount>>,
+}
+
+impl ConnWatches {
+    fn set_bytes(&mut self, bytes: usize) {
+        if let Some(account) = &self.account {
+            account.replace_bytes(self.bytes, bytes);
+        }
+        self.bytes = bytes;
+    }
+}
+
+impl Drop for ConnWatches {
+    fn drop(&mut self) {
+        self.set_bytes(0);
+    }
 }
 
 #[derive(Debug)]
@@ -199,7 +217,7 @@ impl Table {
         if before == 0 {
             let owned = self.by_conn.entry(conn).or_default();
             owned.paths.insert(Arc::clone(path));
-            owned.bytes += session_cost(path);
+            owned.set_bytes(owned.bytes + session_cost(path));
             self.update_subtrees(conn, path, 1);
             self.total += 1;
             self.bytes += WATCHER_BYTES;
@@ -281,10 +299,15 @@ impl Table {
         self.bytes -= WATCHER_BYTES;
         if let Some(owned) = self.by_conn.get_mut(&conn) {
             owned.paths.remove(path);
-            owned.bytes -= session_cost(path);
+            owned.set_bytes(owned.bytes - session_cost(path));
             if owned.paths.is_empty() {
                 self.by_conn.remove(&conn);
                 self.by_conn.shrink_if_sparse();
+            } else if owned.account.is_some()
+                && let Some(capacity) = shrunk_capacity(owned.paths.len(), owned.paths.capacity())
+            {
+                // Otherwise each connection could keep a table for all that the account allows.
+                owned.paths.shrink_to(capacity);
             }
         }
     }
@@ -379,6 +402,24 @@ impl Watches {
         self.subtree_limits = limits.cloned().collect();
         for table in [&mut self.data, &mut self.child] {
             table.count_subtrees(&self.subtree_limits);
+        }
+    }
+
+    /// The limit of [`Watches::bytes`].
+    #[must_use]
+    pub fn bytes_max(&self) -> usize {
+        self.limits.bytes_max
+    }
+
+    /// Counts the connection's present watches in `account` until they end.
+    pub fn charge(&mut self, conn: ConnId, account: &Arc<impl WatchAccount + 'static>) {
+        for table in [&mut self.data, &mut self.child] {
+            if let Some(owned) = table.by_conn.get_mut(&conn) {
+                let bytes = owned.bytes;
+                owned.set_bytes(0);
+                owned.account = Some(Arc::clone(account) as _);
+                owned.set_bytes(bytes);
+            }
         }
     }
 

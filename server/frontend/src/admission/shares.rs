@@ -1,0 +1,336 @@
+//! Gives each connection of a shared ensemble the [`Share`] of its login, and limits sessions.
+//!
+//! A client needs a connection, and for SASL a session, before it can log in. So a new connection
+//! counts against no share: it is a *newcomer*, and too many newcomers displace each other. With its
+//! login or first request, its session is admitted to a share, and counts there until it ends.
+
+use crate::connection::{
+    Budget, CloseReason, ConnState, Connection, Namespace, RateBuckets, Share, Standing,
+    TenantRates, Total,
+};
+use crate::log_limit::RefusalLogLimit;
+use parking_lot::Mutex;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use zk_config::ClientConfig;
+use zk_metrics::METRICS;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{ConnId, SessionId};
+use zk_protocol::tenant::{Principal, Tenant};
+use zk_tree::{Database, Tenants};
+
+/// A member admits one session for this many bytes of `connectionMemoryMaxBytes`.
+const BYTES_PER_SESSION: usize = 16 << 10;
+/// Less than the default limit of TLS handshakes, which refuses the newest one.
+const NEWCOMERS_MAX: usize = 768;
+/// All clients without a login. No real namespace has a dot.
+const ANONYMOUS: Tenant<'_> = Tenant { namespace: ".anonymous", name: "" };
+/// The namespace of the users that are no tenants.
+const OWNER: &str = ".owner";
+
+#[derive(Default)]
+pub(crate) struct Shares {
+    /// Whether the table has tenants. Without them, requests take no lock.
+    is_shared: AtomicBool,
+    sessions_max: AtomicUsize,
+    /// No other lock of the frontend is taken while this one is held.
+    table: Mutex<Table>,
+    log: RefusalLogLimit,
+}
+
+#[derive(Default)]
+struct Table {
+    tenants: Option<Arc<Tenants>>,
+    total: Arc<Total>,
+    /// By namespace, then by name.
+    shares: BTreeMap<String, BTreeMap<String, Arc<Share>>>,
+    sessions: BTreeMap<SessionId, CountedSession>,
+    newcomers: BTreeMap<(IpAddr, ConnId), Arc<Connection>>,
+}
+
+struct CountedSession(Arc<Share>);
+
+impl Drop for CountedSession {
+    fn drop(&mut self) {
+        self.0.adjust(Budget::Sessions, 1, 0);
+    }
+}
+
+impl Shares {
+    pub(super) fn new(config: &ClientConfig) -> Self {
+        let shares = Self::default();
+        shares.set_limits(config);
+        shares
+    }
+
+    pub(super) fn set_limits(&self, config: &ClientConfig) {
+        let by_memory = config.connection_bytes_max / BYTES_PER_SESSION;
+        let sessions_max = match config.connections_max() as usize {
+            0 => by_memory,
+            // The rest is for newcomers and the superuser.
+            connections_max => by_memory.min(connections_max / 3 * 2),
+        };
+        self.sessions_max.store(sessions_max.max(4), Relaxed);
+    }
+
+    #[inline]
+    pub(crate) fn is_shared(&self) -> bool {
+        self.is_shared.load(Relaxed)
+    }
+
+    /// Applies the tenants' settings, if they have changed.
+    #[inline]
+    pub(crate) fn follow(&self, db: &Database) {
+        let tenants = db.tree.tenants();
+        if tenants.is_some() || self.is_shared() {
+            let mut table = self.table.lock();
+            if table.tenants.as_ref().map(Arc::as_ptr) != tenants.map(Arc::as_ptr) {
+                table.set_tenants(tenants);
+                self.is_shared.store(tenants.is_some(), Relaxed);
+            }
+        }
+    }
+
+    /// Registers a new connection. If there are too many newcomers, closes another one.
+    pub(super) fn add_newcomer(&self, connection: &Arc<Connection>) {
+        connection.lock().standing = Standing::Newcomer;
+        let mut table = self.table.lock();
+        table.newcomers.insert((connection.peer.ip(), connection.id), Arc::clone(connection));
+        if table.newcomers.len() > (self.sessions_max.load(Relaxed) / 4).min(NEWCOMERS_MAX)
+            && let Some(displaced) = table.take_oldest_of_busiest_address()
+        {
+            drop(table);
+            self.report(&displaced, "too many connections have not logged in yet");
+            displaced.close(CloseReason::TooManyConnections);
+            // A task in its TLS handshake would not notice the close.
+            if let Some(task) = displaced.limits.task.get() {
+                task.abort();
+            }
+        }
+    }
+
+    /// Whether [`Shares::assign`] is due, although the connection's identities are unchanged.
+    #[inline]
+    pub(crate) fn is_outdated(&self, state: &ConnState) -> bool {
+        match state.standing {
+            Standing::Unshared => self.is_shared(),
+            Standing::Newcomer if state.share().is_none() => true,
+            Standing::Newcomer | Standing::Admitted => !self.is_shared(),
+        }
+    }
+
+    /// Gives an open connection the share of its login, or closes it if that has too many sessions.
+    /// The superuser needs no share.
+    #[cold]
+    pub(crate) fn assign(&self, connection: &Connection, state: &mut ConnState) {
+        if !state.is_open() {
+            return;
+        }
+        if !self.is_shared() {
+            state.standing = Standing::Unshared;
+            state.account.set_share(None);
+            return;
+        }
+        let login = match Principal::of(state.identities.all()) {
+            Principal::Superuser => None,
+            Principal::Tenant(tenant) => Some(tenant),
+            Principal::User(name) => Some(Tenant { namespace: OWNER, name }),
+            Principal::Anonymous => Some(ANONYMOUS),
+        };
+        state.account.set_share(login.map(|login| self.table.lock().share(login)));
+        let may_still_log_in = login == Some(ANONYMOUS) && state.standing == Standing::Newcomer;
+        if !may_still_log_in && !self.try_admit(connection, state) {
+            self.refuse(connection, state);
+        }
+    }
+
+    /// Admits a newcomer as an anonymous client, unless its request is a login. Returns false if the
+    /// connection was closed instead.
+    #[cold]
+    pub(crate) fn admit_newcomer(
+        &self,
+        connection: &Connection,
+        state: &mut ConnState,
+        op: OpCode,
+    ) -> bool {
+        let may_continue = matches!(op, OpCode::AUTH | OpCode::SASL | OpCode::CLOSE_SESSION)
+            || self.try_admit(connection, state)
+            // A client may send one during its login.
+            || op == OpCode::PING;
+        if !may_continue {
+            self.refuse(connection, state);
+        }
+        may_continue
+    }
+
+    fn try_admit(&self, connection: &Connection, state: &mut ConnState) -> bool {
+        let sessions_max = match state.standing {
+            // Sharing an ensemble closes no connection.
+            Standing::Unshared => usize::MAX,
+            Standing::Newcomer | Standing::Admitted => self.sessions_max.load(Relaxed),
+        };
+        let mut table = self.table.lock();
+        if state.share().is_some_and(|it| !table.count_session(state.session.id, it, sessions_max))
+        {
+            return false;
+        }
+        table.newcomers.remove(&(connection.peer.ip(), connection.id));
+        state.standing = Standing::Admitted;
+        true
+    }
+
+    fn refuse(&self, connection: &Connection, state: &mut ConnState) {
+        self.report(connection, "its login has used its share of the sessions");
+        state.abort(CloseReason::TooManyConnections);
+    }
+
+    fn report(&self, connection: &Connection, reason: &str) {
+        METRICS.connections_over_limit.add(1);
+        if self.log.allows_now(connection.peer.ip(), reason) {
+            tracing::warn!(peer = %connection.peer, "closing a client's connection: {reason}");
+        }
+    }
+
+    /// Forgets a connection that has ended. Returns true if the caller must close its session: it is
+    /// new, none of its requests was served, and its share is used up.
+    pub(crate) fn remove(&self, connection: &Connection, state: &ConnState, db: &Database) -> bool {
+        use CloseReason::{NotServing, SessionClosed, SessionExpired, SessionMoved};
+        let (session, mut table) = (state.session.id, self.table.lock());
+        table.newcomers.remove(&(connection.peer.ip(), connection.id));
+        if state.close_reason() == Some(SessionMoved) {
+            return false;
+        }
+        let is_in_tree = db.sessions().contains_key(&session);
+        if !is_in_tree {
+            // No transaction ends a local session.
+            table.sessions.remove(&session);
+        }
+        let is_unused = state.standing == Standing::Newcomer
+            && state.queue.has_passed_barrier
+            && !state.session.is_resumed
+            && !matches!(state.close_reason(), Some(NotServing | SessionClosed | SessionExpired));
+        if !is_unused || table.sessions.contains_key(&session) {
+            return false;
+        }
+        let share = state.share().cloned().unwrap_or_else(|| table.share(ANONYMOUS));
+        !(is_in_tree && table.count_session(session, &share, self.sessions_max.load(Relaxed)))
+    }
+
+    pub(crate) fn end_session(&self, session: SessionId) {
+        if self.is_shared() {
+            self.table.lock().sessions.remove(&session);
+        }
+    }
+
+    /// Forgets the sessions whose end this member has learned from a snapshot.
+    pub(crate) fn retain_sessions(&self, db: &Database) {
+        self.table.lock().sessions.retain(|session, _| db.sessions().contains_key(session));
+    }
+}
+
+impl Table {
+    #[cold]
+    fn set_tenants(&mut self, tenants: Option<&Arc<Tenants>>) {
+        let Some(tenants) = tenants else {
+            *self = Table::default();
+            return;
+        };
+        self.tenants = Some(Arc::clone(tenants));
+        for (tenant, settings) in tenants.iter() {
+            let per_second = [settings.requests_per_second, settings.bytes_per_second];
+            let share = self.find(tenant).unwrap_or_else(|| self.insert(tenant));
+            let mut rates = share.rates.write();
+            if rates.as_ref().is_none_or(|rates| rates.per_second != per_second) {
+                *rates = (per_second != [None; 2])
+                    .then(|| TenantRates { per_second, buckets: RateBuckets::default() });
+            }
+        }
+        self.divide_reserve();
+    }
+
+    fn share(&mut self, login: Tenant<'_>) -> Arc<Share> {
+        self.find(login).unwrap_or_else(|| {
+            let share = self.insert(login);
+            self.divide_reserve();
+            share
+        })
+    }
+
+    fn find(&self, login: Tenant<'_>) -> Option<Arc<Share>> {
+        self.shares.get(login.namespace)?.get(login.name).cloned()
+    }
+
+    fn insert(&mut self, login: Tenant<'_>) -> Arc<Share> {
+        let by_name = self.shares.entry(login.namespace.to_owned()).or_default();
+        let namespace = match by_name.values().next() {
+            Some(other) => Arc::clone(&other.namespace),
+            None => Arc::new(Namespace::new(login.namespace)),
+        };
+        let share = Arc::new(Share::new(namespace, Arc::clone(&self.total)));
+        by_name.insert(login.name.to_owned(), Arc::clone(&share));
+        share
+    }
+
+    /// Counts the logins that have settings or are in use, and forgets the others.
+    fn divide_reserve(&mut self) {
+        let has_settings =
+            |it: Tenant<'_>| self.tenants.as_ref().and_then(|all| all.get(it)).is_some();
+        self.shares.retain(|namespace, by_name| {
+            by_name.retain(|name, share| {
+                Arc::strong_count(share) > 1 || has_settings(Tenant { namespace, name })
+            });
+            if let Some(any) = by_name.values().next() {
+                any.namespace.logins.store(by_name.len(), Relaxed);
+            }
+            !by_name.is_empty()
+        });
+        self.total.namespaces.store(self.shares.len(), Relaxed);
+    }
+
+    /// Returns false, and changes nothing, if the share has too many sessions.
+    fn count_session(&mut self, session: SessionId, share: &Arc<Share>, max: usize) -> bool {
+        if self.sessions.get(&session).is_some_and(|counted| Arc::ptr_eq(&counted.0, share)) {
+            return true;
+        }
+        let is_allowed = share.allows(Budget::Sessions, 1, max);
+        if is_allowed {
+            share.adjust(Budget::Sessions, 0, 1);
+            self.sessions.insert(session, CountedSession(Arc::clone(share)));
+        }
+        is_allowed
+    }
+
+    fn take_oldest_of_busiest_address(&mut self) -> Option<Arc<Connection>> {
+        let keys: Vec<_> = self.newcomers.keys().copied().collect();
+        let by_address = keys.chunk_by(|a, b| a.0 == b.0);
+        let busiest = by_address.max_by_key(|keys| (keys.len(), Reverse(keys[0].1)))?;
+        self.newcomers.remove(&busiest[0])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_logins_gain_little_and_many_namespaces_leave_each_login_its_reserve() {
+        const MAX: usize = 120_000;
+        let mut table = Table::default();
+        let mut login = |namespace: usize, name: usize| {
+            table.share(Tenant { namespace: &namespace.to_string(), name: &name.to_string() })
+        };
+        let crowd: Vec<_> = (0..100).map(|name| login(0, name)).collect();
+        let others: Vec<_> = (1..300).map(|namespace| login(namespace, 0)).collect();
+        let fill = |share: &Arc<Share>| {
+            let allowed = (0..MAX).take_while(|_| share.allows(Budget::Watches, 1, MAX));
+            allowed.inspect(|_| share.adjust(Budget::Watches, 0, 1)).count()
+        };
+        assert_eq!(fill(&crowd[0]), MAX / 4);
+        assert!(crowd[1..].iter().all(|share| fill(share) == 1));
+        assert_eq!(fill(&others[0]), MAX / 4);
+        assert!(others[1..].iter().all(|share| fill(share) >= MAX / 4 / 300));
+    }
+}
