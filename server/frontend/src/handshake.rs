@@ -48,6 +48,8 @@ impl Frontend {
                 ..state.barrier_sync(connection.id)
             });
         }
+        // Under the lock, so that a connection that resumes the session here comes later.
+        self.submit(requests);
         record_stale(&state.queue);
         let unanswered = state.queue.take_all();
         let (session, timeout_ms) = (state.session.id, state.session.timeout_ms);
@@ -62,7 +64,6 @@ impl Frontend {
             throttle.wake_next();
         }
         self.connections.lock().remove(connection, session, timeout_ms);
-        self.submit(requests);
         self.replica.remove_watches(connection.id);
     }
 
