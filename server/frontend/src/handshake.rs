@@ -2,9 +2,10 @@
 //! processConnectRequest, reopenSession and finishSessionInit.
 
 use crate::audit::{Event, Login, Outcome};
-use crate::connection::{CloseReason, ConnState, Connection, Phase, Queued};
+use crate::connection::{CloseReason, ConnState, Connection, Phase, Queued, Standing};
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
+use crate::login::is_authenticated;
 use crate::measurements::record_stale;
 use crate::serving::Serving;
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use zk_protocol::client::connect::{ConnectRequest, ConnectResponse};
 use zk_protocol::client::reply::Frame;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::jute::{Reader, Record};
+use zk_protocol::tenant::Principal;
 use zk_protocol::txn::Request;
 use zk_tree::prepare::ENDING_TIMEOUT_MS;
 use zk_tree::sessions::{Password, SessionPasswords};
@@ -41,15 +43,11 @@ impl Frontend {
             permit: Some(permit),
             ..state.barrier_sync(connection.id)
         });
-        let mut requests: Vec<_> = syncs.collect();
-        if db.is_some_and(|db| shares.remove(connection, &state, &db)) {
-            requests.push(WriteRequest {
-                request: Request::internal(state.session.id, OpCode::CLOSE_SESSION, Bytes::new()),
-                ..state.barrier_sync(connection.id)
-            });
+        let syncs = syncs.collect();
+        if let Some(db) = db {
+            shares.remove(connection, &state, &db);
         }
-        // Under the lock, so that a connection that resumes the session here comes later.
-        self.submit(requests);
+        self.charge_abandoned_work(connection, &state);
         record_stale(&state.queue);
         let unanswered = state.queue.take_all();
         let (session, timeout_ms) = (state.session.id, state.session.timeout_ms);
@@ -64,7 +62,30 @@ impl Frontend {
             throttle.wake_next();
         }
         self.connections.lock().remove(connection, session, timeout_ms);
+        self.submit(syncs);
         self.replica.remove_watches(connection.id);
+    }
+
+    /// Counts what a client without a login leaves behind as failed logins, because nothing else limits
+    /// it: a session that no share counts, and requests that the audit log must record in full.
+    fn charge_abandoned_work(&self, connection: &Connection, state: &ConnState) {
+        use CloseReason::{NotServing, SessionClosed, SessionExpired};
+        if state.session.id == SessionId(0) || state.close_reason() == Some(NotServing) {
+            return;
+        }
+        let leaves_session = !matches!(state.close_reason(), Some(SessionClosed | SessionExpired))
+            && (state.standing == Standing::Newcomer
+                || !is_authenticated(state, &self.config.auth));
+        let mut failures = usize::from(leaves_session);
+        if self.audit.log().is_enabled()
+            && Principal::of(state.identities.all()) == Principal::Anonymous
+        {
+            let writes = state.queue.submitted();
+            failures += writes
+                .filter(|(_, it)| matches!(it.op, OpCode::SET_ACL | OpCode::RECONFIG))
+                .count();
+        }
+        (0..failures).for_each(|_| self.logins.limit.charge(connection.peer.ip()));
     }
 
     /// Whether this member serves, and has applied every transaction that the client of this connect

@@ -50,6 +50,11 @@ fn guesses_by_sasl_are_delayed_across_connections() {
 }
 
 #[test]
+fn sessions_that_are_abandoned_before_a_required_login_are_delayed() {
+    assert_is_limited("sessionRequireClientSASLAuth=true", |server, _, _| drop(connect(server)));
+}
+
+#[test]
 fn guesses_of_session_passwords_are_delayed() {
     assert_is_limited("", |server, _, _| {
         let mut guess = Connect::resume(&connect(server).session);

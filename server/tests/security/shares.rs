@@ -141,6 +141,13 @@ fn the_watches_of_one_login_leave_the_others_their_shares() {
     drop(sessions);
     wait_until("no watches", PATIENCE, || member.metric("zk_watch_count") == Ok(0)).unwrap();
     assert_eq!(fill_watches(&mut connect("a.app"), A), share);
+
+    let mut late = anonymous(member);
+    assert!(fill_watches(&mut late, "/elsewhere") > 0);
+    let mut first = connect("b.app");
+    assert_eq!(first.request(op::EXISTS, &read(&long_path(B, 0), true)).error, code::NO_NODE);
+    assert_eq!(log_in(&mut late, "b.app", "secret").error, code::OK);
+    assert_eq!(fill_watches(&mut late, B), 0, "the watches from before a login count");
 }
 
 #[test]
@@ -150,15 +157,17 @@ fn an_abandoned_session_counts_against_its_login_until_it_ends() {
     let abandoned: Vec<_> =
         (0..100).filter_map(|_| Some(tenant(member, "a.app")?.session)).collect();
     assert_eq!(abandoned.len(), 16);
-    // One more is the superuser's.
-    let are_closed = || member.metric("zk_global_sessions") == Ok(17);
-    wait_until("the refused sessions to end", PATIENCE, are_closed).unwrap();
     assert_eq!((0..100).map_while(|_| tenant(member, "b.app")).count(), 16);
 
     let mut resumed = Client::connect(member.client, &Connect::resume(&abandoned[0])).unwrap();
     assert_eq!(log_in(&mut resumed, "a.app", "secret").error, code::OK);
     assert_eq!(resumed.close().unwrap(), code::OK);
     assert!(tenant(member, "a.app").is_some());
+
+    // A session that comes from another member must not expire because the share is full.
+    let mut moved =
+        Client::connect(member.client, &Connect::resume(&anonymous(member).session)).unwrap();
+    assert_eq!(log_in(&mut moved, "a.app", "secret").error, code::OK);
 }
 
 #[test]

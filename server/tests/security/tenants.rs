@@ -219,3 +219,12 @@ fn the_nodes_of_a_former_tenant_count_for_its_namespace_after_restarts_too() {
     assert_eq!(create(&mut user(&server, "a.app"), "/namespaces/a/app/n", &data), QUOTA_EXCEEDED);
     assert_eq!(create(&mut user(&server, "b.ledger"), "/namespaces/b/ledger/n", &data), code::OK);
 }
+
+#[test]
+fn a_long_identity_does_not_turn_a_short_request_into_a_long_transaction() {
+    let server = start_shared("{}");
+    let (tenant, creator) = (&mut user(&server, "a.app"), [(ALL, "auth", "")]);
+    assert_eq!(tenant.create_with_acl("/namespaces/a/app/n", &creator), code::OK);
+    assert_eq!(tenant.auth("digest", &format!("{}:x", "x".repeat(15_000))), code::OK);
+    assert_eq!(set_acl(tenant, "/namespaces/a/app/n", &creator), code::INVALID_ACL);
+}

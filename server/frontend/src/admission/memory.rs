@@ -24,7 +24,7 @@ use zk_protocol::tenant::Access;
 use zk_tree::{Database, NodeRef};
 
 /// Replies and requests up to this length never wait for memory.
-const SMALL_BYTES: usize = 16 << 10;
+pub(crate) const SMALL_BYTES: usize = 16 << 10;
 /// However small a share is, a reply may be this long.
 const SHARE_REPLY_BYTES_MIN: usize = 4 << 20;
 /// Events up to this length may always be buffered for a client.

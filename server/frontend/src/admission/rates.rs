@@ -98,7 +98,7 @@ impl RateLimits {
     }
 
     #[inline]
-    fn may_apply(&self, share: Option<&Arc<Share>>) -> bool {
+    pub(crate) fn may_apply(&self, share: Option<&Arc<Share>>) -> bool {
         self.has_any.load(Relaxed) || share.is_some()
     }
 

@@ -70,8 +70,8 @@ impl Shares {
         let by_memory = config.connection_bytes_max / BYTES_PER_SESSION;
         let sessions_max = match config.connections_max() as usize {
             0 => by_memory,
-            // The rest is for newcomers and the superuser.
-            connections_max => by_memory.min(connections_max / 3 * 2),
+            // The rest is for resumed sessions, newcomers and the superuser.
+            connections_max => by_memory.min(connections_max / 2),
         };
         self.sessions_max.store(sessions_max.max(4), Relaxed);
     }
@@ -170,6 +170,8 @@ impl Shares {
         let sessions_max = match state.standing {
             // Sharing an ensemble closes no connection.
             Standing::Unshared => usize::MAX,
+            // Two members must take the sessions of three.
+            _ if state.session.is_resumed => self.sessions_max.load(Relaxed) / 2 * 3,
             Standing::Newcomer | Standing::Admitted => self.sessions_max.load(Relaxed),
         };
         let mut table = self.table.lock();
@@ -194,29 +196,16 @@ impl Shares {
         }
     }
 
-    /// Forgets a connection that has ended. Returns true if the caller must close its session: it is
-    /// new, none of its requests was served, and its share is used up.
-    pub(crate) fn remove(&self, connection: &Connection, state: &ConnState, db: &Database) -> bool {
-        use CloseReason::{NotServing, SessionClosed, SessionExpired, SessionMoved};
+    /// Forgets a connection that has ended.
+    pub(crate) fn remove(&self, connection: &Connection, state: &ConnState, db: &Database) {
         let (session, mut table) = (state.session.id, self.table.lock());
         table.newcomers.remove(&(connection.peer.ip(), connection.id));
-        if state.close_reason() == Some(SessionMoved) {
-            return false;
-        }
-        let is_in_tree = db.sessions().contains_key(&session);
-        if !is_in_tree {
-            // No transaction ends a local session.
+        // No transaction ends a local session.
+        if !db.sessions().contains_key(&session)
+            && state.close_reason() != Some(CloseReason::SessionMoved)
+        {
             table.sessions.remove(&session);
         }
-        let is_unused = state.standing == Standing::Newcomer
-            && state.queue.has_passed_barrier
-            && !state.session.is_resumed
-            && !matches!(state.close_reason(), Some(NotServing | SessionClosed | SessionExpired));
-        if !is_unused || table.sessions.contains_key(&session) {
-            return false;
-        }
-        let share = state.share().cloned().unwrap_or_else(|| table.share(ANONYMOUS));
-        !(is_in_tree && table.count_session(session, &share, self.sessions_max.load(Relaxed)))
     }
 
     pub(crate) fn end_session(&self, session: SessionId) {

@@ -6,7 +6,7 @@ mod turn;
 
 pub(crate) use read::{answer_queued_pings, answer_reads_before_write};
 
-use crate::admission::{OUTPUT_HIGH_WATER, Permit, ReadBudget, Requester, WaitState};
+use crate::admission::{OUTPUT_HIGH_WATER, Permit, ReadBudget, Requester, SMALL_BYTES, WaitState};
 use crate::audit::path_in_request;
 use crate::connection::{CloseReason, Connection, Queued, Standing, Wait};
 use crate::consensus::WriteRequest;
@@ -34,6 +34,9 @@ use zk_tree::Database;
 
 /// Writes of one input for which memory is allocated in advance.
 const RESERVED_WRITES_MAX: usize = 64;
+
+/// A learner forwards the identities with each write, so more than these count against a rate.
+const USUAL_IDENTITY_BYTES: usize = 1 << 10;
 
 /// Logins while the connection's lock is held once. The engine may wait for that lock.
 pub(crate) const LOGINS_AT_ONCE: usize = 8;
@@ -169,8 +172,11 @@ impl<'a> Dispatcher<'a> {
             return Ok(false);
         }
         let bytes_max = frontend.config.client.jute_buffer_bytes_max;
-        match after_watches(&self.input[self.consumed..], bytes_max) {
-            AfterWatches::Incomplete if frontend.admission.memory.is_scarce(state) => {
+        let rest = &self.input[self.consumed..];
+        match after_watches(rest, bytes_max) {
+            AfterWatches::Incomplete
+                if rest.len() > SMALL_BYTES && frontend.admission.memory.is_scarce(state) =>
+            {
                 Err(Wait::Memory)
             }
             AfterWatches::Incomplete => Ok(true),
@@ -279,7 +285,8 @@ impl<'a> Dispatcher<'a> {
         let sample = frontend.load.sample(&mut state.sampler);
         let is_allowed = rates.allows(connection, state, request);
         if is_allowed {
-            rates.charge(connection, state, request, bytes);
+            let identity_bytes = state.identities.bytes.saturating_sub(USUAL_IDENTITY_BYTES);
+            rates.charge(connection, state, request, bytes + identity_bytes);
         }
         if !is_allowed {
             self.turn.refuse_throttled(request.xid, request.op, ErrorCode::OVER_LIMIT);

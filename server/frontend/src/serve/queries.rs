@@ -211,7 +211,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         }
         if let Some(share) = self.share {
             let tables = if kind == WatcherType::Persistent { 2 } else { 1 };
-            if !share.allows(Budget::Watches, tables * session_cost(path), watches.bytes_max())
+            if !allows_watches(share, watches, conn, tables * session_cost(path))
                 && !watches.contains(path, conn, kind)
             {
                 return Err(ReadError::OverLimit(
@@ -552,7 +552,7 @@ pub(super) fn restore_watches(
         if bytes == 0 {
             return Ok(Vec::new());
         }
-        if !share.allows(Budget::Watches, bytes, watches.bytes_max()) {
+        if !allows_watches(share, watches, conn, bytes) {
             return Err(WatchesFull);
         }
     }
@@ -570,6 +570,10 @@ pub(super) fn restore_watches(
         watches.charge(conn, share);
     }
     missed
+}
+
+fn allows_watches(share: &Share, watches: &Watches, conn: ConnId, bytes: usize) -> bool {
+    share.allows(Budget::Watches, bytes + watches.uncharged_bytes(conn, share), watches.bytes_max())
 }
 
 fn write_count(count: usize, out: &mut Writer) {

@@ -216,6 +216,7 @@ impl Turn<'_> {
         let (rates, load) =
             (Arc::clone(&self.frontend.admission.rates), Arc::clone(&self.frontend.load));
         let client = connection.load_key(self.state);
+        let is_counted = rates.may_apply(self.state.share());
         let deliver = self.state.output.reserve_reply();
         let work = move || {
             let (sample, zxid, mut out) =
@@ -228,7 +229,6 @@ impl Turn<'_> {
             RESPONSE_SIZES.add(out.len().saturating_sub(FRAME_PREFIX), true);
             let request = ClientRequest { xid, op, body: &body };
             let bytes = request.wire_bytes() + out.len();
-            rates.charge(&connection, &connection.lock(), request, bytes);
             let path = paths_in_request(op, &body).next().unwrap_or_default();
             let counts = one_request(bytes, has_set_watch, false);
             load.record(Some(sample), op, counts, || (client, path));
@@ -238,9 +238,14 @@ impl Turn<'_> {
             let mut reply = out.into_vec();
             // Only its length is counted, and an error may have replaced megabytes.
             reply.shrink_to(2 * reply.len());
+            // Only where needed, because this thread has a low priority. Unlocking counts the reply,
+            // before the namespace begins its next one.
+            let state = is_counted.then(|| connection.lock());
+            if let Some(state) = &state {
+                rates.charge(&connection, state, request, bytes);
+            }
             deliver(reply);
-            // Unlocking counts the reply, before the namespace begins its next one.
-            drop(connection.lock());
+            drop(state);
             drop(permit.namespace);
             connection.wake();
         };

@@ -35,7 +35,7 @@ use tracing::{debug, info};
 use zk_metrics::{METRICS, ms};
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ServerId, SessionId};
-use zk_protocol::txn::{Request, SessionCheck, Txn, TxnEntry};
+use zk_protocol::txn::{Request, Txn, TxnEntry};
 use zk_tree::prepare::ENDING_TIMEOUT_MS;
 
 /// How many sessions and nodes may be in flight: their deletion is proposed, but not applied. One
@@ -178,12 +178,6 @@ impl Sessions {
 
     /// Queues a closeSession. From now on, the session's other requests are refused.
     pub(crate) fn queue_close(&mut self, request: Request, owner: ServerId) {
-        // A member closes a session that seems abandoned, but its client may have resumed it elsewhere.
-        if request.auth.is_empty()
-            && self.tracker.check(request.session, owner) == SessionCheck::Moved
-        {
-            return;
-        }
         self.tracker.set_closing(request.session);
         self.close_queue.requested.push_back((request, owner));
     }

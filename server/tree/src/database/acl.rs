@@ -101,10 +101,11 @@ const AUTH_EXPANSION_BYTES_MAX: usize = 16 << 20;
 pub(crate) struct AuthExpansionLimit(usize);
 
 impl AuthExpansionLimit {
-    /// For a request of `len_bytes`.
+    /// For a request of `len_bytes`. On a shared ensemble, a rate of bytes must also bound the log.
     #[must_use]
-    pub(crate) fn for_request(len_bytes: usize) -> Self {
-        let bytes = AUTH_EXPANSION_BYTES_MIN + AUTH_EXPANSION_FACTOR * len_bytes;
+    pub(crate) fn for_request(len_bytes: usize, is_shared: bool) -> Self {
+        let bytes_min = if is_shared { 1 << 10 } else { AUTH_EXPANSION_BYTES_MIN };
+        let bytes = bytes_min + AUTH_EXPANSION_FACTOR * len_bytes;
         AuthExpansionLimit(bytes.min(AUTH_EXPANSION_BYTES_MAX))
     }
 
@@ -358,7 +359,7 @@ mod tests {
     fn fixed(list: &[Acl], ids: &[Id]) -> Option<Vec<Acl>> {
         let schemes = Schemes::default();
         let named = list.iter().map(|acl| (&acl.id.scheme, &acl.id.id));
-        let left = &mut AuthExpansionLimit::for_request(100);
+        let left = &mut AuthExpansionLimit::for_request(100, false);
         is_valid(named, ids, schemes)
             .then(|| fix_up(list.into(), ids, schemes, left).map(Cow::into_owned))
             .flatten()

@@ -411,6 +411,13 @@ impl Watches {
         self.limits.bytes_max
     }
 
+    /// The bytes that [`Watches::charge`] would move to `account`, as after a login.
+    pub fn uncharged_bytes(&self, conn: ConnId, account: &impl WatchAccount) -> usize {
+        let owned = [&self.data, &self.child].into_iter().filter_map(|it| it.by_conn.get(&conn));
+        let is_other = |it: &Arc<dyn WatchAccount>| !std::ptr::addr_eq(Arc::as_ptr(it), account);
+        owned.filter(|it| it.account.as_ref().is_none_or(is_other)).map(|it| it.bytes).sum()
+    }
+
     /// Counts the connection's present watches in `account` until they end.
     pub fn charge(&mut self, conn: ConnId, account: &Arc<impl WatchAccount + 'static>) {
         for table in [&mut self.data, &mut self.child] {

@@ -119,7 +119,10 @@ impl Preparer {
             session,
             zxid,
             now,
-            auth_expansion_limit: AuthExpansionLimit::for_request(request.body.len()),
+            auth_expansion_limit: AuthExpansionLimit::for_request(
+                request.body.len(),
+                db.tree.tenants().is_some(),
+            ),
         };
         let prepared = match request.op {
             // Checked first: this error shows the member that now has the session that the
