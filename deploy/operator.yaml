@@ -148,6 +148,17 @@ spec:
                 description: Authentication of clients.
                 nullable: true
                 properties:
+                  maxNamespaceBytes:
+                    description: |-
+                      Size of the nodes of each namespace, including those of deleted ZooKeeperUsers. A change
+                      restarts no member. Defaults to an equal share of a quarter of the memory limit in
+                      `pod.resources`, or else of the memory request.
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: write the size as a Kubernetes quantity above zero,
+                        such as 10Gi
+                      rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
                   maxUserQuota:
                     description: |-
                       Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
@@ -155,8 +166,20 @@ spec:
                     nullable: true
                     properties:
                       bytes:
-                        description: Size of all nodes' data, such as 100Mi. Defaults
-                          to no limit.
+                        description: |-
+                          Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
+                          the namespace.
+                        nullable: true
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero,
+                            such as 10Gi
+                          rule: 'type(self) == int ? self > 0 : isQuantity(self) &&
+                            quantity(self).isGreaterThan(quantity(''0''))'
+                      bytesPerSecond:
+                        description: |-
+                          Bytes of requests and of replies to reads, per second and member, such as 10Mi. Defaults to no
+                          limit.
                         nullable: true
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -166,6 +189,13 @@ spec:
                             quantity(self).isGreaterThan(quantity(''0''))'
                       nodes:
                         description: Number of nodes, including the user's own node.
+                          Defaults to no limit.
+                        format: int64
+                        minimum: 1
+                        nullable: true
+                        type: integer
+                      requestsPerSecond:
+                        description: Requests that each member accepts per second.
                           Defaults to no limit.
                         format: int64
                         minimum: 1
@@ -208,8 +238,8 @@ spec:
                   userNamespaces:
                     description: |-
                       Namespaces that may share this ensemble: their ZooKeeperUsers get a login, and nodes below
-                      `/namespaces/<namespace>`. The first namespace restarts the members one at a time. Defaults to
-                      none.
+                      `/namespaces/<namespace>`. The first namespace restarts the members one at a time, and closes `/`
+                      to clients without a login. An empty list does not open it again. Defaults to none.
                     items:
                       maxLength: 63
                       minLength: 1
@@ -285,6 +315,11 @@ spec:
                   rule: '!(has(self.requireAuthentication) && self.requireAuthentication)
                     || (has(self.users) && size(self.users) > 0) || (has(self.userNamespaces)
                     && size(self.userNamespaces) > 0)'
+                - fieldPath: .users
+                  message: 'choose names without a dot in auth.users: with auth.userNamespaces,
+                    a name like team-a.orders belongs to a ZooKeeperUser'
+                  rule: '!has(self.users) || !has(self.userNamespaces) || size(self.userNamespaces)
+                    == 0 || self.users.all(user, !user.name.matches(''^[-a-z0-9]+[.][-.a-z0-9]+$''))'
               backup:
                 description: |-
                   Continuous archive of snapshots and transactions, from which any moment can be restored.
@@ -4741,6 +4776,43 @@ spec:
                 - message: clusterRef is immutable, because nodes are not moved. Set
                     it back, or create another ZooKeeperUser
                   rule: self == oldSelf
+              grants:
+                description: |-
+                  Nodes of this user that other users may use, if their access lists allow it too. Defaults to
+                  none.
+                items:
+                  description: Access of another user to a node and to all nodes below
+                    it.
+                  properties:
+                    access:
+                      description: |-
+                        What the other user may do. Read: read and watch the nodes. ReadWrite: also change, create and
+                        delete nodes, which count against this user's quota. Defaults to Read.
+                      enum:
+                      - Read
+                      - ReadWrite
+                      nullable: true
+                      type: string
+                    path:
+                      description: The node as this user's clients see it, such as
+                        `/public`. `/` grants all nodes.
+                      maxLength: 256
+                      pattern: ^(/|(/[^/]+)+)$
+                      type: string
+                    user:
+                      description: |-
+                        The other user: `<namespace>.<name>` of a ZooKeeperUser, or a name in the cluster's
+                        `spec.auth.users`.
+                      maxLength: 128
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._@-]*$
+                      type: string
+                  required:
+                  - path
+                  - user
+                  type: object
+                maxItems: 16
+                nullable: true
+                type: array
               metadata:
                 description: Labels and annotations of the user's Secret.
                 nullable: true
@@ -4760,13 +4832,24 @@ spec:
                 type: object
               quota:
                 description: |-
-                  Limits for the user's nodes. Requests that would exceed them fail. The cluster's
+                  Limits for the user's nodes and requests. A change restarts no member. The cluster's
                   `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
                 nullable: true
                 properties:
                   bytes:
-                    description: Size of all nodes' data, such as 100Mi. Defaults
-                      to no limit.
+                    description: |-
+                      Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
+                      the namespace.
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: write the size as a Kubernetes quantity above zero,
+                        such as 10Gi
+                      rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                  bytesPerSecond:
+                    description: |-
+                      Bytes of requests and of replies to reads, per second and member, such as 10Mi. Defaults to no
+                      limit.
                     nullable: true
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -4775,6 +4858,13 @@ spec:
                       rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
                   nodes:
                     description: Number of nodes, including the user's own node. Defaults
+                      to no limit.
+                    format: int64
+                    minimum: 1
+                    nullable: true
+                    type: integer
+                  requestsPerSecond:
+                    description: Requests that each member accepts per second. Defaults
                       to no limit.
                     format: int64
                     minimum: 1

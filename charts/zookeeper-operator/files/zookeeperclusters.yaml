@@ -121,6 +121,16 @@ spec:
                 description: Authentication of clients.
                 nullable: true
                 properties:
+                  maxNamespaceBytes:
+                    description: |-
+                      Size of the nodes of each namespace, including those of deleted ZooKeeperUsers. A change
+                      restarts no member. Defaults to an equal share of a quarter of the memory limit in
+                      `pod.resources`, or else of the memory request.
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: write the size as a Kubernetes quantity above zero, such as 10Gi
+                      rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
                   maxUserQuota:
                     description: |-
                       Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
@@ -128,7 +138,18 @@ spec:
                     nullable: true
                     properties:
                       bytes:
-                        description: Size of all nodes' data, such as 100Mi. Defaults to no limit.
+                        description: |-
+                          Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
+                          the namespace.
+                        nullable: true
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero, such as 10Gi
+                          rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                      bytesPerSecond:
+                        description: |-
+                          Bytes of requests and of replies to reads, per second and member, such as 10Mi. Defaults to no
+                          limit.
                         nullable: true
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -136,6 +157,12 @@ spec:
                           rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
                       nodes:
                         description: Number of nodes, including the user's own node. Defaults to no limit.
+                        format: int64
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      requestsPerSecond:
+                        description: Requests that each member accepts per second. Defaults to no limit.
                         format: int64
                         minimum: 1.0
                         nullable: true
@@ -176,8 +203,8 @@ spec:
                   userNamespaces:
                     description: |-
                       Namespaces that may share this ensemble: their ZooKeeperUsers get a login, and nodes below
-                      `/namespaces/<namespace>`. The first namespace restarts the members one at a time. Defaults to
-                      none.
+                      `/namespaces/<namespace>`. The first namespace restarts the members one at a time, and closes `/`
+                      to clients without a login. An empty list does not open it again. Defaults to none.
                     items:
                       maxLength: 63
                       minLength: 1
@@ -245,6 +272,9 @@ spec:
                 - fieldPath: .requireAuthentication
                   message: 'add users to auth.users, or remove auth.requireAuthentication: without users no client can log in'
                   rule: '!(has(self.requireAuthentication) && self.requireAuthentication) || (has(self.users) && size(self.users) > 0) || (has(self.userNamespaces) && size(self.userNamespaces) > 0)'
+                - fieldPath: .users
+                  message: 'choose names without a dot in auth.users: with auth.userNamespaces, a name like team-a.orders belongs to a ZooKeeperUser'
+                  rule: '!has(self.users) || !has(self.userNamespaces) || size(self.userNamespaces) == 0 || self.users.all(user, !user.name.matches(''^[-a-z0-9]+[.][-.a-z0-9]+$''))'
               backup:
                 description: |-
                   Continuous archive of snapshots and transactions, from which any moment can be restored.

@@ -67,6 +67,41 @@ spec:
                 x-kubernetes-validations:
                 - message: clusterRef is immutable, because nodes are not moved. Set it back, or create another ZooKeeperUser
                   rule: self == oldSelf
+              grants:
+                description: |-
+                  Nodes of this user that other users may use, if their access lists allow it too. Defaults to
+                  none.
+                items:
+                  description: Access of another user to a node and to all nodes below it.
+                  properties:
+                    access:
+                      description: |-
+                        What the other user may do. Read: read and watch the nodes. ReadWrite: also change, create and
+                        delete nodes, which count against this user's quota. Defaults to Read.
+                      enum:
+                      - Read
+                      - ReadWrite
+                      nullable: true
+                      type: string
+                    path:
+                      description: The node as this user's clients see it, such as `/public`. `/` grants all nodes.
+                      maxLength: 256
+                      pattern: ^(/|(/[^/]+)+)$
+                      type: string
+                    user:
+                      description: |-
+                        The other user: `<namespace>.<name>` of a ZooKeeperUser, or a name in the cluster's
+                        `spec.auth.users`.
+                      maxLength: 128
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._@-]*$
+                      type: string
+                  required:
+                  - path
+                  - user
+                  type: object
+                maxItems: 16
+                nullable: true
+                type: array
               metadata:
                 description: Labels and annotations of the user's Secret.
                 nullable: true
@@ -86,12 +121,23 @@ spec:
                 type: object
               quota:
                 description: |-
-                  Limits for the user's nodes. Requests that would exceed them fail. The cluster's
+                  Limits for the user's nodes and requests. A change restarts no member. The cluster's
                   `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
                 nullable: true
                 properties:
                   bytes:
-                    description: Size of all nodes' data, such as 100Mi. Defaults to no limit.
+                    description: |-
+                      Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
+                      the namespace.
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: write the size as a Kubernetes quantity above zero, such as 10Gi
+                      rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                  bytesPerSecond:
+                    description: |-
+                      Bytes of requests and of replies to reads, per second and member, such as 10Mi. Defaults to no
+                      limit.
                     nullable: true
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -99,6 +145,12 @@ spec:
                       rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
                   nodes:
                     description: Number of nodes, including the user's own node. Defaults to no limit.
+                    format: int64
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  requestsPerSecond:
+                    description: Requests that each member accepts per second. Defaults to no limit.
                     format: int64
                     minimum: 1.0
                     nullable: true
