@@ -164,7 +164,6 @@ impl Writer {
             }
             Action::ChangeCertificates(change) => self.change_certificates(cluster, change).await,
             Action::IssueCredentials(change) => self.issue_credentials(cluster, change).await,
-            Action::RefreshUsers(refresh) => self.refresh_users(&cluster.namespace, refresh).await,
             Action::Apply(objects) => self.write_objects(cluster, objects).await,
             Action::PatchSource(patches) => self.patch_source(&cluster.namespace, patches).await,
             Action::PadHistory(ip) => {

@@ -174,6 +174,21 @@ async fn access_lists_are_corrected_and_apaches_quotas_and_ephemeral_nodes_are_r
 
 #[tokio::test]
 #[ignore = "needs the server's program: cargo xtask test"]
+async fn a_user_that_keeps_writing_its_empty_root_is_removed() {
+    let (_ensemble, [operator, _, a, _]) = start().await;
+    for _ in 0..20 {
+        share(&operator).await.expect("nodes");
+        let write = async |_| while a.set_data(OWN, Some(b""), -1).await.is_ok() {};
+        let remove = async {
+            maintain_nodes(&operator, Some(&[])).await.expect("removed");
+            assert_eq!(read(&operator, OWN).await, Err(ErrorCode::NO_NODE));
+        };
+        futures::join!(futures::future::join_all((0..8).map(write)), remove);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs the server's program: cargo xtask test"]
 async fn a_dropped_session_ends_before_its_timeout() {
     let (ensemble, [operator, ..]) = start().await;
     operator

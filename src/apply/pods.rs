@@ -37,25 +37,27 @@ where
 }
 
 impl Writer {
-    /// Annotates the pods with the version of the users' file.
-    pub(super) async fn refresh_users(
+    /// Writes the tenants' logins, and annotates the pods with the version of the users' file. An
+    /// object that has changed is left to the next pass.
+    pub(crate) async fn refresh_users(
         &self,
         namespace: &str,
         refresh: &UsersRefresh,
-    ) -> Result<WriteOutcome, ApplyError> {
+    ) -> Result<(), ApplyError> {
+        if let Some(secret) = &refresh.secret {
+            self.write_object(namespace, secret).await?;
+        }
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
-        let annotated = async {
-            for (name, resource_version) in &refresh.pods {
-                let patch = json!({"metadata": {
-                    "resourceVersion": resource_version,
-                    "annotations": {ANNOTATION_USERS_VERSION: refresh.version.to_string()},
-                }});
-                pods.patch(name, &patch_params(), &Patch::Merge(patch)).await?;
-            }
-            Ok(())
-        };
-        let what = format!("annotate the members' pods in {namespace}");
-        write_outcome(annotated.await).map_err(write_error(what))
+        for (name, resource_version) in &refresh.pods {
+            let patch = json!({"metadata": {
+                "resourceVersion": resource_version,
+                "annotations": {ANNOTATION_USERS_VERSION: refresh.version.to_string()},
+            }});
+            let annotated = pods.patch(name, &patch_params(), &Patch::Merge(patch)).await;
+            write_outcome(annotated.map(drop))
+                .map_err(write_error(format!("annotate pod {namespace}/{name}")))?;
+        }
+        Ok(())
     }
 
     /// Creates the claims, and the pod unless it exists.

@@ -39,6 +39,7 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::broadcast;
 use update_limiter::UpdateLimiter;
 
 /// The delay while something is in progress. Watches report most changes sooner, but the members'
@@ -48,6 +49,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest delay after errors.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+/// How many changed tenants are queued. Others wait for their regular check.
+const CHANGED_TENANTS_MAX: usize = 1024;
 
 /// A reconciliation that failed.
 #[derive(Debug, thiserror::Error)]
@@ -85,6 +88,8 @@ pub struct Operator {
     changed: Mutex<HashSet<ObjectRef<ZooKeeperCluster>>>,
     /// Clusters whose namespace is being deleted.
     terminating: Mutex<HashMap<ObjectRef<ZooKeeperCluster>, TerminatingNamespace>>,
+    /// The tenants whose passwords have changed. The operator cannot watch their Secrets.
+    changed_tenants: broadcast::Sender<String>,
     update_limiter: UpdateLimiter,
     other_operators: OtherOperators,
     zones: ZoneCache,
@@ -148,6 +153,7 @@ impl Operator {
             idle: Mutex::default(),
             changed: Mutex::default(),
             terminating: Mutex::default(),
+            changed_tenants: broadcast::Sender::new(CHANGED_TENANTS_MAX),
         }
     }
 
@@ -354,7 +360,8 @@ impl Operator {
         let planned = Outcome::Planned(cluster, &observed, &plan);
         // While an action keeps failing, `Degraded` stays True during each retry. Otherwise every
         // retry would write status twice, and each write would trigger the next retry at once.
-        let retries = has_failed(last.status.as_ref()) && plan.action.writes();
+        let retries =
+            has_failed(last.status.as_ref()) && (plan.action.writes() || plan.users.writes());
         let degraded = if retries {
             let retried = Outcome::Retried(cluster, &observed, &plan);
             self.report_status(resource, last, &retried).await?
@@ -369,10 +376,9 @@ impl Operator {
             self.writer.command_archivers(resource, &observed, tls, &plan.archiving.commands),
             self.writer.execute(resource, &plan.effective, superuser, tls, &plan.action),
         );
+        // Afterwards, because a restart fails if its pod has changed.
+        let refreshed = self.refresh_users(cluster, &plan.users).await;
         let done = done?;
-        if retries {
-            self.report_status(resource, last, &planned).await?;
-        }
         let (namespace, name) = (&cluster.namespace, &cluster.name);
         match plan.action {
             Action::Restart(_) if done == WriteOutcome::Written => {
@@ -383,7 +389,12 @@ impl Operator {
             }
             _ => {}
         }
+        let users_delay = refreshed?;
+        if retries {
+            self.report_status(resource, last, &planned).await?;
+        }
         let delay = requeue_delay(&plan, degraded)
+            .or(users_delay)
             .or_else(|| archive_delay(&observed, &plan, commanded.is_ok()));
         Ok(delay.unwrap_or(self.intervals().check))
     }
@@ -582,7 +593,6 @@ fn requeue_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
         Action::Apply(_)
         | Action::ChangeCertificates(_)
         | Action::IssueCredentials(_)
-        | Action::RefreshUsers(_)
         | Action::PatchSource(_)
         | Action::PadHistory(_)
         | Action::ChangeClaims(_)

@@ -158,7 +158,7 @@ impl Operator {
             self.mark_changed(ObjectRef::from_obj(cluster));
             return Err(waiting("the members do not know the login yet"));
         }
-        if !self.is_login_in_effect(resource, grant.cluster, &observed, &leader.tls).await {
+        if !self.is_login_in_effect(resource, &grant, &observed, &leader.tls).await {
             return Err(waiting("not all members have read the login yet"));
         }
         let stored = self.writer.read_settings(&leader, grant.nodes.tenant()).await;

@@ -3,11 +3,10 @@
 use super::idle::CHECK_INTERVAL;
 use super::queue::Queue;
 use super::{Operator, RETRY_DELAY_MAX, ReconcileError};
-use crate::apply::ApplyError;
 use crate::crd::names::{LABEL_CLUSTER, LABEL_SERVES};
-use crate::crd::{ZooKeeperBackup, ZooKeeperCluster, ZooKeeperUser};
+use crate::crd::{ZooKeeperBackup, ZooKeeperCluster};
 use crate::error_text::describe;
-use crate::observe::Guarded;
+use crate::observe::{Guarded, USERS_PAGE_SIZE, UserSummary, read_user};
 use crate::plan::shared_users::requested_cluster;
 use crate::pravega::PravegaCluster;
 use futures::future::{join_all, join4};
@@ -28,6 +27,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 use tokio::sync::Notify;
+use tokio::sync::broadcast::error::RecvError;
+use zk_protocol::tenant::Tenant;
 
 /// How many resources of each kind but ZooKeeperCluster are reconciled at the same time in a watched
 /// namespace. A team can create many.
@@ -86,7 +87,7 @@ pub async fn run(
         user_namespaces.iter().filter(|it| !namespaces.is_empty() && !namespaces.contains(it));
     let user_scopes = scopes.iter().copied().chain(only_users.map(Some));
     let (controllers, users): (Vec<_>, Vec<_>) =
-        user_scopes.map(|namespace| user_controller(&operator.client, namespace)).unzip();
+        user_scopes.map(|namespace| user_controller(&operator, namespace)).unzip();
     let users: Arc<[WatchedUsers]> = users.into();
     let users = controllers.into_iter().enumerate().map(|(own, mut controller)| {
         if let Some(namespace) = scopes.get(own) {
@@ -178,20 +179,30 @@ async fn run_backup_controller(
 
 /// The ZooKeeperUsers of a watched namespace.
 struct WatchedUsers {
-    cache: Store<Guarded<ZooKeeperUser>>,
+    cache: Store<UserSummary>,
     reconcile_all: Arc<Notify>,
 }
 
 fn user_controller(
-    client: &Client,
+    operator: &Operator,
     namespace: Option<&String>,
-) -> (Controller<Guarded<ZooKeeperUser>>, WatchedUsers) {
+) -> (Controller<UserSummary>, WatchedUsers) {
     let reconcile_all = Arc::new(Notify::new());
     let requests = stream::unfold(reconcile_all.clone(), |request| async move {
         request.notified().await;
         Some(((), request))
     });
-    let controller = Controller::new(api_in(client, namespace), watch_config())
+    let changed = stream::unfold(operator.changed_tenants(), |mut names| async move {
+        let name = names.recv().await;
+        (name != Err(RecvError::Closed)).then_some((name, names))
+    });
+    // The controller ignores those of other namespaces.
+    let changed = changed.filter_map(|name| async move {
+        Tenant::of_user(&name.ok()?).map(|it| ObjectRef::new(it.name).within(it.namespace))
+    });
+    let config = watch_config().page_size(USERS_PAGE_SIZE);
+    let controller = Controller::new(api_in(&operator.client, namespace), config)
+        .reconcile_on(changed)
         .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
         .reconcile_all_on(requests);
     let cache = controller.store();
@@ -204,10 +215,10 @@ fn trigger_users(
     namespaces: &[WatchedUsers],
     own: usize,
     cluster: &WatchedCluster,
-) -> Vec<ObjectRef<Guarded<ZooKeeperUser>>> {
+) -> Vec<ObjectRef<UserSummary>> {
     let key = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     let is_affected =
-        |user: &Guarded<ZooKeeperUser>| user.0.iter().any(|user| requested_cluster(user) == key);
+        |user: &UserSummary| user.resource.iter().any(|user| requested_cluster(user) == key);
     for (index, users) in namespaces.iter().enumerate() {
         if index != own && users.cache.find(is_affected).is_some() {
             users.reconcile_all.notify_one();
@@ -219,21 +230,22 @@ fn trigger_users(
 
 async fn run_user_controller(
     operator: &Arc<Operator>,
-    controller: Controller<Guarded<ZooKeeperUser>>,
+    controller: Controller<UserSummary>,
     stop: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     controller
         .graceful_shutdown_on(stop)
         .run(
-            async |user: Arc<Guarded<ZooKeeperUser>>, operator: Arc<Operator>| {
-                let Some(user) = readable_or_warn(&user) else {
+            async |user: Arc<UserSummary>, operator: Arc<Operator>| {
+                let user = read_user(&operator.client, &user).await?;
+                let Some(user) = user.as_ref().and_then(readable_or_warn) else {
                     return Ok(controller::Action::await_change());
                 };
                 let result = catch_panic(user, operator.reconcile_user(user)).await;
                 let delay = result.unwrap_or(Ok(RETRY_DELAY_MAX))?;
                 Ok(controller::Action::requeue(delay))
             },
-            |_, error: &ApplyError, _| {
+            |_, error: &ReconcileError, _| {
                 tracing::warn!(%error, "reconciliation of a ZooKeeperUser failed; retrying");
                 controller::Action::requeue(RETRY_DELAY_MAX)
             },
@@ -411,6 +423,7 @@ async fn catch_panic<K: Resource<DynamicType = ()>, T>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::crd::ZooKeeperUser;
     use kube::runtime::reflector::store;
 
     #[tokio::test]
@@ -426,7 +439,8 @@ mod tests {
             let mut user = ZooKeeperUser::new("orders", Default::default());
             user.spec.cluster_ref.name = cluster.to_owned();
             let (cache, mut writer) = store();
-            writer.apply_watcher_event(&watcher::Event::Apply(Guarded(Ok(user))));
+            writer
+                .apply_watcher_event(&watcher::Event::Apply(UserSummary::from(Guarded(Ok(user)))));
             WatchedUsers { cache, reconcile_all: Arc::default() }
         });
         let cluster = Guarded(Ok(ZooKeeperCluster::new("demo", Default::default())));

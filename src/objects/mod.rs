@@ -31,8 +31,8 @@ pub(crate) use network_policy::NetworkAccess;
 pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH, resources};
 pub(crate) use rendered::RenderedConfig;
 pub(crate) use secrets::{
-    ADOPTION_FILE, adoption_secret, connection_entries, is_known_login, known_users,
-    superuser_secret, users_version,
+    ADOPTION_FILE, LoginVersions, adoption_secret, connection_entries, is_known_login, known_users,
+    superuser_secret, tenants_update, users_version,
 };
 pub use secrets::{ConnectionEntries, Password, text_files};
 pub(crate) use services::expand_placeholders;

@@ -1,22 +1,47 @@
 //! The Secrets for the members and for applications.
 
 use super::trust_store::trust_store;
-use super::{BuildContext, DesiredObject, Kind, connect_string, metadata, to_json};
+use super::{BuildContext, DesiredObject, Kind, ObjectVersion, connect_string, metadata, to_json};
 use crate::crd::names::{OPERATOR, PORT_SECURE_CLIENT};
 use crate::spec::{EffectiveCluster, ValidCluster};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use zk_auth::users::{VERSION_PREFIX, file_version};
+use zk_protocol::tenant::Tenant;
 
 /// The file in the members' Secret with the superuser's digest.
 pub(super) const DIGEST_FILE: &str = "superDigest";
 /// The file in the members' Secret with the users' passwords.
 pub(super) const USERS_FILE: &str = "users";
+/// The file in the members' Secret with the [`LoginVersions`] of a shared ensemble.
+const VERSIONS_FILE: &str = "loginVersions";
+
+/// The versions of the users' file in which logins last changed. Nobody waits for the newest version,
+/// because a tenant can change the file all the time.
+#[derive(Default, Deserialize, Serialize)]
+pub(crate) struct LoginVersions {
+    /// The last change by the cluster's owner.
+    pub owner: u64,
+    /// The last change of each tenant. A tenant stays here while its password is revoked.
+    pub tenants: BTreeMap<String, u64>,
+}
+
+impl LoginVersions {
+    /// Reads them from the members' Secret.
+    pub(crate) fn of(auth_secret: &Secret) -> Self {
+        let stored = secret_file(auth_secret, VERSIONS_FILE);
+        stored.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_else(|| Self {
+            owner: users_version(auth_secret).unwrap_or(0),
+            tenants: BTreeMap::new(),
+        })
+    }
+}
 
 /// A password. Its debug output does not show the value.
 #[derive(Clone, Eq, PartialEq)]
@@ -45,14 +70,64 @@ pub(super) fn data<T: Clone + Into<Vec<u8>>>(
 
 /// The Secret that the members' pods mount: the superuser's digest and the users' passwords. None
 /// if there are no users and the superuser's password has not been known yet.
+///
+/// If only tenants have changed, it keeps the existing logins: see [`tenants_update`].
 pub(super) fn auth_secret(cluster: &ValidCluster, context: &BuildContext<'_>) -> Option<Secret> {
-    let digest = context.password.map(digest).or_else(|| current_file(context, DIGEST_FILE));
+    let (users, versions) = users(cluster, context);
+    if is_owner_unchanged(cluster, context, &versions) {
+        let [users, versions] = [USERS_FILE, VERSIONS_FILE].map(|file| current_file(context, file));
+        return auth_secret_with(cluster, context, users, versions);
+    }
+    let versions = (!cluster.user_namespaces.is_empty()).then(|| to_json(&versions).to_string());
     // Also without users: a missing file would not disconnect the last one.
-    let users = cluster.has_users_file().then(|| users(cluster, context));
-    let entries: Vec<(&str, String)> = [(DIGEST_FILE, digest), (USERS_FILE, users)]
-        .into_iter()
-        .filter_map(|(file, text)| Some((file, text?)))
-        .collect();
+    auth_secret_with(cluster, context, cluster.has_users_file().then_some(users), versions)
+}
+
+/// The members' Secret if only tenants have changed it, and the tenants whose passwords change.
+pub(crate) fn tenants_update(
+    cluster: &ValidCluster,
+    context: &BuildContext<'_>,
+) -> (Option<DesiredObject>, Vec<String>) {
+    let (users, versions) = users(cluster, context);
+    let version = context.current_auth_secret.and_then(users_version);
+    let changed = versions.tenants.iter().filter(|(_, since)| Some(**since) > version);
+    let changed = changed.map(|(name, _)| name.clone()).collect();
+    let secret =
+        auth_secret_with(cluster, context, Some(users), Some(to_json(&versions).to_string()));
+    let update = secret.zip(context.current_auth_secret).filter(|(new, current)| {
+        let differs = |file| secret_file(new, file) != secret_file(current, file);
+        is_owner_unchanged(cluster, context, &versions)
+            && (differs(USERS_FILE) || differs(VERSIONS_FILE))
+    });
+    let update = update.map(|(new, current)| DesiredObject {
+        existing: Some(ObjectVersion::of(&current.metadata)),
+        ..DesiredObject::new(cluster, Kind::AuthSecret, Some(to_json(&new)))
+    });
+    (update, changed)
+}
+
+/// Whether the ensemble is shared, and the existing Secret has the owner's last change of the logins.
+fn is_owner_unchanged(
+    cluster: &ValidCluster,
+    context: &BuildContext<'_>,
+    versions: &LoginVersions,
+) -> bool {
+    let version = context.current_auth_secret.and_then(users_version);
+    !cluster.user_namespaces.is_empty() && version >= Some(versions.owner)
+}
+
+fn auth_secret_with(
+    cluster: &ValidCluster,
+    context: &BuildContext<'_>,
+    users: Option<String>,
+    versions: Option<String>,
+) -> Option<Secret> {
+    let digest = context.password.map(digest).or_else(|| current_file(context, DIGEST_FILE));
+    let entries: Vec<(&str, String)> =
+        [(DIGEST_FILE, digest), (USERS_FILE, users), (VERSIONS_FILE, versions)]
+            .into_iter()
+            .filter_map(|(file, text)| Some((file, text?)))
+            .collect();
     (!entries.is_empty()).then(|| Secret {
         metadata: metadata(cluster, Kind::AuthSecret),
         type_: Some("Opaque".to_owned()),
@@ -77,11 +152,15 @@ pub fn text_files(secret: &Secret) -> BTreeMap<String, String> {
     names.filter_map(|name| Some((name.clone(), secret_file(secret, name)?))).collect()
 }
 
-/// The users who can log in, according to the members' Secret.
+/// The users in the members' Secret, including tenants that wait for a new password.
 pub(crate) fn known_users(auth_secret: &Secret) -> BTreeSet<String> {
     let text = secret_file(auth_secret, USERS_FILE).unwrap_or_default();
-    let names = text.lines().filter_map(|line| Some(line.split_once('=')?.0.to_owned()));
-    names.collect()
+    let names = lines_by_user(&text).into_keys().map(str::to_owned);
+    names.chain(LoginVersions::of(auth_secret).tenants.into_keys()).collect()
+}
+
+fn lines_by_user(file: &str) -> BTreeMap<&str, &str> {
+    file.lines().filter_map(|line| Some((line.split_once('=')?.0, line))).collect()
 }
 
 /// Whether the user can log in with this password, according to the members' Secret.
@@ -98,17 +177,15 @@ fn login_line(user: &str, password: &Password) -> String {
 
 /// The users' passwords in the format of `java.util.Properties`. DIGEST-MD5 needs them in plain
 /// text (RFC 2831, 2.1.2.1). A password that cannot be read keeps its last value.
-fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
+fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> (String, LoginVersions) {
     let current = current_file(context, USERS_FILE).unwrap_or_default();
+    let old = lines_by_user(&current);
     let mut text = String::new();
     for user in &cluster.users {
         let line = match context.users.get(user.name.as_str()) {
             Some(password) => Some(login_line(&user.name, password)),
             None if context.revoked_users.contains(user.name.as_str()) => None,
-            None => current
-                .lines()
-                .find(|line| line.starts_with(&format!("{}=", user.name)))
-                .map(str::to_owned),
+            None => old.get(user.name.as_str()).map(|line| (*line).to_owned()),
         };
         if let Some(line) = line {
             text += &line;
@@ -117,7 +194,24 @@ fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
     }
     let has_changed = current.split_once('\n').is_none_or(|(_, logins)| logins != text);
     let version = file_version(current.as_bytes()).unwrap_or(0).wrapping_add(has_changed.into());
-    format!("{VERSION_PREFIX}{version}\n{text}")
+    let new = lines_by_user(&text);
+    let mut versions = context.current_auth_secret.map(LoginVersions::of).unwrap_or_default();
+    // Somebody may have edited the file.
+    versions.owner = versions.owner.min(version);
+    for name in old.keys().chain(new.keys()) {
+        let is_tenant =
+            Tenant::of_user(name).is_some_and(|it| cluster.user_namespaces.contains(it.namespace));
+        let since = if is_tenant {
+            versions.tenants.entry((*name).to_owned()).or_insert(version)
+        } else {
+            &mut versions.owner
+        };
+        if old.get(name) != new.get(name) || *since > version {
+            *since = version;
+        }
+    }
+    versions.tenants.retain(|name, _| cluster.users.iter().any(|user| user.name == *name));
+    (format!("{VERSION_PREFIX}{version}\n{text}"), versions)
 }
 
 /// The version of the users' file. It counts the changes, because a hash would help to guess passwords.

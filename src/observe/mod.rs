@@ -20,8 +20,8 @@ pub use members::{HttpMemberReader, MemberReader};
 pub(crate) use own_objects::live_object;
 pub(crate) use secrets::read_secrets;
 pub(crate) use shared_users::{
-    LeaderAccess, observe_access, read_backup, read_cluster, read_requested_cluster,
-    read_shared_users,
+    LeaderAccess, USERS_PAGE_SIZE, UserSummary, observe_access, read_backup, read_cluster,
+    read_requested_cluster, read_shared_users, read_user,
 };
 pub(crate) use zones::ZoneCache;
 

@@ -5,12 +5,15 @@ use crate::objects::{Kind, Password, known_users};
 use crate::plan::observed::{Secrets, SuperuserPassword, TlsSecret, UserPassword};
 use crate::plan::ownership::{ForeignOwner, foreign_owner};
 use crate::spec::{PasswordSource, ValidCluster, ValidUser, user_secret_name};
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::Api;
 use kube::{Client, ResourceExt};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// How many Secrets of tenants are read at once. A team can pad each to more than 1 MiB.
+const TENANT_READS_MAX: usize = 4;
 
 /// Reads the passwords of the superuser and the users, and the certificate for clients' connections.
 /// The operator may read Secrets by name, but not list them.
@@ -24,52 +27,35 @@ pub(crate) async fn read_secrets(
     let certificate = cluster.client_certificate_secret();
     let own = |name| (cluster.namespace.as_str(), name);
     let superuser_secret = own(superuser.as_str());
-    let names: BTreeSet<(&str, &str)> = cluster
-        .users
+    let (tenants, users): (Vec<_>, Vec<_>) =
+        cluster.users.iter().partition(|user| matches!(user.source, PasswordSource::Shared(_)));
+    let mut passwords = BTreeMap::new();
+    for tenants in tenants.chunks(TENANT_READS_MAX) {
+        let read = join_all(tenants.iter().map(|user| read_tenant_password(client, user))).await;
+        passwords.extend(tenants.iter().map(|user| user.name.clone()).zip(read));
+    }
+    let names: BTreeSet<(&str, &str)> = users
         .iter()
-        .map(ValidUser::secret)
+        .map(|user| user.secret())
         .chain([superuser_secret])
         .chain(certificate.as_deref().map(own))
         .collect();
-    let shared: BTreeSet<(&str, &str)> = cluster
-        .users
-        .iter()
-        .filter(|user| matches!(user.source, PasswordSource::Shared(_)))
-        .map(ValidUser::secret)
-        .collect();
-    let is_required =
-        |secret: (&str, &str)| secret.0 == cluster.namespace || !shared.contains(&secret);
     let read = try_join_all(names.into_iter().map(|(namespace, name)| async move {
         let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
-        let secret = match secrets.get_opt(name).await {
-            // The user keeps its last password. Another team must not stop the cluster's reconciliation.
-            Err(_) if !is_required((namespace, name)) => return Ok(None),
-            secret => secret.map_err(read_error(format!("the Secret {namespace}/{name}")))?,
-        };
-        Ok::<_, ObserveError>(Some(((namespace, name), secret)))
+        let secret = secrets.get_opt(name).await;
+        let secret = secret.map_err(read_error(format!("the Secret {namespace}/{name}")))?;
+        Ok::<_, ObserveError>(secret.map(|secret| ((namespace, name), secret)))
     }))
     .await?;
-    let readable: BTreeSet<(&str, &str)> = read.iter().flatten().map(|(name, _)| *name).collect();
-    let found: BTreeMap<(&str, &str), Secret> =
-        read.into_iter().flatten().filter_map(|(name, secret)| Some((name, secret?))).collect();
-    let password = |secret: (&str, &str), key: &str, check: fn(&[u8]) -> UserPassword| {
+    let found: BTreeMap<(&str, &str), Secret> = read.into_iter().flatten().collect();
+    let password = |secret: (&str, &str), key: &str| {
         let value = found.get(&secret).and_then(|secret| secret.data.as_ref()?.get(key));
-        value.map_or(UserPassword::Missing, |value| check(&value.0))
+        value.map_or(UserPassword::Missing, |value| check_password(&value.0))
     };
     let unavailable =
         |unusable| SuperuserPassword::Unavailable { secret: superuser.clone(), unusable };
     let password_of_user = |user: &ValidUser| {
-        let check = match &user.source {
-            PasswordSource::Shared(Some(owner)) if readable.contains(&user.secret()) => {
-                if !found.get(&user.secret()).is_some_and(|it| is_owned_by(&it.metadata, owner)) {
-                    return UserPassword::NotGenerated;
-                }
-                check_shared_password
-            }
-            PasswordSource::Shared(_) => return UserPassword::Missing,
-            PasswordSource::Named | PasswordSource::Generated => check_password,
-        };
-        let value = password(user.secret(), &user.key, check);
+        let value = password(user.secret(), &user.key);
         let is_generated = user.source == PasswordSource::Generated;
         let secret = found.get(&user.secret()).filter(|_| is_generated);
         match secret.and_then(|secret| foreign_owner(cluster, &secret.metadata)) {
@@ -79,6 +65,7 @@ pub(crate) async fn read_secrets(
             None => value,
         }
     };
+    passwords.extend(users.iter().map(|user| (user.name.clone(), password_of_user(user))));
     let generated = cluster
         .users
         .iter()
@@ -89,11 +76,7 @@ pub(crate) async fn read_secrets(
     let owner =
         found.get(&superuser_secret).and_then(|secret| foreign_owner(cluster, &secret.metadata));
     Ok(Secrets {
-        superuser: match password(
-            superuser_secret,
-            cluster.superuser_password_key(),
-            check_password,
-        ) {
+        superuser: match password(superuser_secret, cluster.superuser_password_key()) {
             _ if is_generated && owner == Some(ForeignOwner::DeletedCluster) => {
                 SuperuserPassword::OfDeletedCluster
             }
@@ -104,17 +87,29 @@ pub(crate) async fn read_secrets(
             UserPassword::Missing | UserPassword::NotGenerated => unavailable(None),
             UserPassword::Unusable(why) => unavailable(Some(why)),
         },
-        users: cluster
-            .users
-            .iter()
-            .map(|user| (user.name.clone(), password_of_user(user)))
-            .collect(),
+        users: passwords,
         generated,
         client_certificate: certificate
             .as_deref()
             .and_then(|name| found.get(&own(name)))
             .map(tls_secret),
     })
+}
+
+async fn read_tenant_password(client: &Client, user: &ValidUser) -> UserPassword {
+    let PasswordSource::Shared(Some(owner)) = &user.source else {
+        return UserPassword::Missing;
+    };
+    let secrets: Api<Secret> = Api::namespaced(client.clone(), &user.namespace);
+    match secrets.get_opt(&user.secret).await {
+        Ok(Some(secret)) if is_owned_by(&secret.metadata, owner) => {
+            let value = secret.data.as_ref().and_then(|data| data.get(&user.key));
+            value.map_or(UserPassword::Missing, |value| check_shared_password(&value.0))
+        }
+        Ok(_) => UserPassword::NotGenerated,
+        // The user keeps its last password. Another team must not stop the cluster's reconciliation.
+        Err(_) => UserPassword::Missing,
+    }
 }
 
 /// Whether the object belongs to the owner with this UID.

@@ -7,6 +7,7 @@ use super::{
     read_object, read_secrets,
 };
 use crate::crd::names::ANNOTATION_CONFIG_HASH;
+use crate::crd::user::ZooKeeperUserSpec;
 use crate::crd::{ZooKeeperBackup, ZooKeeperCluster, ZooKeeperUser};
 use crate::members::tls::OperatorTls;
 use crate::objects::{Kind, known_users};
@@ -17,8 +18,54 @@ use futures::TryFutureExt;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{Api, ListParams};
-use kube::{Client, ResourceExt};
+use kube::api::{Api, ListParams, ObjectMeta};
+use kube::{Client, Resource, ResourceExt};
+use serde::Deserialize;
+
+/// How many ZooKeeperUsers are listed at once. A team can pad each to 1.5 MB.
+pub(crate) const USERS_PAGE_SIZE: u32 = 10;
+
+/// A ZooKeeperUser for lists and caches: without the fields whose size its definition does not bound.
+#[derive(Clone, Debug, Deserialize, Resource)]
+#[resource(inherit = ZooKeeperUser)]
+#[serde(from = "Guarded<ZooKeeperUser>")]
+pub(crate) struct UserSummary {
+    metadata: ObjectMeta,
+    /// None if this release cannot read it.
+    pub resource: Option<ZooKeeperUser>,
+}
+
+impl From<Guarded<ZooKeeperUser>> for UserSummary {
+    fn from(user: Guarded<ZooKeeperUser>) -> Self {
+        let metadata = ObjectMeta {
+            name: user.meta().name.clone(),
+            namespace: user.namespace(),
+            uid: user.uid(),
+            resource_version: user.resource_version(),
+            creation_timestamp: user.creation_timestamp(),
+            deletion_timestamp: user.meta().deletion_timestamp.clone(),
+            ..ObjectMeta::default()
+        };
+        let resource = user.0.ok().map(|user| ZooKeeperUser {
+            metadata: metadata.clone(),
+            spec: ZooKeeperUserSpec { metadata: None, ..user.spec },
+            status: None,
+        });
+        Self { metadata, resource }
+    }
+}
+
+/// Reads the whole ZooKeeperUser. None if it is gone.
+pub(crate) async fn read_user(
+    client: &Client,
+    user: &UserSummary,
+) -> Result<Option<Guarded<ZooKeeperUser>>, ObserveError> {
+    let (namespace, name) = (user.namespace().unwrap_or_default(), user.name_any());
+    let users: Api<Guarded<ZooKeeperUser>> = Api::namespaced(client.clone(), &namespace);
+    // The operator's Role has no `get`.
+    let found = users.list(&ListParams::default().fields(&format!("metadata.name={name}"))).await;
+    Ok(found.map_err(read_error(format!("the ZooKeeperUser {namespace}/{name}")))?.items.pop())
+}
 
 /// Reads the ZooKeeperUsers of each namespace that the cluster's spec allows, and the logins that the
 /// members know.
@@ -29,15 +76,15 @@ pub(crate) async fn read_shared_users(
     if cluster.user_namespaces.is_empty() {
         return Ok(SharedUsers::default());
     }
-    let list =
-        async |namespace: &String| Ok((namespace.clone(), list_users(client, namespace).await?));
     let names = [Kind::AuthSecret.name(&cluster.name)];
-    let (auth_secret, resources) = futures::try_join!(
-        get_existing(client, cluster, &names, "Secret"),
-        try_join_all(cluster.user_namespaces.iter().map(list)),
-    )?;
-    let known = auth_secret.first().map(known_users);
-    Ok(SharedUsers { resources: resources.into_iter().collect(), known: known.unwrap_or_default() })
+    let auth_secret = get_existing(client, cluster, &names, "Secret").await?;
+    let known = auth_secret.first().map(known_users).unwrap_or_default();
+    let mut shared = SharedUsers { known, ..SharedUsers::default() };
+    // In turn, so that only one page is in memory.
+    for namespace in &cluster.user_namespaces {
+        shared.resources.insert(namespace.clone(), list_users(client, namespace).await?);
+    }
+    Ok(shared)
 }
 
 /// The ZooKeeperUsers that this release can read. None if the operator does not watch the namespace.
@@ -45,13 +92,20 @@ async fn list_users(
     client: &Client,
     namespace: &str,
 ) -> Result<Option<Vec<ZooKeeperUser>>, ObserveError> {
-    let users: Api<Guarded<ZooKeeperUser>> = Api::namespaced(client.clone(), namespace);
-    match users.list(&ListParams::default()).await {
-        Ok(users) => Ok(Some(users.into_iter().filter_map(|user| user.0.ok()).collect())),
-        // Without the resource's definition, there are none.
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Some(Vec::new())),
-        Err(kube::Error::Api(status)) if status.code == 403 => Ok(None),
-        Err(error) => Err(read_error(format!("the ZooKeeperUsers in {namespace}"))(error)),
+    let users: Api<UserSummary> = Api::namespaced(client.clone(), namespace);
+    let (mut all, mut params) = (Vec::new(), ListParams::default().limit(USERS_PAGE_SIZE));
+    loop {
+        let page = match users.list(&params).await {
+            // Without the resource's definition, there are none.
+            Err(kube::Error::Api(status)) if status.code == 404 => return Ok(Some(Vec::new())),
+            Err(kube::Error::Api(status)) if status.code == 403 => return Ok(None),
+            page => page.map_err(read_error(format!("the ZooKeeperUsers in {namespace}")))?,
+        };
+        all.extend(page.items.into_iter().filter_map(|user| user.resource));
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(Some(all));
+        }
     }
 }
 
@@ -154,4 +208,34 @@ pub(crate) async fn observe_access(
     let ip = access.addresses.get(leader).cloned();
     let leader = ip.map(|ip| LeaderAccess { ip, tls, superuser: passwords.superuser });
     Ok((access, leader))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kube::core::WatchEvent;
+    use serde_json::json;
+
+    #[test]
+    fn the_summary_of_a_user_has_none_of_its_padding() {
+        for year in [2026, 9999] {
+            let map = json!({"a": "padding"});
+            let object = json!({
+                "metadata": {
+                    "name": "orders", "labels": map, "annotations": map, "finalizers": ["padding"],
+                    "managedFields": [{"time": format!("{year}-12-31T23:59:59Z"), "fieldsV1": map}],
+                },
+                "spec": {"clusterRef": {"name": "demo"}, "metadata": {"labels": map}},
+                "status": {"path": "padding"},
+            });
+            let event = format!(r#"{{"type":"ADDED","object":{object}}}"#);
+            let WatchEvent::<UserSummary>::Added(user) = serde_json::from_str(&event).unwrap()
+            else {
+                panic!("another event");
+            };
+            assert_eq!(user.resource.is_some(), year == 2026);
+            assert_eq!(user.name_any(), "orders");
+            assert!(!format!("{user:?}").contains("padding"), "{user:?}");
+        }
+    }
 }

@@ -78,8 +78,6 @@ pub(crate) enum Action {
     ChangeCertificates(CertificateChange),
     /// Issue passwords and certificates for users.
     IssueCredentials(CredentialChange),
-    /// Make the kubelets mount the newest file of users.
-    RefreshUsers(users::UsersRefresh),
     /// Create, update or delete these objects.
     Apply(Vec<DesiredObject>),
     /// Change objects of an adoption's source.
@@ -149,6 +147,8 @@ pub(crate) struct Plan {
     pub action: Action,
     /// The member that archives, and the commands that are sent beside the action.
     pub archiving: archive::Archiving,
+    /// The changes of logins that are written beside the action.
+    pub users: users::UsersRefresh,
     /// Why no (other) member may be restarted or changed now.
     pub blocked_by: Vec<FailedPredicate>,
     /// The pods that need a restart, each with the reason.
@@ -229,6 +229,7 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
         action: Action::Nothing,
         adoption: None,
         archiving: archive::plan(requested, observed, &ensemble),
+        users: users::UsersRefresh::default(),
         blocked_by: Vec::new(),
         client_addresses: client_addresses(requested, observed, &roster),
         differing_claims,
@@ -250,6 +251,8 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
     };
     plan.adoption = Adoption::new(requested, observed).map(|adoption| adoption.state(&plan));
     plan.action = decide(requested, observed, &mut plan);
+    let context = build_context(requested, observed, &plan, &plan.roster);
+    plan.users = users::refresh(&plan.effective, observed, &plan.roster, &context);
     if is_update_complete(observed, &plan) {
         plan.update = None;
     }
@@ -490,8 +493,8 @@ fn remaining_step(
         Action::Wait(Waiting::Members(missing))
     } else if !plan.stale.is_empty() {
         Action::Wait(Waiting::Rollout)
-    } else if let Some(action) = users::refresh(observed, &plan.roster) {
-        action
+    } else if let Some(pods) = users::pods_with_old_users(observed, &plan.roster) {
+        Action::Wait(Waiting::Settings(pods))
     } else if !outdated.is_empty() {
         Action::Wait(Waiting::Settings(outdated))
     } else if !lagging.is_empty() {

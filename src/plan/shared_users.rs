@@ -69,7 +69,7 @@ fn login(namespace: &str, name: &str, owner: Option<String>) -> ValidUser {
 pub(crate) struct SharedUsers {
     /// Those of each namespace that the cluster's spec allows. None: the operator may not read them.
     pub resources: BTreeMap<String, Option<Vec<ZooKeeperUser>>>,
-    /// The names of all users that the members know.
+    /// The names of all users in the members' Secret, also those without a password now.
     pub known: BTreeSet<String>,
 }
 

@@ -1,11 +1,12 @@
 //! Decides which passwords and certificates users get, and when.
 
 use super::observed::{Observed, UserPassword};
-use super::{Action, Roster, Waiting, drift};
+use super::{Roster, drift};
 use crate::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
 use crate::objects::{
-    BuildContext, ConnectionEntries, Credentials, DesiredObject, Kind, ObjectVersion, Password,
-    connection_entries, user_identity, user_secret, users_version,
+    BuildContext, ConnectionEntries, Credentials, DesiredObject, Kind, LoginVersions,
+    ObjectVersion, Password, connection_entries, tenants_update, user_identity, user_secret,
+    users_version,
 };
 use crate::spec::{EffectiveCluster, PasswordSource, ValidCluster, ValidUser};
 use k8s_openapi::api::core::v1::Secret;
@@ -150,30 +151,67 @@ pub(super) fn revoked(observed: &Observed) -> BTreeSet<&str> {
         .collect()
 }
 
-/// Pods to annotate. A kubelet updates mounted Secrets when their pod changes, and otherwise only
-/// every minute or two.
-#[derive(Clone, Debug, PartialEq)]
+/// The writes that bring logins to the members. They happen beside the plan's action, which a tenant
+/// could otherwise delay forever.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct UsersRefresh {
-    /// The version of the users' file.
+    /// The members' Secret, if only tenants have changed it.
+    pub secret: Option<DesiredObject>,
+    /// The tenants whose passwords change.
+    pub changed_tenants: Vec<String>,
+    /// The version of the existing file of users.
     pub version: u64,
-    /// The resourceVersion of each pod, by its name.
+    /// Whether a member reports another version.
+    pub is_pending: bool,
+    /// The pods to annotate, each with its resourceVersion. A kubelet updates mounted Secrets when
+    /// their pod changes, and otherwise only every minute or two.
     pub pods: BTreeMap<String, String>,
 }
 
-/// The next step while members report an outdated file of users.
-pub(super) fn refresh(observed: &Observed, roster: &Roster) -> Option<Action> {
-    let version = users_version(observed.objects.auth_secret.as_ref()?)?;
-    let outdated = roster.members.iter().filter(|member| {
-        observed.report(member.id).is_some_and(|report| report.users_version != Some(version))
-    });
-    let outdated: Vec<String> = outdated.map(|member| member.pod.clone()).collect();
-    let pods = observed.pods.iter();
-    let pods: BTreeMap<_, _> = pods
-        .filter(|(name, pod)| outdated.contains(name) && pod.users_version != Some(version))
-        .map(|(name, pod)| (name.clone(), pod.resource_version.clone()))
-        .collect();
-    if !pods.is_empty() {
-        return Some(Action::RefreshUsers(UsersRefresh { version, pods }));
+impl UsersRefresh {
+    /// Whether it sends requests, which may fail.
+    pub(crate) fn writes(&self) -> bool {
+        self.secret.is_some() || !self.pods.is_empty()
     }
-    (!outdated.is_empty()).then_some(Action::Wait(Waiting::Settings(outdated)))
+}
+
+/// The version of the users' file by pod, for the members that report one.
+fn reported_versions<'a>(observed: &Observed, roster: &'a Roster) -> BTreeMap<&'a String, u64> {
+    let members = roster.members.iter();
+    members.filter_map(|it| Some((&it.pod, observed.report(it.id)?.users_version?))).collect()
+}
+
+/// What to write so that the members get the newest logins.
+pub(super) fn refresh(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    roster: &Roster,
+    context: &BuildContext<'_>,
+) -> UsersRefresh {
+    let version = observed.objects.auth_secret.as_ref().and_then(users_version);
+    let Some(version) = version.filter(|_| !cluster.paused) else {
+        return UsersRefresh::default();
+    };
+    let mut outdated = reported_versions(observed, roster);
+    outdated.retain(|_, reported| *reported != version);
+    let is_pending = !outdated.is_empty();
+    let pods = outdated.into_iter().filter_map(|(name, reported)| {
+        let pod = observed.pods.get(name)?;
+        // An annotation triggers the next pass, so the last one has to take effect first.
+        let is_notified =
+            pod.users_version.is_some_and(|it| it == version || (reported < it && it < version));
+        (!is_notified).then(|| (name.clone(), pod.resource_version.clone()))
+    });
+    let (secret, changed_tenants) = tenants_update(cluster, context);
+    UsersRefresh { secret, changed_tenants, version, is_pending, pods: pods.collect() }
+}
+
+/// The pods that have not read the owner's last change of the users. None if there are none.
+pub(super) fn pods_with_old_users(observed: &Observed, roster: &Roster) -> Option<Vec<String>> {
+    let secret = observed.objects.auth_secret.as_ref()?;
+    // A higher version is that of a deleted Secret.
+    let current = LoginVersions::of(secret).owner..=users_version(secret)?;
+    let mut outdated = reported_versions(observed, roster);
+    outdated.retain(|_, reported| !current.contains(reported));
+    (!outdated.is_empty()).then(|| outdated.into_keys().cloned().collect())
 }

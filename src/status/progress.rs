@@ -45,8 +45,6 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
             Reason::IssuingCredentials
                 .with(format!("issuing passwords and certificates for {users}"))
         }
-        Action::RefreshUsers(refresh) => Reason::ApplyingSettings
-            .with(format!("updating the users of {}", list(refresh.pods.keys()))),
         Action::RecreateStatefulSet(set) => Reason::ApplyingObjects
             .with(format!("recreating the StatefulSet {} around its pods", set.name)),
         Action::ChangeClaims(changes) => {

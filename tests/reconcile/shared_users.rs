@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
+use zk_auth::users::file_version;
 use zk_protocol::tenant::TenantSettings;
 use zookeeper_operator::crd::ZooKeeperUser;
 
@@ -200,6 +201,67 @@ async fn sharing_with_more_namespaces_limits_new_logins_and_removes_none() {
     for user in &users {
         assert_eq!(reconcile(&cluster, user).await.0, "LoginAvailable");
     }
+    // A user that revokes its password keeps its place.
+    cluster.state().objects.remove(SECRET);
+    cluster.settle_ready().await;
+    assert!(!cluster.secret("demo-auth", "users").contains("team-a.orders"));
+    assert_eq!(settings(&cluster).nodes, Some(100));
+    provide_login(&mut cluster).await;
+}
+
+#[tokio::test]
+async fn a_user_that_keeps_changing_its_password_delays_neither_the_cluster_nor_other_users() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    let other = create_user(&cluster, "other");
+    reconcile(&cluster, &other).await;
+    cluster.set("config", json!({"tickTime": 3000}));
+    cluster.set("replicas", json!(5));
+    for pass in 0..100 {
+        cluster.edit_object(SECRET, |secret| {
+            secret["data"]["password"] = json!(STANDARD.encode(format!("password-{pass}")));
+        });
+        // No member ever has the newest file.
+        let version = file_version(cluster.secret("demo-auth", "users").as_bytes());
+        cluster.state().old_users_versions =
+            (1..=5).map(|id| (id, version.map(|it| it - 1))).collect();
+        cluster.run(1).await;
+        assert!(has_login(&cluster));
+    }
+    cluster.assert_ready();
+    cluster.assert_restarts(3);
+    assert_eq!(cluster.pod_count(), 5);
+    assert_eq!(reconcile(&cluster, &other).await.0, "LoginAvailable");
+}
+
+#[tokio::test]
+async fn the_cluster_is_ready_once_the_members_that_report_a_version_have_the_owners_changes() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    for (field, value) in [
+        ("users", json!([{"name": "alice"}])),
+        ("users", json!([])),
+        ("userNamespaces", json!(["team-b"])),
+    ] {
+        let version = file_version(cluster.secret("demo-auth", "users").as_bytes());
+        cluster.state().old_users_versions.insert(1, version);
+        cluster.edit(|resource| resource["spec"]["auth"][field] = value);
+        cluster.run(10).await;
+        assert!(!cluster.is_true("Ready"), "{field}");
+        cluster.state().old_users_versions.insert(1, None);
+        cluster.settle_ready().await;
+    }
+    cluster.assert_restarts(0);
+}
+
+#[tokio::test]
+async fn users_are_listed_in_pages() {
+    let mut cluster = shared_cluster().await;
+    for number in 0..24 {
+        create_user(&cluster, &format!("app-{number}"));
+    }
+    provide_login(&mut cluster).await;
+    assert_eq!(cluster.state().user_nodes.len(), 25);
 }
 
 #[tokio::test]
@@ -223,20 +285,20 @@ async fn a_deleted_secret_or_a_recreated_user_revokes_the_password_before_there_
         } else {
             cluster.state().objects.remove(SECRET);
         }
-        let version = cluster.resource().metadata.resource_version;
+        let mut changed = cluster.operator.changed_tenants();
         cluster.settle_ready().await;
         assert!(!cluster.secret("demo-auth", "users").contains("team-a"));
-        assert_ne!(cluster.resource().metadata.resource_version, version, "it triggers the user");
+        assert_eq!(changed.try_recv().as_deref(), Ok("team-a.orders"), "it triggers the user");
     }
 }
 
 #[tokio::test]
 async fn a_user_becomes_ready_once_every_member_has_read_its_login() {
     let mut cluster = shared_cluster().await;
-    cluster.state().old_users_versions.insert(1, 1);
+    cluster.state().old_users_versions.insert(1, Some(1));
     reconcile_user(&cluster).await;
     cluster.run(4).await;
-    assert!(has_login(&cluster) && !cluster.is_true("Ready"));
+    assert!(has_login(&cluster) && cluster.is_true("Ready"));
     assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
     let annotations = &cluster.object(&pod_path(0))["metadata"]["annotations"];
     assert_eq!(annotations["zookeeper.ensemble.dev/users-version"], "2");
@@ -244,7 +306,7 @@ async fn a_user_becomes_ready_once_every_member_has_read_its_login() {
     cluster.settle_ready().await;
     assert_eq!(reconcile_user(&cluster).await.0, "LoginAvailable");
     // The logins of others do not interrupt it.
-    cluster.state().old_users_versions.insert(1, 2);
+    cluster.state().old_users_versions.insert(1, Some(2));
     reconcile(&cluster, &create_user(&cluster, "other")).await;
     cluster.run(4).await;
     assert_eq!(reconcile_user(&cluster).await.0, "LoginAvailable");

@@ -118,8 +118,13 @@ async fn remove_other_users(session: &Session, users: &[UserNodes]) -> Result<()
         session.delete(&tenant.settings_path(), ANY_VERSION).await?;
         // No quota stops the operator, so a team could fill the memory with the roots of new users.
         let root = if_exists(session.stat(&tenant.path()).await)?;
-        if let Some(empty) = root.filter(|it| it.num_children == 0 && it.data_length == 0) {
-            session.delete(&tenant.path(), empty.version).await?;
+        if root.is_some_and(|it| it.num_children == 0 && it.data_length == 0) {
+            // Without settings, the tenant can add no data, but can still raise the version.
+            match if_exists(session.delete(&tenant.path(), ANY_VERSION).await) {
+                // A creation was in progress.
+                Err(error) if error.code == ErrorCode::NOT_EMPTY => {}
+                deleted => deleted.map(drop)?,
+            }
         }
     }
     Ok(())

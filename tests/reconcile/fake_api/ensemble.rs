@@ -564,7 +564,7 @@ impl State {
                 .get(&id)
                 .map(|it| Deserialize::deserialize(it).expect("a valid report")),
             settings: self.settings(id),
-            users_version: self.old_users_versions.get(&id).copied().or_else(|| {
+            users_version: self.old_users_versions.get(&id).copied().unwrap_or_else(|| {
                 let file = self.data(&path("secrets", "demo-auth"), "users")?;
                 zk_auth::users::file_version(&STANDARD.decode(file).expect("base64"))
             }),

@@ -133,8 +133,8 @@ pub(crate) struct State {
     pub(crate) memories: BTreeMap<u8, Value>,
     /// Members whose kubelet has not updated the mounted ConfigMap since their start.
     pub(crate) old_config_maps: BTreeSet<u8>,
-    /// The version of the users' file of members whose kubelet does not update it.
-    pub(crate) old_users_versions: BTreeMap<u8, u64>,
+    /// The version of the users' file of members whose kubelet does not update it. None: no version.
+    pub(crate) old_users_versions: BTreeMap<u8, Option<u64>>,
     last_version: u64,
 }
 
@@ -285,7 +285,16 @@ impl State {
                 .filter(|(key, object)| key.starts_with(&prefix) && is_selected(object))
                 .map(|(_, object)| object)
                 .collect();
-            let list = json!({"metadata": {"resourceVersion": "1"}, "items": items});
+            let number = |key: &str| {
+                query.split('&').find_map(|it| it.strip_prefix(key)?.parse::<usize>().ok())
+            };
+            let (start, limit) = (number("continue=").unwrap_or(0), number("limit="));
+            assert!(limit.is_some() || !path.ends_with("/zookeeperusers"), "teams can pad these");
+            let next = limit.map(|limit| start + limit).filter(|next| *next < items.len());
+            let list = json!({
+                "metadata": {"resourceVersion": "1", "continue": next.map(|it| it.to_string())},
+                "items": items[start..next.unwrap_or(items.len())],
+            });
             return (StatusCode::OK, list);
         }
         self.objects.get(path).map_or_else(
