@@ -103,28 +103,7 @@ impl Session<'_> {
             }
             Stage::Disks => run(self.ignored_tests(DISKS)?),
             Stage::Sessions => run(self.ignored_tests(SESSIONS)?),
-            Stage::Interop => {
-                let others = [
-                    DISKS,
-                    SESSIONS,
-                    BACKUP,
-                    HISTORIES,
-                    CONFORMANCE,
-                    MERGE,
-                    E2E,
-                    APPLICATIONS,
-                    LOGINS,
-                    BY_HAND,
-                ];
-                let mut tests = self.java_tests(&format!("not ({})", others.join(" | ")))?;
-                if self.form >= Form::Full {
-                    for release in include_str!("../../../tests/interop/releases.txt").lines() {
-                        let name = format!("ZOOKEEPER_CLASSPATH_{}", release.replace('.', "_"));
-                        tests.env(name, java::release_classpath(project, progress, release)?);
-                    }
-                }
-                run(tests)
-            }
+            Stage::Interop => run(self.interop()?),
             Stage::Conformance => run(self.java_tests(CONFORMANCE)?),
             Stage::Merge => {
                 let mut tests = self.ignored_tests(MERGE)?;
@@ -256,6 +235,29 @@ impl Session<'_> {
         let alerts = self.project.root.join("tests/alerts.yaml");
         command::run_logged(Command::new("promtool").args(["test", "rules"]).arg(alerts), log)?;
         release::manifest::generate(self.project, &helm, true)
+    }
+
+    fn interop(&self) -> Result<Command> {
+        let others = [
+            DISKS,
+            SESSIONS,
+            BACKUP,
+            HISTORIES,
+            CONFORMANCE,
+            MERGE,
+            E2E,
+            APPLICATIONS,
+            LOGINS,
+            BY_HAND,
+        ];
+        let mut tests = self.java_tests(&format!("not ({})", others.join(" | ")))?;
+        if self.form >= Form::Full {
+            for release in include_str!("../../../tests/interop/releases.txt").lines() {
+                let name = format!("ZOOKEEPER_CLASSPATH_{}", release.replace('.', "_"));
+                tests.env(name, java::release_classpath(self.project, self.progress, release)?);
+            }
+        }
+        Ok(tests)
     }
 
     fn histories(&self, log: &Path) -> Result<Command> {
