@@ -210,7 +210,7 @@ def run_kazoo(arguments, environment, scratch):
     files.sort(key=lambda file: slow.get(file.stem, len(slow)))
     # The suite's harness chooses its tests by these variables.
     environment = dict(
-        environment, ZOOKEEPER_VERSION="3.9.5", CI="true",
+        environment, ZOOKEEPER_VERSION="3.9.7", CI="true",
         ZOOKEEPER_CLASSPATH=arguments.java or "unused", ZOOKEEPER_CLUSTER_SIZE="3",
         PYTHONPATH=str(HERE), PYTEST_PLUGINS="kazoo_races",
     )
@@ -260,7 +260,7 @@ def run_go(arguments, environment, scratch):
     if arguments.only:
         tests = [name for name in tests if arguments.only in name]
     # Without a version the suite skips tests that need a server newer than 3.4.
-    environment = dict(environment, ZOOKEEPER_BIN_PATH=str(arguments.commands), ZK_VERSION="3.9.5")
+    environment = dict(environment, ZOOKEEPER_BIN_PATH=str(arguments.commands), ZK_VERSION="3.9.7")
     results = {}
     # Tests pick ports at random, which would sometimes collide in parallel.
     for test in tests:

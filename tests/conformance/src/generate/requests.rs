@@ -1,6 +1,6 @@
 //! Requests of every type.
 
-use super::values::{COUNTS, LIMITS, QUOTA_NODES, open};
+use super::values::{COUNTS, LIMITS, QUOTA_NODES, SHARED, open};
 use super::{Focus, Generator};
 use crate::request::{Damage, Field, Request, Step, Zxid};
 use harness::wire::{op, xid};
@@ -130,8 +130,10 @@ impl Generator {
     }
 
     fn set_acl(&mut self) -> Request {
-        let mut fields = vec![self.path()];
-        fields.extend(self.access());
+        let (mut fields, access) = (vec![self.path()], self.access());
+        // The list of a shared node would stay for later sequences, which may have a setWatches.
+        let is_shared = SHARED.into_iter().any(|path| fields[0] == path.into());
+        fields.extend(if is_shared { open() } else { access });
         fields.push(Field::Int(self.version()));
         Request::new(op::SET_ACL, fields)
     }

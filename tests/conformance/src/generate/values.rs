@@ -7,7 +7,7 @@ use crate::request::Field;
 pub(super) const NAMES: [&str; 9] =
     ["~", "~/a", "~/a/b", "~/a/b/c", "~/b", "~/b/a", "~/c", "~/e", "~/e/x"];
 /// Nodes that all sequences share.
-const SHARED: [&str; 7] =
+pub(super) const SHARED: [&str; 7] =
     ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config", "", "//", "/zookeeper/"];
 /// The limits of the ranges that paths may not contain. Source: `PathUtils.java` validatePath.
 const CHARACTERS: [&[u8]; 30] = [

@@ -74,13 +74,17 @@ fn share(suite: &Suite, [one, other, stranger]: &[Kube; 3]) -> Outcome {
     ensure(secrets.is_empty(), || format!("{secrets:?}"))?;
 
     let service = suite.wait_until_ready(NAME)?.service;
-    let root = format!("{service}/namespaces/{}/{USER}", one.namespace);
+    let root = format!("/namespaces/{}/{USER}", one.namespace);
     let request = |team: &Kube, action: &str, node: &str, expected: &str| -> Outcome {
         let secret = format!("{USER}-zookeeper");
         let login =
             [team.read_secret(&secret, "username")?, team.read_secret(&secret, "password")?];
         let mut command = suite.environment.script("tenant.py");
-        let result = run_command(command.arg(&root).args(login).args([action, node]))?;
+        // Kazoo checks its chroot when it starts, so the other team would fail before its request.
+        let (chroot, prefix) =
+            if team.namespace == one.namespace { (&*root, "") } else { ("", &*root) };
+        command.arg(format!("{service}{chroot}")).args(login);
+        let result = run_command(command.args([action, &format!("{prefix}{node}")]))?;
         ensure(result.trim() == expected, || format!("{action} {node}: {result}"))
     };
     wait_until("the user writes", LOGIN_TIMEOUT, || request(one, "create", "/public", "served"))?;
@@ -89,7 +93,7 @@ fn share(suite: &Suite, [one, other, stranger]: &[Kube; 3]) -> Outcome {
     wait_until("the other team is refused", LOGIN_TIMEOUT, || {
         request(other, "get", "/public", "NoAuthError")
     })?;
-    let anonymous = connect(suite, &format!("{root}/public"), &[])?;
+    let anonymous = connect(suite, &format!("{service}{root}/public"), &[])?;
     ensure(anonymous == "refused NoAuthError", || anonymous)?;
 
     let grantee = format!("{}.{USER}", other.namespace);
