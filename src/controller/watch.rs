@@ -231,8 +231,9 @@ fn trigger_users(
 async fn run_user_controller(
     operator: &Arc<Operator>,
     controller: Controller<UserSummary>,
-    stop: impl Future<Output = ()> + Send + Sync + 'static,
+    stop: impl Future<Output = ()> + Clone + Send + Sync + 'static,
 ) {
+    let stopped_early = stopped_before_first_list(controller.store(), stop.clone());
     controller
         .graceful_shutdown_on(stop)
         .run(
@@ -251,8 +252,21 @@ async fn run_user_controller(
             },
             operator.clone(),
         )
+        .take_until(stopped_early)
         .for_each(log_watch_failure)
         .await;
+}
+
+/// Resolves only if `stop` comes before the cache is filled. No reconciliation runs then, but kube's
+/// graceful shutdown would wait for a list that it no longer reads.
+async fn stopped_before_first_list<K>(cache: Store<K>, stop: impl Future<Output = ()>)
+where
+    K: Resource<DynamicType = ()> + Clone + 'static,
+{
+    stop.await;
+    if cache.wait_until_ready().now_or_never().is_some() {
+        std::future::pending().await
+    }
 }
 
 async fn log_watch_failure<T, E>(result: Result<T, controller::Error<E, watcher::Error>>) {
@@ -276,8 +290,9 @@ async fn run_controller(
     queue: &Arc<Queue>,
     namespace: Option<&String>,
     controller: Controller<WatchedCluster>,
-    stop: impl Future<Output = ()> + Send + Sync + 'static,
+    stop: impl Future<Output = ()> + Clone + Send + Sync + 'static,
 ) {
+    let stopped_early = stopped_before_first_list(controller.store(), stop.clone());
     let client = &operator.client;
     let ours = watch_config().labels(LABEL_CLUSTER);
     // The label names the owner. A change of any owned object makes the operator read all of them.
@@ -339,6 +354,7 @@ async fn run_controller(
         },
         operator.clone(),
     )
+    .take_until(stopped_early)
     .for_each(|result| {
         if let Err(controller::Error::ObjectNotFound(object)) = &result {
             let namespace = object.namespace.as_deref().unwrap_or("");

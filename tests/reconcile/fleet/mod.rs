@@ -198,3 +198,10 @@ async fn benchmark() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_operator_stops_although_it_has_not_listed_the_clusters_yet() {
+    let fleet = Fleet::new(1);
+    let stopped = with_operator(&fleet, sleep(LATENCY / 2));
+    tokio::time::timeout(60 * SECOND, stopped).await.expect("the operator stops");
+}
