@@ -45,7 +45,7 @@ impl Moment {
         }
     }
 
-    /// Parses `latest`, a hexadecimal zxid, a time in RFC 3339, or an age, which counts from `now`.
+    /// Parses `latest`, a hexadecimal zxid, a time in RFC 3339, or an age before `now`: `1h` or `1 hour ago`.
     ///
     /// # Errors
     /// [`InvalidMoment`].
@@ -61,10 +61,12 @@ impl Moment {
             let zxid = u64::from_str_radix(digits, 16).ok()?;
             return Some(Moment::Zxid(Zxid(zxid.try_into().ok()?)));
         }
-        let time = if text.ends_with(" ago") {
-            let span: Span = text.parse().ok()?;
-            let negative = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
-            Timestamp::from_millisecond(now.0).ok()?.checked_add(negative).ok()?
+        // `10:00:00` is also a span, but a person means a time of day.
+        let time = if !text.contains(':')
+            && let Ok(span) = text.parse::<Span>()
+        {
+            let age = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+            Timestamp::from_millisecond(now.0).ok()?.checked_sub(age.abs()).ok()?
         } else {
             text.parse().ok()?
         };
@@ -75,7 +77,7 @@ impl Moment {
 /// A text that is not a [`Moment`].
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "expected a time with its zone (2026-12-17T10:00:00Z), an age (\"10 minutes ago\"), \
+    "expected a time with its zone (2026-12-17T10:00:00Z), an age (1h, \"10 minutes ago\"), \
      a zxid (0x100000a2f) or `latest`"
 )]
 pub struct InvalidMoment;

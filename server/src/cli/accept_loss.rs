@@ -1,7 +1,7 @@
 //! `zookeeper-server accept-loss`: accepts the loss of transactions on a damaged disk.
 
 use super::disk::DataDirs;
-use super::{FAILED, USAGE, fail};
+use super::{Exit, fail};
 use clap::Args;
 use std::process::ExitCode;
 use zk_protocol::ids::Zxid;
@@ -20,7 +20,7 @@ impl AcceptLoss {
     pub(super) fn execute(self) -> ExitCode {
         let data_dir = match self.data_dirs.read() {
             Ok(disk) => disk.data_dir,
-            Err(error) => return fail(USAGE, error),
+            Err(error) => return fail(Exit::Usage, error),
         };
         match accept_loss_after(&data_dir, self.after) {
             Ok(()) => {
@@ -32,7 +32,7 @@ impl AcceptLoss {
                 );
                 ExitCode::SUCCESS
             }
-            Err(error) => fail(FAILED, error),
+            Err(error) => fail(Exit::Failed, error),
         }
     }
 }

@@ -4,7 +4,7 @@
 use super::logging::Logging;
 use super::owner::Owner;
 use super::run::Run;
-use super::{FAILED, USAGE, fail, key_value};
+use super::{Exit, fail, key_value};
 use clap::Args;
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{OpenOptionsExt, symlink};
@@ -172,8 +172,8 @@ impl Container {
                 ContainerError::Config(_)
                 | ContainerError::Id(_)
                 | ContainerError::NoId(_)
-                | ContainerError::Script { .. } => fail(USAGE, error),
-                error => fail(FAILED, error),
+                | ContainerError::Script { .. } => fail(Exit::Usage, error),
+                error => fail(Exit::Failed, error),
             },
         }
     }

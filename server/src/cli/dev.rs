@@ -1,6 +1,6 @@
 //! `zookeeper-server dev`: three members on this machine, for developers of applications.
 
-use super::{FAILED, block_on, fail};
+use super::{Exit, block_on, fail};
 use crate::admin::client::request;
 use crate::admin::connection::AdminSecurity;
 use clap::{Args, value_parser};
@@ -85,7 +85,7 @@ impl Dev {
         let result = block_on(self.run()).map_err(system("start the runtime"));
         match result.flatten() {
             Ok(()) => ExitCode::SUCCESS,
-            Err(error) => fail(FAILED, error),
+            Err(error) => fail(Exit::Failed, error),
         }
     }
 

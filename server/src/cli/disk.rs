@@ -1,6 +1,6 @@
 //! Arguments, output and errors that the commands for files share.
 
-use super::{FAILED, USAGE, fail};
+use super::{Exit, fail};
 use clap::Args;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -81,12 +81,12 @@ pub(super) fn run_listing(
     let flushed = out.flush().map_err(PrintError::from);
     match result.and_then(|good| flushed.map(|()| good)) {
         Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(FAILED),
+        Ok(false) => Exit::Failed.into(),
         Err(PrintError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
             ExitCode::SUCCESS
         }
-        Err(error @ PrintError::Usage(_)) => fail(USAGE, error),
-        Err(error) => fail(FAILED, error),
+        Err(error @ PrintError::Usage(_)) => fail(Exit::Usage, error),
+        Err(error) => fail(Exit::Failed, error),
     }
 }
 

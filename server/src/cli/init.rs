@@ -2,7 +2,7 @@
 
 use super::archive::warn;
 use super::owner::{Owner, OwnerError};
-use super::{FAILED, USAGE, fail, key_value};
+use super::{Exit, fail, key_value};
 use clap::Args;
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -141,11 +141,11 @@ impl Init {
         let config = read_config(&self.config, &self.define, IdNeed::Ignored);
         // Root reports no invalid configuration: the error could quote the target of a link.
         if let Err(error) = self.switch_to_owner(config.as_ref().ok()) {
-            return fail(FAILED, error);
+            return fail(Exit::Failed, error);
         }
         let config = match config {
             Ok(config) => config,
-            Err(error) => return fail(USAGE, error),
+            Err(error) => return fail(Exit::Usage, error),
         };
         let prepared = || -> Result<(), InitError> {
             let id = self.server_id()?;
@@ -209,7 +209,7 @@ impl Init {
         };
         match prepared() {
             Ok(()) => ExitCode::SUCCESS,
-            Err(error) => fail(FAILED, error),
+            Err(error) => fail(Exit::Failed, error),
         }
     }
 

@@ -1,6 +1,6 @@
 //! `zookeeper-server leave`: waits until this member may stop. Pods run it as their preStop hook.
 
-use super::{FAILED, USAGE, block_on, fail, own_admin_server};
+use super::{Exit, block_on, fail, own_admin_server};
 use crate::admin::client;
 use crate::admin::connection::AdminSecurity;
 use crate::admin::leave::post_leave;
@@ -34,17 +34,17 @@ impl Leave {
     pub(super) fn execute(self) -> ExitCode {
         let config = match read_config(&self.config, &[], IdNeed::Ignored) {
             Ok(config) => config,
-            Err(error) => return fail(USAGE, error),
+            Err(error) => return fail(Exit::Usage, error),
         };
         let (server, security) = match own_admin_server(&config) {
             Ok(server) => server,
-            Err(error) => return fail(FAILED, error),
+            Err(error) => return fail(Exit::Failed, error),
         };
         let tick = Duration::from_millis(config.tick_time_ms.unsigned_abs().into());
         let sync_limit = tick * config.quorum.sync_limit_ticks.unsigned_abs();
         match block_on(self.wait(&server, &security, sync_limit)) {
             Ok(reason) => println!("{reason}"),
-            Err(error) => return fail(FAILED, error),
+            Err(error) => return fail(Exit::Failed, error),
         }
         ExitCode::SUCCESS
     }

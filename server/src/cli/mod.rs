@@ -33,7 +33,7 @@ use zk_config::{PeerTlsConfig, ServerConfig};
 use zk_metrics::log_writer;
 use zk_protocol::server_list::HostPort;
 use zk_tls::{PeerTls, TlsError};
-use zk_tools::process::{FAILED, USAGE, block_on};
+use zk_tools::process::{Exit, block_on};
 use zk_tools::target::AddressOptions;
 use zk_tools::{Tool, with_long_options};
 
@@ -111,16 +111,16 @@ pub fn main() -> ExitCode {
         Command::Purge(purge) => purge.execute(),
         Command::Snapshot(snapshot) => snapshot.execute(),
         Command::Txnlog(txnlog) => txnlog.execute(),
-        Command::Tool(tool) => tool
-            .execute(Cli::command)
-            .unwrap_or_else(|failure| fail(failure.exit_code, failure.message)),
+        Command::Tool(tool) => {
+            tool.execute(Cli::command).unwrap_or_else(|failure| fail(failure.exit, failure.message))
+        }
     }
 }
 
 /// Prints the error as one line on standard error, and returns the exit code.
-fn fail(code: u8, error: impl Display) -> ExitCode {
+fn fail(exit: Exit, error: impl Display) -> ExitCode {
     let _closed = log_writer::Lines.write_all(format!("zookeeper-server: {error}\n").as_bytes());
-    ExitCode::from(code)
+    exit.into()
 }
 
 /// The address of this host's own AdminServer, and how to connect to it.

@@ -2,7 +2,7 @@
 //! running in the same directories.
 
 use super::disk::DataDirs;
-use super::{FAILED, USAGE, fail};
+use super::{Exit, fail};
 use clap::Args;
 use serde_json::json;
 use std::process::ExitCode;
@@ -24,14 +24,17 @@ impl Purge {
     pub(super) fn execute(self) -> ExitCode {
         let disk = match self.data_dirs.read() {
             Ok(disk) => disk,
-            Err(error) => return fail(USAGE, error),
+            Err(error) => return fail(Exit::Usage, error),
         };
         match check_log_dir(&disk.data_dir, &disk.log_dir) {
             Ok(()) => {}
             Err(error @ StorageError::LogDirChanged { .. }) => {
-                return fail(USAGE, format!("{error}; name the directory with --data-log-dir"));
+                return fail(
+                    Exit::Usage,
+                    format!("{error}; name the directory with --data-log-dir"),
+                );
             }
-            Err(error) => return fail(FAILED, error),
+            Err(error) => return fail(Exit::Failed, error),
         }
         let [snapshots, logs] = [disk.data_dir, disk.log_dir].map(|root| root.join(VERSION_DIR));
         let retain = self.retain.map_or(disk.purge.snap_retain_count, |count| {
@@ -58,7 +61,7 @@ impl Purge {
                 }
                 ExitCode::SUCCESS
             }
-            Err(error) => fail(FAILED, error),
+            Err(error) => fail(Exit::Failed, error),
         }
     }
 }

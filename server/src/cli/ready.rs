@@ -1,7 +1,7 @@
 //! `zookeeper-server ready`: a health check for containers without a shell or curl.
 
 use super::container::{config_file, jvm_properties};
-use super::{FAILED, USAGE, block_on, fail, key_value, own_admin_server};
+use super::{Exit, block_on, fail, key_value, own_admin_server};
 use crate::admin::client::request;
 use crate::admin::connection::AdminSecurity;
 use clap::Args;
@@ -33,27 +33,27 @@ impl Ready {
         define.extend(self.define);
         let file = match file {
             Ok(file) => file,
-            Err(error) => return fail(FAILED, error),
+            Err(error) => return fail(Exit::Failed, error),
         };
         let config = match read_config(&file, &define, IdNeed::Required) {
             Ok(config) => config,
-            Err(error) => return fail(USAGE, error),
+            Err(error) => return fail(Exit::Usage, error),
         };
         if !config.admin.enabled {
             let file = file.display();
             let text = "admin.enableServer is false, but `ready` needs the AdminServer";
-            return fail(USAGE, format!("{file}: {text}"));
+            return fail(Exit::Usage, format!("{file}: {text}"));
         }
         let (server, security) = match own_admin_server(&config) {
             Ok(server) => server,
-            Err(error) => return fail(FAILED, error),
+            Err(error) => return fail(Exit::Failed, error),
         };
         match block_on(read_ready(&server, &security, &config)).flatten() {
             Ok(Response { status, body }) => {
                 print!("{body}");
-                ExitCode::from(if status == 200 { 0 } else { FAILED })
+                if status == 200 { ExitCode::SUCCESS } else { Exit::Failed.into() }
             }
-            Err(error) => fail(FAILED, format!("{server}: {error}")),
+            Err(error) => fail(Exit::Failed, format!("{server}: {error}")),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `zookeeper-server run`: runs a server in the foreground.
 
 use super::logging::Logging;
-use super::{FAILED, USAGE, fail, key_value, memory, open_files};
+use super::{Exit, fail, key_value, memory, open_files};
 use crate::engine;
 use crate::engine::{EngineError, StopHandle};
 use clap::Args;
@@ -88,7 +88,7 @@ impl Run {
         if self.exit_with_stdin
             && let Err(error) = exit_when_stdin_closes()
         {
-            return fail(FAILED, format!("can't start threads: {error}"));
+            return fail(Exit::Failed, format!("can't start threads: {error}"));
         }
         let config = match &self.config {
             Some(file) => read_config(file, &self.define, IdNeed::Required),
@@ -96,12 +96,12 @@ impl Run {
         };
         let mut config = match config {
             Ok(config) => config,
-            Err(error) => return fail(USAGE, error),
+            Err(error) => return fail(Exit::Usage, error),
         };
         open_files::adjust_limits(&mut config.client);
         let (clients, peers) = match build_runtimes() {
             Ok(runtimes) => runtimes,
-            Err(error) => return fail(FAILED, format!("can't start threads: {error}")),
+            Err(error) => return fail(Exit::Failed, format!("can't start threads: {error}")),
         };
         clients.spawn(memory::wake_threads());
         let ended = clients
@@ -112,8 +112,8 @@ impl Run {
         match ended {
             Ok(()) => ExitCode::SUCCESS,
             // An invalid key store or trust store is a configuration error.
-            Err(error @ EngineError::Tls(_)) => fail(USAGE, error),
-            Err(error) => fail(FAILED, error),
+            Err(error @ EngineError::Tls(_)) => fail(Exit::Usage, error),
+            Err(error) => fail(Exit::Failed, error),
         }
     }
 }

@@ -392,14 +392,16 @@ fn init_reports_what_it_restored_and_refuses_a_late_correction() {
 
 #[test]
 fn a_moment_can_be_an_age_and_is_never_guessed() {
-    for (text, age_ms) in [("10 minutes ago", 600_000), ("1d 1s ago", 86_401_000)] {
+    for (text, age_ms) in
+        [("10 minutes ago", 600_000), ("1h", 3_600_000), ("1d 1s ago", 86_401_000)]
+    {
         let before = now();
         let Ok(Moment::Time(time)) = Moment::parse(text, zk_os::now()) else {
             panic!("{text} is no time")
         };
         assert!((before.0..=now().0).contains(&(time.0 + age_ms)));
     }
-    for text in ["", "10 minutes", "2026-12-17T10:00:00", "0x-1", "100000002"] {
+    for text in ["", "10:00:00", "2026-12-17T10:00:00", "0x-1", "100000002"] {
         assert!(Moment::parse(text, zk_os::now()).is_err(), "{text}");
     }
 }

@@ -1,6 +1,6 @@
 //! `kubectl zk adopt`: the manifest that takes over a running ensemble.
 
-use crate::process::{FAILED, Failure, block_on, print};
+use crate::process::{Exit, Failure, block_on, print};
 use crate::target::{CLUSTERS, KubectlOptions};
 use clap::Args;
 use serde_json::Value;
@@ -17,9 +17,9 @@ pub(crate) struct Adopt {
 impl Adopt {
     pub(crate) fn execute(self) -> Result<(), Failure> {
         let set = block_on(self.kubectl.get(&format!("statefulset/{}", self.name)))
-            .map_err(|error| Failure::new(FAILED, error))?
-            .map_err(|error| Failure::new(FAILED, error))?;
-        print(&manifest(&set)?, FAILED)?;
+            .map_err(|error| Failure::new(Exit::Failed, error))?
+            .map_err(|error| Failure::new(Exit::Failed, error))?;
+        print(&manifest(&set)?)?;
         if io::stderr().is_terminal() {
             let namespace = set["metadata"]["namespace"].as_str().unwrap_or_default();
             let _closed = io::stderr().write_all(next_steps(namespace, &self.name).as_bytes());
@@ -35,11 +35,11 @@ fn manifest(set: &Value) -> Result<String, Failure> {
     if let Some(cluster) = metadata["labels"].get("zookeeper.ensemble.dev/cluster") {
         let text =
             format!("the StatefulSet {name} already belongs to the ZooKeeperCluster {cluster}");
-        return Err(Failure::new(FAILED, text));
+        return Err(Failure::new(Exit::Failed, text));
     }
     if replicas == 0 {
         let text = format!("the StatefulSet {name} has no replicas; start the ensemble first");
-        return Err(Failure::new(FAILED, text));
+        return Err(Failure::new(Exit::Failed, text));
     }
     Ok(format!(
         "apiVersion: zookeeper.ensemble.dev/v1beta1

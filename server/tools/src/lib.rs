@@ -40,6 +40,7 @@ pub mod process;
 mod shell;
 pub mod state_dir;
 pub mod target;
+mod terminal;
 pub mod text;
 mod tool;
 mod top;

@@ -1,6 +1,6 @@
 //! Completions and man pages, generated from the definitions of the commands.
 
-use crate::process::{FAILED, Failure, print};
+use crate::process::{Exit, Failure, print};
 use clap::Command;
 use std::path::Path;
 
@@ -12,13 +12,13 @@ pub(crate) fn print_completions(
     clap_complete::generate(shell, &mut program, &name, &mut script);
     // clap_complete 4.6 spells a program's hyphen in two ways, so bash would complete no option.
     let (wrong, right) = (name.replace('-', "__subcmd__"), name.replace('-', "__"));
-    print(&String::from_utf8_lossy(&script).replace(&wrong, &right), FAILED)
+    print(&String::from_utf8_lossy(&script).replace(&wrong, &right))
 }
 
 pub(crate) fn write_man_pages(program: Command, dir: &Path) -> Result<(), Failure> {
-    std::fs::create_dir_all(dir)
-        .and_then(|()| clap_mangen::generate_to(program, dir))
-        .map_err(|error| Failure::new(FAILED, format!("can't write to {}: {error}", dir.display())))
+    std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(program, dir)).map_err(
+        |error| Failure::new(Exit::Failed, format!("can't write to {}: {error}", dir.display())),
+    )
 }
 
 /// The subcommands or options that may follow `before` and begin with `prefix`.

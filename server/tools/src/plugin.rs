@@ -3,7 +3,7 @@
 use crate::adopt::Adopt;
 use crate::doctor::NoDataDirectory;
 use crate::manuals::candidates;
-use crate::process::{FAILED, Failure, print};
+use crate::process::{Failure, print};
 use crate::shell::with_long_options;
 use crate::target::ClusterOptions;
 use crate::tool::Tool;
@@ -41,9 +41,9 @@ pub fn main() -> ExitCode {
             Plugin::Tool(tool) => tool.execute(Plugin::command),
         }
     };
-    result.unwrap_or_else(|Failure { exit_code, message }| {
+    result.unwrap_or_else(|Failure { exit, message }| {
         let _closed = writeln!(io::stderr(), "kubectl zk: {message}");
-        ExitCode::from(exit_code)
+        exit.into()
     })
 }
 
@@ -53,5 +53,5 @@ fn complete() -> Result<(), Failure> {
     let mut words: Vec<_> = words.iter().filter_map(|word| word.to_str()).collect();
     let last = words.pop().unwrap_or_default();
     let lines = candidates(Plugin::command(), &words, last).into_iter().map(|it| it + "\n");
-    print(&lines.collect::<String>(), FAILED)
+    print(&lines.collect::<String>())
 }

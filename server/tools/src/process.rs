@@ -1,25 +1,45 @@
 //! How a command runs and ends.
 
+use serde::Serialize;
 use std::fmt::Display;
 use std::io::{self, Write};
+use std::process::ExitCode;
 
-/// The exit code of a command that failed.
-pub const FAILED: u8 = 1;
-/// The exit code for an invalid configuration or command line.
-pub const USAGE: u8 = 2;
+/// The exit codes of all commands. 0 means that all is well.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum Exit {
+    /// The command failed, or a check found an error.
+    Failed = 1,
+    /// The command line or the configuration is invalid.
+    Usage = 2,
+    /// The result is incomplete, or a check has only warnings.
+    Partial = 3,
+    /// The cluster, node, moment or archive does not exist.
+    NotFound = 4,
+    /// A key or a password is wrong, or a permission is missing.
+    Denied = 5,
+    /// Kubernetes, the members or the storage can't be reached.
+    Unavailable = 6,
+}
 
-/// Why a tool failed. The program prints the message after its own name.
+impl From<Exit> for ExitCode {
+    fn from(exit: Exit) -> Self {
+        ExitCode::from(exit as u8)
+    }
+}
+
+/// Why a tool failed. The program prints it on standard error.
 #[derive(Debug)]
 pub struct Failure {
-    /// [`FAILED`] or [`USAGE`].
-    pub exit_code: u8,
+    /// The kind of the error.
+    pub exit: Exit,
     /// The error.
     pub message: String,
 }
 
 impl Failure {
-    pub(crate) fn new(exit_code: u8, error: impl Display) -> Self {
-        Failure { exit_code, message: error.to_string() }
+    pub(crate) fn new(exit: Exit, error: impl Display) -> Self {
+        Failure { exit, message: error.to_string() }
     }
 }
 
@@ -31,11 +51,21 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> io::Result<T> {
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(future))
 }
 
-/// Writes to standard output, or fails with `exit_code`. A closed pipe (`| head`) is no failure.
-pub(crate) fn print(text: &str, exit_code: u8) -> Result<(), Failure> {
+/// Runs a tool. A worker reads kubectl's output while the tool waits for a person or a full pipe.
+pub(crate) fn run<T, E: Into<Failure>>(
+    tool: impl Future<Output = Result<T, E>>,
+) -> Result<T, Failure> {
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let failed = |error| Failure::new(Exit::Failed, format!("can't start threads: {error}"));
+    runtime.map_err(failed)?.block_on(tool).map_err(Into::into)
+}
+
+/// Writes to standard output. A closed pipe (`| head`) is no failure.
+pub(crate) fn print(text: &str) -> Result<(), Failure> {
     match io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Failure::new(exit_code, format!("can't write to standard output: {error}")))
+            Err(Failure::new(Exit::Failed, format!("can't write to standard output: {error}")))
         }
         _ => Ok(()),
     }

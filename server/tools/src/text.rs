@@ -5,7 +5,7 @@ use zk_protocol::client::ErrorCode;
 
 /// The text as one word of a POSIX shell, for a person to copy.
 pub fn shell_quoted(text: &str) -> String {
-    if text.chars().all(|c| c.is_alphanumeric() || "/-_.".contains(c)) {
+    if !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "/-_.,:@".contains(c)) {
         return text.to_owned();
     }
     format!("'{}'", printable(text).replace('\'', r"'\''"))
@@ -44,6 +44,26 @@ pub fn format_bytes(bytes: u64) -> String {
     let value = bytes as f64 / 1024_u64.pow(power) as f64;
     let decimals = usize::from(power > 0);
     format!("{value:.decimals$} {}", UNITS[power as usize])
+}
+
+/// `1 node` or `2 nodes`.
+pub fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// Aligns the cells of each column, and escapes them. Returns one line for each row.
+pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
+    /// One long cell must not widen all rows.
+    const WIDTH_MAX: usize = 56;
+    let rows = Vec::from_iter(rows.iter().map(|row| row.each_ref().map(|cell| printable(cell))));
+    let widths: [usize; N] = std::array::from_fn(|column| {
+        rows.iter().map(|row| row[column].chars().count().min(WIDTH_MAX)).max().unwrap_or(0)
+    });
+    let line = |row: &[String; N]| {
+        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  "));
+        cells.collect::<String>().trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
 }
 
 /// The error of a request, with what it means and what to do.

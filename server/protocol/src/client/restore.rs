@@ -20,13 +20,15 @@ pub struct Expected {
     pub counter_max: i32,
 }
 
-/// Extends one operation.
+/// Extends one operation. Its access list is stored as it is, also if its scheme is turned off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RestoreOptions {
     /// The operation fails unless its node is still like this.
     pub expected: Option<Expected>,
     /// A create raises its parent's sequence counter to at least this, if it is positive.
     pub parent_counter: i32,
+    /// A setData or setACL raises its version to at least this, if it is positive.
+    pub version: i32,
 }
 
 impl RestoreOptions {
@@ -56,6 +58,7 @@ impl Record for RestoreOptions {
                 false => None,
             },
             parent_counter: input.int()?,
+            version: input.int()?,
         })
     }
 
@@ -68,5 +71,6 @@ impl Record for RestoreOptions {
             out.int(expected.counter_max);
         }
         out.int(self.parent_counter);
+        out.int(self.version);
     }
 }

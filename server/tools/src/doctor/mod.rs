@@ -16,8 +16,9 @@ mod report;
 pub use facts::{DirectoryFacts, Disk};
 
 use crate::arguments::{Output, Printing};
-use crate::process::{FAILED, Failure, USAGE, block_on, print};
+use crate::process::{Exit, Failure, block_on, print};
 use crate::target::{Location, TargetOptions};
+use crate::terminal::has_colour;
 use crate::text::printable_json;
 use clap::Args;
 use gather::GatherError;
@@ -27,8 +28,6 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// The exit code for warnings without errors.
-const WARNINGS: u8 = 3;
 /// Longer lines are hard to read.
 const COLUMNS_MAX: u16 = 100;
 
@@ -71,21 +70,21 @@ pub struct Doctor<L: Location, D: DataDirectory> {
 impl<L: Location, D: DataDirectory> Doctor<L, D> {
     pub(crate) fn execute(self) -> Result<ExitCode, Failure> {
         let output = self.printing.output;
-        let report = self.examine().map_err(|error| Failure::new(USAGE, error))?;
+        let report = self.examine().map_err(|error| Failure::new(Exit::Usage, error))?;
         let text = match output {
             Output::Json => printable_json(&serde_json::json!(report).to_string()) + "\n",
             Output::Text if io::stdout().is_terminal() => {
                 let columns = crossterm::terminal::size().map_or(COLUMNS_MAX, |size| size.0);
-                let has_colour = std::env::var_os("NO_COLOR").is_none();
-                report.text(columns.min(COLUMNS_MAX).into(), has_colour)
+
+                report.text(columns.min(COLUMNS_MAX).into(), has_colour())
             }
             Output::Text => report.text(usize::MAX, false),
         };
-        print(&text, USAGE)?;
+        print(&text)?;
         Ok(match report.findings.first().map(|finding| finding.severity) {
             None => ExitCode::SUCCESS,
-            Some(Severity::Error) => ExitCode::from(FAILED),
-            Some(Severity::Warning) => ExitCode::from(WARNINGS),
+            Some(Severity::Error) => Exit::Failed.into(),
+            Some(Severity::Warning) => Exit::Partial.into(),
         })
     }
 

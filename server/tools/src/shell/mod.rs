@@ -13,7 +13,7 @@ mod transfer;
 pub use syntax::with_long_options;
 
 use crate::arguments::Output;
-use crate::process::{FAILED, Failure, USAGE};
+use crate::process::{Exit, Failure};
 use crate::target::{ConnectString, Location, Target, TargetError, TargetOptions};
 use crate::text::{explain, printable};
 use clap::{Args, Parser};
@@ -92,11 +92,11 @@ impl ShellError {
         matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    fn exit_code(&self) -> u8 {
+    fn exit_code(&self) -> Exit {
         match self {
-            Self::Syntax(_) | Self::PrivateSyntax(_) | Self::Quote(_) => USAGE,
+            Self::Syntax(_) | Self::PrivateSyntax(_) | Self::Quote(_) => Exit::Usage,
             Self::Script(_, error) => error.exit_code(),
-            _ => FAILED,
+            _ => Exit::Failed,
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use super::{
     ADMIN_PORT, Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with,
+    option_words,
 };
 use crate::text::printable;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -78,7 +79,12 @@ impl Location for ClusterOptions {
     async fn resolve(self, timeout: Duration) -> Result<Target, TargetError> {
         let cluster = self.find(timeout).await?;
         let login = self.login(&cluster).await?;
-        Ok(Target::new(Route::Kubernetes(Arc::new(cluster)), login, timeout))
+        let KubectlOptions { context, kubeconfig, .. } = self.kubectl;
+        let selection = option_words([("--context", context), ("--kubeconfig", kubeconfig)]);
+        Ok(Target {
+            selection,
+            ..Target::new(Route::Kubernetes(Arc::new(cluster)), login, timeout)
+        })
     }
 }
 

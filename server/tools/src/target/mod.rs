@@ -15,7 +15,8 @@ pub use options::{AddressOptions, Location};
 pub(crate) use options::{ConnectString, TargetOptions};
 pub use tls::{ClientTls, Connection};
 
-use crate::text::printable;
+use crate::process::{Exit, Failure};
+use crate::text::{printable, shell_quoted};
 use kubernetes::Kubernetes;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -70,6 +71,33 @@ pub enum TargetError {
     NoSession(Vec<String>),
 }
 
+impl TargetError {
+    pub(crate) fn exit(&self) -> Exit {
+        match self {
+            Self::Tls(_)
+            | Self::NoPassword
+            | Self::PasswordFile(..)
+            | Self::PasswordNeedsTls(_) => Exit::Usage,
+            Self::NotSuperuser(_) | Self::NeedsSuperuser | Self::Page { status: 401 | 403, .. } => {
+                Exit::Denied
+            }
+            Self::Unreachable { source, .. }
+                if source.kind() == io::ErrorKind::PermissionDenied =>
+            {
+                Exit::Denied
+            }
+            Self::Unreachable { .. } | Self::NoSession(_) => Exit::Unavailable,
+            Self::Kubernetes(_) | Self::Page { .. } | Self::Stream(..) => Exit::Failed,
+        }
+    }
+}
+
+impl From<TargetError> for Failure {
+    fn from(error: TargetError) -> Self {
+        Failure::new(error.exit(), error)
+    }
+}
+
 /// A port of a host, or of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Endpoint {
@@ -101,6 +129,12 @@ fn login_with(credentials: Credentials, is_digest: bool) -> Login {
     }
 }
 
+/// The options that have a value, as the words of a command line.
+fn option_words<const N: usize>(options: [(&str, Option<String>); N]) -> Vec<String> {
+    let pairs = options.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
+    pairs.flatten().collect()
+}
+
 #[derive(Clone)]
 enum Route {
     Direct {
@@ -127,12 +161,34 @@ pub struct Target {
     /// Set if `login` has the password of this ensemble, which no other server may receive.
     dev: Option<DevEnsemble>,
     timeout: Duration,
+    /// The options that select this ensemble and login again.
+    selection: Vec<String>,
     known_members: Arc<Mutex<Option<KnownMembers>>>,
 }
 
 impl Target {
     fn new(route: Route, login: Option<Login>, timeout: Duration) -> Self {
-        Target { route, login, dev: None, timeout, known_members: Arc::default() }
+        Target {
+            route,
+            login,
+            dev: None,
+            timeout,
+            selection: Vec::new(),
+            known_members: Arc::default(),
+        }
+    }
+
+    /// A whole command line that runs a tool on this ensemble, for a person to paste into a shell.
+    pub(crate) fn command(&self, tool: &str, arguments: &[&str]) -> String {
+        let own_name = std::env::args_os().next().unwrap_or_default();
+        let own_name = own_name.to_string_lossy();
+        let mut words = match self.kubernetes() {
+            Some(cluster) => vec!["kubectl", "zk", tool, "-n", cluster.namespace(), cluster.name()],
+            None => vec![&own_name, tool],
+        };
+        words.extend(self.selection.iter().map(String::as_str));
+        words.extend(arguments);
+        Vec::from_iter(words.into_iter().map(shell_quoted)).join(" ")
     }
 
     /// `namespace/name` of the cluster, or the addresses of the AdminServers.

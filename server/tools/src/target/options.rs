@@ -3,7 +3,7 @@
 use super::ClientTls;
 use super::{
     ADMIN_PORT, CLIENT_PORT, DevEnsemble, Endpoint, MemberAddress, Route, SUPERUSER, Target,
-    TargetError, login_with,
+    TargetError, login_with, option_words,
 };
 use clap::{Args, value_parser};
 use std::io::{self, IsTerminal, Write};
@@ -78,13 +78,37 @@ pub struct AddressOptions<T: ClientTls> {
 
 impl<T: ClientTls + 'static> Location for AddressOptions<T> {
     async fn resolve(mut self, timeout: Duration) -> Result<Target, TargetError> {
+        let selection = self.selection();
         let dev = self.default_to_dev().filter(|_| self.user.is_none());
         let login = dev.as_ref().map(|dev| Login::Digest(format!("{SUPERUSER}:{}", dev.password)));
-        Ok(Target { dev, ..Target::new(self.route()?, self.login()?.or(login), timeout) })
+        Ok(Target {
+            dev,
+            selection,
+            ..Target::new(self.route()?, self.login()?.or(login), timeout)
+        })
     }
 }
 
 impl<T: ClientTls + 'static> AddressOptions<T> {
+    fn selection(&self) -> Vec<String> {
+        let file = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
+        let admins = self.admin.iter().map(|MemberAddress { name, endpoint }| {
+            format!("{}{name}", if endpoint.uses_tls { "https://" } else { "" })
+        });
+        let mut words = option_words([
+            ("--server", self.server.as_ref().map(|it| it.text.clone())),
+            ("--admin", admins.reduce(|all, next| format!("{all},{next}"))),
+            ("--cacert", file(&self.cacert)),
+            ("--cert", file(&self.cert)),
+            ("--key", file(&self.key)),
+            ("--user", self.user.clone()),
+            ("--password-file", file(&self.password_file)),
+        ]);
+        words.extend(self.tls.then(|| "--tls".to_owned()));
+        words.extend(self.digest.then(|| "--digest".to_owned()));
+        words
+    }
+
     /// Takes the addresses of a running `dev`, unless an option describes other servers.
     fn default_to_dev(&mut self) -> Option<DevEnsemble> {
         let has_tls = self.tls || self.cacert.is_some() || self.cert.is_some();
@@ -148,6 +172,8 @@ impl<T: ClientTls + 'static> AddressOptions<T> {
 /// `host[:port],...[/root]`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConnectString {
+    /// As it was given, without the root.
+    text: String,
     hosts: Vec<(String, Option<u16>)>,
     /// The node that the session sees as `/`; empty for the real root.
     pub(super) root: String,
@@ -155,13 +181,13 @@ pub(crate) struct ConnectString {
 
 impl ConnectString {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let (hosts, root) = text.split_at(text.find('/').unwrap_or(text.len()));
-        let hosts = hosts.split(',').map(host_and_port).collect::<Result<_, _>>()?;
+        let (text, root) = text.split_at(text.find('/').unwrap_or(text.len()));
+        let hosts = text.split(',').map(host_and_port).collect::<Result<_, _>>()?;
         let root = root.trim_end_matches('/').to_owned();
         if !root.is_empty() {
             paths::validate(&root).map_err(|error| error.to_string())?;
         }
-        Ok(ConnectString { hosts, root })
+        Ok(ConnectString { text: text.to_owned(), hosts, root })
     }
 
     pub(super) fn endpoints(&self, uses_tls: bool) -> Vec<Endpoint> {

@@ -7,7 +7,7 @@ mod tables;
 mod view;
 
 use crate::arguments::{Output, Printing};
-use crate::process::{FAILED, Failure, block_on};
+use crate::process::{Exit, Failure, block_on};
 use crate::target::{Location, Target, TargetError, TargetOptions};
 use crate::text::printable_json;
 use clap::{Args, value_parser};
@@ -59,9 +59,9 @@ enum TopError {
 
 impl<L: Location> Top<L> {
     pub(crate) fn execute(self) -> Result<(), Failure> {
-        match block_on(self.run()).map_err(|error| Failure::new(FAILED, error))? {
+        match block_on(self.run()).map_err(|error| Failure::new(Exit::Failed, error))? {
             Err(TopError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            result => result.map_err(|error| Failure::new(FAILED, error)),
+            result => result.map_err(|error| Failure::new(Exit::Failed, error)),
         }
     }
 

@@ -224,7 +224,7 @@ fn unchanged(now: &Node) -> Expected {
 }
 
 fn expect(expected: Expected) -> RestoreOptions {
-    RestoreOptions { expected: Some(expected), parent_counter: 0 }
+    RestoreOptions { expected: Some(expected), parent_counter: 0, version: 0 }
 }
 
 fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
@@ -271,5 +271,5 @@ fn create(path: String, node: &Node, parent_counter: i32) -> (WriteOp, RestoreOp
         }
         _ => WriteOp::Create(OpCode::CREATE, request(CreateMode::Persistent)),
     };
-    (op, RestoreOptions { expected: None, parent_counter })
+    (op, RestoreOptions { expected: None, parent_counter, version: 0 })
 }

@@ -10,7 +10,7 @@ mod restore;
 pub(crate) use history::HistoryCommand;
 pub(crate) use restore::RestoreCommand;
 
-use crate::process::{FAILED, Failure};
+use crate::process::{Exit, Failure};
 use crate::target::{Location, MemberAddress, Target, TargetError, TargetOptions};
 use crate::text::{explain, printable, shell_quoted};
 use futures::future::join_all;
@@ -78,7 +78,7 @@ fn execute(tool: impl Future<Output = Outcome>) -> Result<(), Failure> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(1).enable_all().build();
     let result = runtime.map_err(UndoError::Io).and_then(|it| it.block_on(tool));
-    result.map_err(|error| Failure::new(FAILED, error))
+    result.map_err(|error| Failure::new(Exit::Failed, error))
 }
 
 fn parse_path(text: &str) -> Result<String, String> {

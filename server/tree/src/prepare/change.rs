@@ -5,6 +5,7 @@ use super::small_writes::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use std::borrow::Cow;
 use zk_protocol::client::borrowed::SetData;
+use zk_protocol::client::restore::RestoreOptions;
 use zk_protocol::client::watches::read_path;
 use zk_protocol::client::{AclBytes, ErrorCode, Perms};
 use zk_protocol::ephemeral::EphemeralKind;
@@ -26,6 +27,11 @@ fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
         -1 => 0,
         next => next,
     })
+}
+
+/// Java, too, stores any version that a transaction has. Source: `DataTree.java` setData, setACL.
+fn raise(version: i32, options: Option<&RestoreOptions>) -> i32 {
+    options.filter(|it| it.version > 0).map_or(version, |it| it.version.max(version))
 }
 
 /// The parent of a node that may be deleted. Source: getParentPathAndValidate, `DataTree.java`
@@ -116,11 +122,15 @@ impl<'r> PrepareContext<'_, 'r> {
     pub(super) fn set_data_request(&mut self) -> Prepared<'r> {
         let mut input = Reader::new(&self.request.body);
         let request = SetData::read(&mut input).map_err(marshalling_error)?;
-        self.set_data(request)
+        self.set_data(request, None)
     }
 
     #[inline(always)]
-    pub(super) fn set_data(&mut self, request: SetData<'r>) -> Prepared<'r> {
+    pub(super) fn set_data(
+        &mut self,
+        request: SetData<'r>,
+        options: Option<&RestoreOptions>,
+    ) -> Prepared<'r> {
         self.check_session()?;
         let SetData { path, data, version } = request;
         validate_path(&path)?;
@@ -133,7 +143,7 @@ impl<'r> PrepareContext<'_, 'r> {
         }
         let bytes = to_i64(length) - to_i64(node.data_length);
         self.check_quota(&path, 0, bytes)?;
-        let version = next_version(node.stat().version, version)?;
+        let version = raise(next_version(node.stat().version, version)?, options);
         self.charge(&path, || Usage { nodes: 0, bytes })?;
         node.set_data(&path, data, version, self.zxid, self.now);
         self.push(&path, node);
@@ -148,12 +158,13 @@ impl<'r> PrepareContext<'_, 'r> {
         let version = input.int().map_err(marshalling_error)?;
         self.check_session()?;
         validate_path(&path)?;
-        self.check_list(acl.identities())?;
+        let options = self.restore_options(input.rest())?;
+        self.check_list(&acl, options.first())?;
         let mut node = self.state_for(&path, Access::ReadWrite)?;
         self.check_acl(&node, Perms::ADMIN)?;
-        self.check_expected(&path, self.restore_options(input.rest())?.first())?;
+        self.check_expected(&path, options.first())?;
         let acl = self.fix_up(&acl)?;
-        let version = next_version(node.stat().aversion, version)?;
+        let version = raise(next_version(node.stat().aversion, version)?, options.first());
         if let Some(budget) = self.small_writes {
             budget.spend(&path, 0, &acl)?;
         }

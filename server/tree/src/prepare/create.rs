@@ -7,6 +7,7 @@ use crate::database::{StatPersisted, is_reserved};
 use std::borrow::Cow;
 use zk_protocol::client::borrowed::Create;
 use zk_protocol::client::create::CreateMode;
+use zk_protocol::client::restore::RestoreOptions;
 use zk_protocol::client::{ErrorCode, OpCode, Perms};
 use zk_protocol::ephemeral::{CONTAINER_OWNER, EphemeralKind, ttl_owner};
 use zk_protocol::ids::SessionId;
@@ -19,10 +20,10 @@ impl<'r> PrepareContext<'_, 'r> {
     pub(super) fn create_request(&mut self, op: OpCode) -> Prepared<'r> {
         let mut input = Reader::new(&self.request.body);
         let request = Create::read(op, &mut input).map_err(marshalling_error)?;
-        self.create(op, request, 0)
+        self.create(op, request, None)
     }
 
-    /// Only a multi has a positive `counter_min`, which raises the parent's counter: Java, too, stores
+    /// Only a multi has `options`, which can raise the parent's counter: Java, too, stores
     /// any higher one that a transaction has. Source: `DataTree.java` createNode.
     ///
     /// The order of the checks is Java's, so that clients get the same error where several apply.
@@ -30,7 +31,7 @@ impl<'r> PrepareContext<'_, 'r> {
         &mut self,
         op: OpCode,
         request: Create<'r>,
-        counter_min: i32,
+        options: Option<&RestoreOptions>,
     ) -> Prepared<'r> {
         let Create { mut path, data, acl, flags, ttl_ms } = request;
         let mode = CreateMode::from_flags(flags).ok_or(ErrorCode::BAD_ARGUMENTS)?;
@@ -40,7 +41,7 @@ impl<'r> PrepareContext<'_, 'r> {
         }
         let (parent_path, _) =
             paths::split(&path).filter(|_| !path.contains('\0')).ok_or(ErrorCode::BAD_ARGUMENTS)?;
-        self.check_list(acl.identities())?;
+        self.check_list(&acl, options)?;
         let mut parent = self.state_for(parent_path, Access::ReadWrite)?;
         self.check_acl(&parent, Perms::CREATE)?;
         let acl = self.fix_up(&acl)?;
@@ -50,6 +51,7 @@ impl<'r> PrepareContext<'_, 'r> {
             path = format!("{path}{counter:010}").into();
         }
         let parent_path = &path[..parent_length];
+        let counter_min = options.map_or(0, |options| options.parent_counter);
         let parent_cversion =
             if counter_min > counter.max(0) { counter_min } else { counter.wrapping_add(1) };
         paths::validate(&path).map_err(|_| ErrorCode::BAD_ARGUMENTS)?;

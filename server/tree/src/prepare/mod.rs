@@ -358,11 +358,16 @@ impl<'r> PrepareContext<'_, 'r> {
     }
 
     /// Refuses an invalid list. As in Java, this comes before the permission check.
-    fn check_list<S: AsRef<str>>(
+    fn check_list(
         &self,
-        list: impl IntoIterator<Item = (S, S)>,
+        list: &AclBytes<'_>,
+        options: Option<&RestoreOptions>,
     ) -> Result<(), ErrorCode> {
-        if acl::is_valid(list, &self.request.auth, self.settings.schemes) {
+        // A restored list was valid once. Its node would still have it, had it not been deleted.
+        let is_restored = options.is_some() && list.identities().next().is_some();
+        if is_restored
+            || acl::is_valid(list.identities(), &self.request.auth, self.settings.schemes)
+        {
             Ok(())
         } else {
             Err(ErrorCode::INVALID_ACL)

@@ -63,16 +63,15 @@ impl<'r> PrepareContext<'_, 'r> {
         part: Operation<'r>,
         options: Option<&RestoreOptions>,
     ) -> Prepared<'r> {
-        let counter_min = options.map_or(0, |options| options.parent_counter);
         match part {
-            Operation::Create(op, request) => self.create(op, request, counter_min),
+            Operation::Create(op, request) => self.create(op, request, options),
             Operation::Delete(path, version) => {
                 self.check_expected(&path, options)?;
                 self.delete(path, version)
             }
             Operation::SetData(request) => {
                 self.check_expected(&request.path, options)?;
-                self.set_data(request)
+                self.set_data(request, options)
             }
             Operation::Check(path, version) => self.check(path, version),
         }
