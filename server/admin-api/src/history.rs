@@ -1,5 +1,5 @@
-//! What a member streams to the tools `history` and `restore`. Each item is a jute buffer. An empty
-//! buffer only shows that the member is still working.
+//! What a member streams to the tools `history`, `restore` and `get`. Each item is a jute buffer. An
+//! empty buffer only shows that the member is still working.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,21 @@ use zk_protocol::moment::Position;
 use zk_protocol::txn::TxnEntry;
 
 /// The content type of the stream. It changes with the format.
-pub const ITEMS_TYPE: &str = "application/vnd.zookeeper.history.v1";
+pub const ITEMS_TYPE: &str = "application/vnd.zookeeper.history.v2";
+
+/// The nodes that a stream is about. The fields are parameters of its URL.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Selection {
+    /// The node.
+    pub path: String,
+    /// Also the nodes below it.
+    pub recursive: bool,
+    /// Also its ancestors, [`Item::Counter`] and [`Item::Closed`].
+    pub restore: bool,
+    /// Leaves out the data of changes.
+    pub brief: bool,
+}
 
 /// The state of a node.
 #[derive(Clone, Debug)]
@@ -35,7 +49,7 @@ pub struct Node {
 /// An item of the stream.
 #[derive(Debug)]
 pub enum Item {
-    /// The nodes of this snapshot follow. All earlier items are void: their snapshot was unusable.
+    /// A snapshot that can be read.
     Snapshot(Position),
     /// A node and its path.
     Node(String, Node),
@@ -43,10 +57,14 @@ pub enum Item {
     Change(TxnEntry<'static>),
     /// A node's sequence counter after a create that is not sent.
     Counter(String, i32),
-    /// The last transaction up to the requested moment, and the one after it, or 0.
-    Reached(Position, Zxid),
-    /// Why the counters after the moment are incomplete.
-    Incomplete(String),
+    /// A session has ended.
+    Closed(SessionId),
+    /// All items up to this transaction have been sent.
+    Reached(Position),
+    /// The first transaction after the requested moment.
+    Next(Position),
+    /// The last transaction of which the snapshot may have parts.
+    Fuzzy(Zxid),
     /// The nodes of the current tree follow. With its zxid and `jute.maxbuffer`.
     Current(Zxid, i64),
     /// A line of the session journal: a [`JournalEntry`] as JSON.
@@ -70,6 +88,9 @@ pub struct JournalEntry {
     pub address: String,
     /// The client's identities, without secrets.
     pub identities: Vec<String>,
+    /// The person that the holder of these identities has declared, as one printable word.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub person: Option<String>,
 }
 
 fn unknown<T>(what: &'static str, tag: u8) -> Result<T, JuteError> {
@@ -84,12 +105,14 @@ impl Record for Item {
             1 => Item::Node(input.string()?, Node::read(input)?),
             2 => Item::Change(TxnEntry::read(input)?),
             3 => Item::Counter(input.string()?, input.int()?),
-            4 => Item::Reached(Position::read(input)?, Zxid(input.long()?)),
-            5 => Item::Incomplete(input.string()?),
+            4 => Item::Reached(Position::read(input)?),
+            5 => Item::Next(Position::read(input)?),
             6 => Item::Current(Zxid(input.long()?), input.long()?),
             7 => Item::Session(input.string()?),
             8 => Item::Progress(input.string()?, input.int()?),
             9 => Item::End(input.string_or_null()?),
+            10 => Item::Closed(SessionId(input.long()?)),
+            11 => Item::Fuzzy(Zxid(input.long()?)),
             tag => return unknown("an item's type", tag),
         })
     }
@@ -114,14 +137,13 @@ impl Record for Item {
                 out.string(path);
                 out.int(*counter);
             }
-            Item::Reached(position, next) => {
+            Item::Reached(position) => {
                 out.byte(4);
                 position.write(out);
-                out.long(next.0);
             }
-            Item::Incomplete(reason) => {
+            Item::Next(position) => {
                 out.byte(5);
-                out.string(reason);
+                position.write(out);
             }
             Item::Current(zxid, bytes_max) => {
                 out.byte(6);
@@ -140,6 +162,14 @@ impl Record for Item {
             Item::End(error) => {
                 out.byte(9);
                 out.string_or_null(error.as_deref());
+            }
+            Item::Closed(session) => {
+                out.byte(10);
+                out.long(session.0);
+            }
+            Item::Fuzzy(zxid) => {
+                out.byte(11);
+                out.long(zxid.0);
             }
         }
     }

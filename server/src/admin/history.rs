@@ -19,11 +19,11 @@ use std::{fs, io};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 use zk_admin_api::commands::HasSession;
-use zk_admin_api::history::{ITEMS_TYPE, Item, JournalEntry};
+use zk_admin_api::history::{ITEMS_TYPE, Item, JournalEntry, Selection};
 use zk_archive::Archive;
 use zk_frontend::{Frontend, Serving};
 use zk_os::low_priority;
-use zk_protocol::ids::{SessionId, WallMs};
+use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_protocol::jute::{Record, Writer};
 use zk_protocol::moment::Moment;
 use zk_protocol::paths;
@@ -33,8 +33,10 @@ use zk_tree::Database;
 const PIECE_BYTES: usize = 64 << 10;
 const PIECES_MAX: usize = 4;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
-/// How long to wait for a transaction that another member has applied.
+/// How long to wait for an election, and for a transaction that another member has applied.
 const LAG_MAX: Duration = Duration::from_secs(10);
+/// A member applies what a quorum has stored, so its own log can be behind its tree for this long.
+const LOG_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// The error's text is for the tool's user.
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
@@ -119,18 +121,29 @@ impl Sink for BodySink {
     }
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
+/// The tool joins the parts that several members and the archive have.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Part {
+    /// The list of snapshots.
+    Snapshots,
+    /// The nodes of the snapshot `zxid`.
+    Snapshot,
+    /// The transactions after `zxid`, up to `until`.
+    Log,
+    /// The current nodes.
+    Tree,
+}
+
+#[derive(Deserialize)]
 struct HistoryQuery {
-    path: String,
-    recursive: bool,
-    since: Option<String>,
-    until: String,
-    /// A zxid that the history must include.
-    seen: i64,
+    part: Part,
+    #[serde(default)]
+    zxid: Zxid,
+    until: Option<String>,
+    /// A zxid that the member must have applied.
+    seen: Zxid,
     archive: bool,
-    /// Also send the ancestors, the later sequence counters and the current nodes.
-    restore: bool,
 }
 
 pub(super) fn read_history(
@@ -140,37 +153,43 @@ pub(super) fn read_history(
     sink: &dyn Sink,
 ) -> Outcome {
     let Query(query) = Query::<HistoryQuery>::try_from_uri(uri)?;
-    paths::validate(&query.path)?;
+    let Query(selection) = Query::<Selection>::try_from_uri(uri)?;
+    paths::validate(&selection.path)?;
     let deadline = Instant::now() + LAG_MAX;
-    while require_quorum(context).is_ok() && context.frontend.replica.applied().0 < query.seen {
+    while let Err(error) = require_applied(context, query.seen) {
         if Instant::now() > deadline {
-            return Err("the member is behind the others".into());
+            return Err(error);
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    require_quorum(context)?;
-    let end = context.frontend.replica.applied();
     let maintenance = context.maintenance.as_ref().ok_or("the server has no disk")?;
-    let archive = query.archive.then(|| open_archive(context)).transpose()?;
-    let extended_types = read_database(context, runtime, |it| it.tree.extended_types())?;
-    let reader = SubtreeReader {
-        disk: &maintenance.history(end),
-        archive: archive.as_ref().map(|archive| archive as &dyn Source),
-        end,
-        extended_types,
-        root: &query.path,
-        is_recursive: query.recursive,
-        is_restore: query.restore,
-        until: Moment::parse(&query.until, zk_os::now())?,
-        sink,
+    let source: &dyn Source = match query.archive {
+        true => &open_archive(context)?,
+        false => &maintenance.history(context.frontend.replica.applied()),
     };
-    reader.send_past(query.since.map(|since| Moment::parse(&since, zk_os::now())).transpose()?)?;
-    if query.restore {
-        let tree = read_database(context, runtime, Database::freeze)?;
-        require_quorum(context)?;
-        let bytes_max = context.frontend.config.client.jute_buffer_bytes_max.try_into()?;
-        sink.send(&Item::Current(tree.last_processed(), bytes_max));
-        reader.send_tree(&tree)?;
+    let reader = SubtreeReader { selection, sink };
+    match query.part {
+        Part::Snapshots => {
+            source.snapshots()?.iter().for_each(|it| sink.send(&Item::Snapshot(it.position())))
+        }
+        Part::Snapshot => {
+            let snapshot = source.snapshots()?.into_iter().find(|it| it.zxid == query.zxid);
+            let snapshot = snapshot.ok_or("the snapshot was deleted meanwhile")?;
+            let extended_types = read_database(context, runtime, |it| it.tree.extended_types())?;
+            reader.send_snapshot(source, &snapshot, extended_types)?;
+        }
+        Part::Log => {
+            let until = Moment::parse(query.until.as_deref().unwrap_or("latest"), zk_os::now())?;
+            let patience = if query.archive { Duration::ZERO } else { LOG_DELAY_MAX };
+            reader.send_log(source, query.zxid, until, patience)?;
+        }
+        Part::Tree => {
+            let tree = read_database(context, runtime, Database::freeze)?;
+            require_applied(context, query.seen)?;
+            let bytes_max = context.frontend.config.client.jute_buffer_bytes_max.try_into()?;
+            sink.send(&Item::Current(tree.last_processed(), bytes_max));
+            reader.send_tree(&tree)?;
+        }
     }
     Ok(())
 }
@@ -192,9 +211,12 @@ fn open_archive(context: &AdminContext) -> Outcome<Archive> {
 }
 
 /// Without a quorum, a member does not know which of its transactions are committed.
-fn require_quorum(context: &AdminContext) -> Outcome {
+fn require_applied(context: &AdminContext, zxid: Zxid) -> Outcome {
     match context.frontend.serving() {
         None | Some(Serving::ReadOnly) => Err("the member is not part of a quorum".into()),
+        Some(_) if context.frontend.replica.applied() < zxid => {
+            Err("the member is behind the others".into())
+        }
         Some(_) => Ok(()),
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::collections::HashMap;
 use std::io::{self, Read};
 use std::time::{Duration, Instant};
-use zk_admin_api::history::{Item, Node};
+use zk_admin_api::history::{Item, Node, Selection};
 use zk_os::now;
 use zk_protocol::client::{Acl, OpCode};
 use zk_protocol::ephemeral::EphemeralKind;
@@ -14,11 +14,9 @@ use zk_protocol::moment::{Moment, Position};
 use zk_protocol::paths::{is_same_or_below, parent};
 use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
 use zk_storage::snapshot::scan_parts;
-use zk_storage::timeline::{HistoryError, Snapshot, Source, Transaction};
+use zk_storage::timeline::{HistoryError, Snapshot, Source};
 use zk_tree::{FrozenDatabase, NodeRef, OPEN_UNSAFE_ID, SnapshotPart, StatPersisted, open_unsafe};
 
-/// A member applies what a quorum has stored, so its own log can be behind its tree for this long.
-const LOG_DELAY_MAX: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Receives the selected items.
@@ -35,91 +33,31 @@ pub(crate) enum SubtreeError {
     History(#[from] HistoryError),
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("the history begins only at {0}")]
-    TooEarly(Position),
-    #[error("the history ends with transaction {0}")]
-    TooLate(Zxid),
-    #[error("there is no snapshot")]
-    NoSnapshot,
-    #[error("the snapshot has parts of transactions up to {0}; choose a later moment")]
-    Fuzzy(Zxid),
 }
 
 type Outcome<T = ()> = Result<T, SubtreeError>;
 
 pub(crate) struct SubtreeReader<'a> {
-    pub(crate) disk: &'a dyn Source,
-    /// Is read first. The disk has the transactions that are not archived yet.
-    pub(crate) archive: Option<&'a dyn Source>,
-    /// The last committed transaction.
-    pub(crate) end: Zxid,
-    pub(crate) extended_types: bool,
-    pub(crate) root: &'a str,
-    pub(crate) is_recursive: bool,
-    /// A restore also needs the root's ancestors, and the sequence counters up to `end`.
-    pub(crate) is_restore: bool,
-    pub(crate) until: Moment,
+    pub(crate) selection: Selection,
     pub(crate) sink: &'a dyn Sink,
 }
 
 impl SubtreeReader<'_> {
-    /// Starts with the newest usable snapshot up to `since`, or without it with the oldest.
-    pub(crate) fn send_past(&self, since: Option<Moment>) -> Outcome {
-        if matches!(self.until, Moment::Zxid(zxid) if zxid > self.end && zxid.counter() > 0) {
-            return Err(SubtreeError::TooLate(self.end));
-        }
-        let source = self.archive.unwrap_or(self.disk);
-        let mut bases = source.snapshots()?;
-        let oldest = bases.first().ok_or(SubtreeError::NoSnapshot)?;
-        let mut failure = SubtreeError::TooEarly(oldest.position());
-        bases.retain(|base| self.until.includes(base.position()));
-        if let Some(since) = since {
-            bases.retain(|base| since.includes(base.position()));
-            bases.reverse();
-            // A file's time is not from the leader's clock, so a snapshot may be later than it seems.
-            // Prefer one whose next transaction shows that it is not.
-            let is_proven = |base: &Snapshot| {
-                let next = source.transactions(base.zxid).ok().and_then(|mut all| all.next()?.ok());
-                next.is_some_and(|next| since.includes(next.position()))
-            };
-            if matches!(since, Moment::Time(_)) && self.archive.is_none() {
-                let unproven = bases.iter().position(is_proven).unwrap_or(0);
-                bases.rotate_left(unproven);
-            }
-        }
-        let mut gap_after = None;
-        for base in bases {
-            if Some(base.zxid) <= gap_after {
-                continue;
-            }
-            let mut last = base.position();
-            let sent = self.send_snapshot(source, &base).and_then(|fuzzy_until| {
-                let sent = self.send_changes(&mut last, fuzzy_until);
-                if let Err(SubtreeError::History(_)) = sent {
-                    gap_after = Some(last.zxid);
-                }
-                sent
-            });
-            match sent {
-                Ok(()) => return Ok(()),
-                Err(error) => failure = error,
-            }
-            self.sink.report("trying another snapshot", 0.0)?;
-        }
-        Err(failure)
-    }
-
     /// `/zookeeper` is never selected: it has the secret of the sessions' passwords.
     fn selects(&self, path: &str) -> bool {
-        let is_wanted = path == self.root
-            || (self.is_recursive && is_same_or_below(path, self.root))
-            || (self.is_restore && is_same_or_below(self.root, path));
+        let Selection { path: root, recursive, restore, .. } = &self.selection;
+        let is_wanted = path == root
+            || (*recursive && is_same_or_below(path, root))
+            || (*restore && is_same_or_below(root, path));
         is_wanted && !is_same_or_below(path, "/zookeeper")
     }
 
-    /// Returns the last transaction of which the snapshot may have parts.
-    fn send_snapshot(&self, source: &dyn Source, base: &Snapshot) -> Outcome<Zxid> {
-        self.sink.send(&Item::Snapshot(base.position()));
+    pub(crate) fn send_snapshot(
+        &self,
+        source: &dyn Source,
+        base: &Snapshot,
+        extended_types: bool,
+    ) -> Outcome {
         let input = ReportingReader {
             input: source.open_snapshot(base)?,
             sink: self.sink,
@@ -133,115 +71,109 @@ impl SubtreeReader<'_> {
                 let path = text(if path.is_empty() { b"/" } else { path });
                 if self.selects(&path) {
                     let acl = lists.get(&acl).map(Vec::as_slice).unwrap_or_default();
-                    let kind = EphemeralKind::of(stat.ephemeral_owner, self.extended_types);
+                    let kind = EphemeralKind::of(stat.ephemeral_owner, extended_types);
                     self.sink.send(&Item::Node(path.into(), node_item(data, acl, kind, stat)));
                 }
             }
         });
         let checked = checked.map_err(|problem| HistoryError::damaged(&base.name, problem))?;
-        Ok(checked.fuzzy_until)
-    }
-
-    fn send_changes(&self, last: &mut Position, fuzzy_until: Zxid) -> Outcome {
-        let (mut reached, mut next) = (*last, None);
-        let (start_ms, end_ms) = (last.time.0 as f64, now().0 as f64);
-        let read = self.read_logs(last, |transaction| {
-            let part_done = (transaction.time.0 as f64 - start_ms) / (end_ms - start_ms);
-            self.sink.report("reading transactions", part_done)?;
-            if next.is_none() && self.until.includes(transaction.position()) {
-                reached = transaction.position();
-            } else {
-                next.get_or_insert(transaction.zxid);
-            }
-            let TxnEntry { header, txn, .. } = transaction.decode()?;
-            self.send_parts(header, txn, next.is_none());
-            Ok(next.is_none() || (self.is_restore && reached.zxid >= fuzzy_until))
-        });
-        match read {
-            Err(SubtreeError::History(error))
-                if next.is_some() || self.until == Moment::Zxid(reached.zxid) =>
-            {
-                self.sink.send(&Item::Incomplete(error.to_string()));
-            }
-            read => read?,
-        }
-        if reached.zxid < fuzzy_until {
-            return Err(SubtreeError::Fuzzy(fuzzy_until));
-        }
-        self.sink.send(&Item::Reached(reached, next.unwrap_or_default()));
+        self.sink.send(&Item::Fuzzy(checked.fuzzy_until));
         Ok(())
     }
 
-    /// Visits the transactions after `last`, and advances it, until `visit` returns false.
-    fn read_logs(
+    /// Waits up to `patience` for a log that ends too early.
+    pub(crate) fn send_log(
         &self,
-        last: &mut Position,
-        mut visit: impl FnMut(&Transaction) -> Outcome<bool>,
+        source: &dyn Source,
+        mut after: Zxid,
+        until: Moment,
+        patience: Duration,
     ) -> Outcome {
-        let mut read = |source: &dyn Source, last: &mut Position| -> Outcome<bool> {
-            for transaction in source.transactions(last.zxid)? {
-                let transaction = transaction?;
-                if !visit(&transaction)? {
-                    return Ok(false);
-                }
-                *last = transaction.position();
-            }
-            Ok(true)
-        };
-        let deadline = Instant::now() + LOG_DELAY_MAX;
-        if let Some(archive) = self.archive
-            && !read(archive, last)?
-        {
-            return Ok(());
-        }
+        let deadline = Instant::now() + patience;
         loop {
-            match read(self.disk, last) {
+            let mut last = None;
+            let sent = self.send_transactions(source, after, until, &mut last);
+            if let Some(last) = last {
+                self.sink.send(&Item::Reached(last));
+                after = last.zxid;
+            }
+            match sent {
                 // A real gap ends with a snapshot.
                 Err(SubtreeError::History(error))
                     if error.is_loss()
                         && Instant::now() < deadline
-                        && self.disk.snapshots()?.iter().all(|it| it.zxid <= last.zxid) => {}
-                result => return result.map(drop),
+                        && source.snapshots()?.iter().all(|it| it.zxid <= after) => {}
+                sent => return sent,
             }
             self.sink.report("waiting for the log", 0.0)?;
             std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Of a transaction that is not included, sends only the counters.
-    fn send_parts(&self, header: TxnHeader, txn: Txn, is_included: bool) {
+    fn send_transactions(
+        &self,
+        source: &dyn Source,
+        after: Zxid,
+        until: Moment,
+        last: &mut Option<Position>,
+    ) -> Outcome {
+        let (mut start_ms, end_ms, mut items) = (None, now().0 as f64, Vec::new());
+        for transaction in source.transactions(after)? {
+            let transaction = transaction?;
+            let (position, time_ms) = (transaction.position(), transaction.time.0 as f64);
+            if !until.includes(position) {
+                self.sink.send(&Item::Next(position));
+                break;
+            }
+            let start_ms = *start_ms.get_or_insert(time_ms);
+            self.sink.report("reading transactions", (time_ms - start_ms) / (end_ms - start_ms))?;
+            let TxnEntry { header, txn, .. } = transaction.decode()?;
+            self.select_parts(header, txn, &mut items);
+            if !items.is_empty() {
+                items.drain(..).chain([Item::Reached(position)]).for_each(|it| self.sink.send(&it));
+            }
+            *last = Some(position);
+        }
+        Ok(())
+    }
+
+    fn select_parts(&self, mut header: TxnHeader, txn: Txn, items: &mut Vec<Item>) {
         match txn {
             Txn::Multi { txns } if txns.iter().all(|(op, _)| *op != OpCode::ERROR) => {
                 for (op, txn) in txns {
-                    self.send_parts(TxnHeader { op, ..header }, txn, is_included);
+                    self.select_parts(TxnHeader { op, ..header }, txn, items);
                 }
             }
             Txn::CloseSession { paths_to_delete } => {
                 for path in paths_to_delete.into_iter().flatten() {
-                    self.send_parts(header, Txn::Delete { path: path.into() }, is_included);
+                    self.select_parts(header, Txn::Delete { path: path.into() }, items);
                 }
+                items.extend(self.selection.restore.then_some(Item::Closed(header.client_id)));
             }
             Txn::Check { .. } => {}
-            txn if is_included && txn.path().is_some_and(|path| self.selects(path)) => {
-                let op = match txn {
-                    Txn::Delete { .. } => OpCode::DELETE,
-                    _ => header.op,
-                };
-                let (header, digest) = (TxnHeader { op, ..header }, None);
-                self.sink.send(&Item::Change(TxnEntry { header, txn: txn.into_owned(), digest }));
+            mut txn if txn.path().is_some_and(|path| self.selects(path)) => {
+                match &mut txn {
+                    Txn::Delete { .. } => header.op = OpCode::DELETE,
+                    Txn::Create { data, .. } | Txn::SetData { data, .. }
+                        if self.selection.brief =>
+                    {
+                        *data = None
+                    }
+                    _ => {}
+                }
+                items.push(Item::Change(TxnEntry { header, txn: txn.into_owned(), digest: None }));
             }
             txn => {
-                if self.is_restore
+                if self.selection.restore
                     && let Some((path, cversion)) = txn.created()
                     && self.selects(parent(path))
                 {
-                    self.sink.send(&Item::Counter(parent(path).to_owned(), cversion));
+                    items.push(Item::Counter(parent(path).to_owned(), cversion));
                 }
             }
         }
     }
 
-    /// Sends the subtree and its ancestors.
     pub(crate) fn send_tree(&self, tree: &FrozenDatabase) -> io::Result<()> {
         let send = |node: &NodeRef<'_>| {
             let path = node.path();
@@ -251,17 +183,17 @@ impl SubtreeReader<'_> {
             }
         };
         let mut top = tree.root();
-        for name in self.root.split_terminator('/').skip(1) {
+        for name in self.selection.path.split_terminator('/').skip(1) {
             send(&top);
             match top.children().find(|child| child.name() == name) {
                 Some(child) => top = child,
                 None => return Ok(()),
             }
         }
-        let total = top.subtree().count() as f64;
-        top.subtree().enumerate().try_for_each(|(done, node)| {
+        let total = if self.selection.recursive { top.subtree().count() } else { 1 };
+        top.subtree().take(total).enumerate().try_for_each(|(done, node)| {
             send(&node);
-            self.sink.report("reading the current nodes", done as f64 / total)
+            self.sink.report("reading the current nodes", done as f64 / total as f64)
         })
     }
 }

@@ -309,8 +309,8 @@ fn introduction(
      {program} shell{options} create /hello world
 2. Delete it, see who did that, and undo it with the ZXID that `history` prints:
      {program} shell{options} delete /hello
-     {program} history{options} --recursive /hello
-     {program} restore{options} --path /hello --before ZXID
+     {program} history{options} /hello
+     {program} restore{options} /hello --before ZXID
 3. Stop the leader, and see another member take over:
      kill {leader_pid}
      {program} top{options}

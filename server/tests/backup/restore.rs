@@ -143,7 +143,7 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
         assert_restored(&new, &workload, index);
         assert_eq!(read_members(&new.members[0]), "");
     }
-    // Transactions can't set versions.
+    // Each restore raises the versions for the next one.
     let content =
         |tree: Tree| Vec::from_iter(tree.into_iter().map(|(path, it)| (path, it.data, it.reader)));
     let member = &old.members[0];
@@ -151,10 +151,7 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
         format!("--server {} --admin 127.0.0.1:{} --user super", member.client, member.admin_port);
     for index in indexes {
         let at = moment(index);
-        succeeds(
-            old.dir(),
-            &format!("restore {target} --timeout 60 --path {ROOT} --at {at} --yes"),
-        );
+        succeeds(old.dir(), &format!("restore {target} --timeout 60 {ROOT} --at {at} --yes"));
         assert_eq!(
             content(read_tree(member, 0)),
             content(workload.restored(index)),

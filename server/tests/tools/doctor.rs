@@ -144,7 +144,7 @@ fn the_tools_work_on_a_shared_ensemble_and_words_that_list_its_paths_are_found()
     for (name, line) in [
         ("shell", "--user=super create /zookeeper/config/tenants"),
         ("shell", "--user=super ls -R /"),
-        ("history", "--user=super / -R"),
+        ("history", "--user=super /"),
         ("shell", "get /zookeeper/config"),
         ("top", "--once"),
     ] {

@@ -172,8 +172,8 @@ fn history_and_restore_work_while_a_pod_is_down() {
     zk("shell", "create /a x");
     zk("shell", "--user=alice delete /a");
     assert!(zk("history", "/a").contains("sasl:alice@127.0.0.1"));
-    let history = zk("history", "demo /a --recursive");
-    let (_, options) = history.split_once("run restore with").unwrap();
-    zk("restore", &format!("demo --yes {options}"));
+    let history = zk("history", "demo /a");
+    let (_, options) = history.split_once("kubectl zk restore").unwrap();
+    zk("restore", &format!("--yes {options}"));
     assert_eq!(zk("shell", "get /a"), "x");
 }

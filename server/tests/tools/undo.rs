@@ -1,17 +1,18 @@
-//! `history` and `restore`.
+//! `history`, `restore` and `get`.
 
-use crate::tools::shell::assert_fails;
 use crate::tools::terminal::Terminal;
-use crate::tools::{SUPERUSER_CONFIG, run, start, tool};
+use crate::tools::{PROGRAM, SUPERUSER_CONFIG, run, start, tool};
 use harness::http::Response;
 use harness::wire::{code, create_mode, op};
 use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Server, wait_for, wait_until};
+use harness::{frame, read_frame};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Seek, Write};
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::UNIX_EPOCH;
 use zk_archive::{Archive, Location};
 use zk_os::now;
@@ -29,14 +30,6 @@ fn command(ensemble: &Ensemble, line: &str) -> Command {
     let mut command = tool(words.next().unwrap(), ensemble);
     command.arg("--user=super").args(words).env("ZOOKEEPER_PASSWORD", "change-me");
     command
-}
-
-/// Standard output, followed by standard error.
-#[track_caller]
-fn succeed(command: &mut Command) -> String {
-    let (code, output, errors) = run(command);
-    assert_eq!(code, 0, "{output}{errors}");
-    output + &errors
 }
 
 #[track_caller]
@@ -61,14 +54,32 @@ fn script(ensemble: &Ensemble, commands: &str) -> String {
 }
 
 fn last_change(ensemble: &Ensemble) -> String {
-    zk_json(ensemble, "history / -R --limit=1")[0]["zxid"].as_str().unwrap().to_owned()
+    zk_json(ensemble, "history / --limit=1")[0]["zxid"].as_str().unwrap().to_owned()
 }
 
-/// The command that follows `advice` in a tool's output.
+/// The first restore that follows `advice` in a tool's output, as a person would paste it.
 #[track_caller]
-fn advised(output: &str, advice: &str) -> String {
-    let (_, rest) = output.split_once(&format!("{advice}, run restore with")).expect(output);
-    format!("restore --yes {}", rest.lines().next().unwrap())
+fn advised(output: &str, advice: &str) -> Command {
+    let (_, rest) = output.split_once(advice).expect(output);
+    let line = rest[rest.find(PROGRAM).expect(output)..].lines().next().unwrap();
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", &format!("{line} --yes --timeout=60")])
+        .env("ZOOKEEPER_PASSWORD", "change-me");
+    command
+}
+
+/// Standard output, followed by standard error.
+#[track_caller]
+fn exit_with(expected: i32, command: &mut Command) -> String {
+    let (code, output, errors) = run(command);
+    assert_eq!(code, expected, "{output}{errors}");
+    output + &errors
+}
+
+#[track_caller]
+fn succeed(command: &mut Command) -> String {
+    exit_with(0, command)
 }
 
 #[track_caller]
@@ -91,7 +102,7 @@ fn make_mistake(ensemble: &Ensemble, good: &str, bad: &str) -> Command {
     script(ensemble, good);
     let moment = last_change(ensemble);
     script(ensemble, bad);
-    command(ensemble, &format!("restore --path /a --at {moment}"))
+    command(ensemble, &format!("restore /a --at {moment}"))
 }
 
 /// Runs a script during the question, and returns the exit code.
@@ -146,13 +157,13 @@ fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
     script(&ensemble, "create -c /app; create /app/ttl; setquota -n 100 /app-2");
     let after = script(&ensemble, "export /");
 
-    let history = zk(&ensemble, "history / --recursive");
-    assert_has(&history, "4 nodes by super,digest:super@127.0.0.1");
-    assert_has(&history, "--path /app --before");
-    let restore = advised(&history, "To undo it").replace("/app", "/");
+    let history = zk(&ensemble, "history /");
+    assert_has(&history, "deleted 4 nodes of /app");
+    let (_, zxid) = history.split_once(" /app --before ").unwrap();
+    let restore = format!("restore --yes / --before {}", zxid.lines().next().unwrap());
     let dry_run = zk(&ensemble, &restore.replace("--yes", "--dry-run"));
-    assert_has(&dry_run, "2 added, 2 changed, 2 deleted");
-    assert_fails(run(&mut command(&ensemble, &restore.replace("--yes", ""))), "add --yes");
+    assert_has(&dry_run, "create 2 nodes, change 2 nodes, delete 2 nodes");
+    assert_has(&exit_with(2, &mut command(&ensemble, &restore.replace("--yes", ""))), "add --yes");
     assert_eq!(script(&ensemble, "export /"), after);
 
     let restored = zk(&ensemble, &restore);
@@ -160,12 +171,12 @@ fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
     assert_eq!(script(&ensemble, "ls /zookeeper/quota"), "[app-2]\n");
     for (path, kind) in [("/app", "persistent"), ("/app/box", "container"), ("/app/ttl", "ttl")] {
         assert_eq!(
-            zk_json(&ensemble, &format!("history {path} --limit=1"))[0]["after"]["kind"],
+            zk_json(&ensemble, &format!("history {path} --node-only --limit=1"))[0]["after"]["kind"],
             kind
         );
     }
     assert_has(&zk(&ensemble, &restore), "nothing to restore");
-    zk(&ensemble, &advised(&restored, "To undo it"));
+    succeed(&mut advised(&restored, "To undo it"));
     assert_eq!(script(&ensemble, "export /"), after);
 }
 
@@ -181,7 +192,7 @@ fn sequence_numbers_never_repeat_and_ancestors_return_with_their_lists() {
     wait_until("a later time", PATIENCE, || now() > moment).unwrap();
     script(&ensemble, &"create -s /a/b/queue/; create -s -e /a/b/lock/;".repeat(3));
     script(&ensemble, "deleteall /a");
-    zk(&ensemble, &format!("restore --yes --path /a/b --at {}", format_time(moment)));
+    let restored = zk(&ensemble, &format!("restore --yes /a/b --at {}", format_time(moment)));
     assert_eq!(ensemble.members[0].metric("zk_digest_mismatches_count"), Ok(0));
     ensemble.members[0].kill();
     ensemble.start_all().unwrap();
@@ -193,6 +204,8 @@ fn sequence_numbers_never_repeat_and_ancestors_return_with_their_lists() {
         "[b]\n[]\nCreated /a/0000000002\nCreated /a/b/queue/0000000005\nCreated /a/b/lock/0000000003\n"
     );
     assert_has(&script(&ensemble, "getAcl /a"), "ip:10.0.0.1:r");
+    succeed(&mut advised(&restored, "To undo it"));
+    assert_eq!(script(&ensemble, "ls /"), "[zookeeper]\n");
 }
 
 #[test]
@@ -208,9 +221,10 @@ fn live_ephemeral_nodes_stay_and_dead_ones_do_not_return() {
         live.create(path, b"", create_mode::EPHEMERAL).unwrap();
     }
     let (code, output, errors) =
-        run(&mut command(&ensemble, &format!("restore --yes --path /a --at {moment}")));
-    assert_eq!(code, 1);
-    assert_has(&output, "3 kept");
+        run(&mut command(&ensemble, &format!("restore --yes /a --at {moment}")));
+    assert_eq!(code, 3);
+    assert_has(&output, "keep 3 nodes");
+    assert_has(&output, "/a/dead: ephemeral, and not restored");
     assert_has(&errors, &format!("session {:#x} has the ephemeral node /a/taken", live.session.id));
     assert_eq!(script(&ensemble, "ls -R /a"), "/a\n/a/new\n/a/new/live\n/a/taken\n");
     assert_eq!(zk_json(&ensemble, "history /a/dead")[1]["operation"], "delete");
@@ -221,44 +235,48 @@ fn a_terminal_is_asked_and_writes_during_the_question_are_not_overwritten() {
     let ensemble = start_with("S", "");
     script(&ensemble, "create /a old; create /a/set old; create /a/gone old; create /a/acl old");
     let before = script(&ensemble, "export /a");
-    let restore = format!("restore --path /a --at {}", last_change(&ensemble));
+    let restore = format!("restore /a --at {}", last_change(&ensemble));
     script(
         &ensemble,
         "set /a bad; set /a/set bad; delete /a/gone; create /a/new; delete /a/acl; create /a/acl old world:anyone:r",
     );
-    let answer = |keys: &str, meanwhile: &str| {
+    let answer = |keys: &str, meanwhile: &str, code| {
         let mut terminal = Terminal::start(command(&ensemble, &restore), 200, 30);
-        assert_has(&terminal.wait_for("[y/N]"), "changed  /a  'old' -> 'bad'");
+        assert_has(&terminal.wait_for("[y/N]"), "change  /a  'bad' -> 'old'");
         script(&ensemble, meanwhile);
         terminal.send(keys);
-        assert_eq!(terminal.wait_for_exit().code(), Some(1));
+        assert_eq!(terminal.wait_for_exit().code(), Some(code));
         terminal.text()
     };
-    assert_has(&answer("\r", ""), "nothing was changed");
+    assert_has(&answer("\r", "", 1), "nothing was changed");
     // The last two nodes have the same versions as before.
     let screen = answer(
         "y\r",
         "set /a/set 1; create /a/gone 2; delete /a/new; create /a/new 3; delete /a/acl; create /a/acl",
+        3,
     );
     assert_has(&screen, "skipped 4 nodes");
     assert_eq!(script(&ensemble, "get /a; get /a/set; get /a/gone; get /a/new"), "old\n1\n2\n3\n");
-    zk(&ensemble, &advised(&screen, "clients' changes"));
+    succeed(&mut advised(&screen, "clients' changes"));
     assert_eq!(script(&ensemble, "export /a"), before);
 }
 
 #[test]
-fn a_restore_larger_than_a_request_can_be_finished_after_a_failure() {
+fn a_restore_can_be_finished_after_a_failure_and_one_undo_reverts_both_runs() {
     let ensemble = start_with("S", "jute.maxbuffer=2000\nenforceQuota=true");
     let creates: String = (0..40).map(|n| format!("create /a/{n} {n:0200};")).collect();
     script(&ensemble, &format!("create /a; {creates} set /a {0:01970}; set /a/1 {0:01970}", 1));
     let before = script(&ensemble, "export /a");
-    let restore = format!("restore --yes --path /a --at {}", last_change(&ensemble));
+    let restore = format!("restore --yes /a --at {}", last_change(&ensemble));
     script(&ensemble, "deleteall /a; create /a; setquota -N 10 /a");
-    let failed = run(&mut command(&ensemble, &restore));
-    assert_fails(failed.clone(), "Raise the quota");
+    let after = script(&ensemble, "export /a");
+    let failed = exit_with(3, &mut command(&ensemble, &restore));
+    assert_has(&failed, "quota");
     script(&ensemble, "stat /a/0; delquota /a");
-    zk(&ensemble, &advised(&failed.2, "To finish it"));
+    let finished = succeed(&mut advised(&failed, "To try again"));
     assert_eq!(script(&ensemble, "export /a"), before);
+    succeed(&mut advised(&finished, "To undo it"));
+    assert_eq!(script(&ensemble, "export /a"), after);
 }
 
 #[test]
@@ -274,21 +292,22 @@ fn history_names_the_clients_of_all_members_and_any_disk_can_restore() {
         client.ask(op::MULTI, &multi.0).unwrap();
     }
     client.create("/a/child", b"", create_mode::PERSISTENT).unwrap();
-    let lines = zk_json(&ensemble, "history /a");
-    let summary = |it: &Value| json!([it["identities"], it["before"]["data"], it["after"]["data"]]);
+    let lines = zk_json(&ensemble, "history /a --node-only");
+    let summary =
+        |it: &Value| json!([it["client"]["identities"], it["before"]["data"], it["after"]["data"]]);
     assert_eq!(
-        Value::from_iter(lines.iter().map(summary)),
+        Value::from_iter(lines[..lines.len() - 1].iter().map(summary)),
         json!([[[], null, "one"], [["digest:bob\x1b"], "one", "two\x1b"]])
     );
-    assert_eq!(lines[1]["session"], format!("{:#x}", client.session.id));
+    assert_eq!(lines[1]["client"]["session"], format!("{:#x}", client.session.id));
     let created = lines[0]["zxid"].as_str().unwrap();
-    let text = zk(&ensemble, &format!("history /a --since {created}"));
+    let text = zk(&ensemble, &format!("history /a --node-only --since {created}"));
     assert_has(&text, r"digest:bob\u{1b}@127.0.0.1  setData    /a  'one' -> 'two\u{1b}'");
     assert!(!text.contains("create"), "{text}");
 
     script(&ensemble, "deleteall /a");
     delete_history(&ensemble.members[0]);
-    zk(&ensemble, &format!("restore --yes --path /a --at {created}"));
+    zk(&ensemble, &format!("restore --yes /a --at {created}"));
     assert_eq!(script(&ensemble, "get /a; create -s /a/"), "one\nCreated /a/0000000001\n");
 }
 
@@ -320,11 +339,12 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
     }
     delete_history(member);
     fs::remove_dir_all(member.dir.join("data/sessions")).unwrap();
-    assert_has(&zk(&ensemble, "history /a"), "has not existed");
+    assert_has(&zk(&ensemble, "history /a"), "'old'");
+    assert_has(&zk(&ensemble, "history /"), "The archive reaches back");
     assert_has(&zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"), "'old'");
-    let history = zk(&ensemble, &format!("history /a -R --since {moment}"));
+    let history = zk(&ensemble, &format!("history /a --since {moment}"));
     assert_has(&history, "anonymous@127.0.0.1");
-    zk(&ensemble, &advised(&history, "To undo it"));
+    succeed(&mut advised(&history, "Likely accidents"));
     assert_eq!(script(&ensemble, "get /a"), "old\n");
 }
 
@@ -338,7 +358,7 @@ fn a_damaged_snapshot_is_replaced_by_an_older_one() {
     bytes[name] = b'b';
     fs::write(snapshot, bytes).unwrap();
     script(&ensemble, "delete /a-node");
-    zk(&ensemble, &format!("restore --yes --path / --before {}", last_change(&ensemble)));
+    zk(&ensemble, &format!("restore --yes / --before {}", last_change(&ensemble)));
     assert_eq!(script(&ensemble, "ls /"), "[a-node, zookeeper]\n");
 }
 
@@ -348,14 +368,14 @@ fn only_the_superuser_reads_the_history_or_raises_a_counter() {
     let member = &ensemble.members[0];
     zk(&ensemble, "history /");
     member.wait_for_line(&["GET /commands/history", "success"]).unwrap();
-    assert_fails(run(tool("history", &ensemble).arg("/")), "--user super");
+    assert_has(&exit_with(5, tool("history", &ensemble).arg("/")), "--user super");
     for page in ["/commands/session_journal", "/commands/has_session"] {
         assert_eq!(get(member, page, "guess").status, 403, "{page}");
     }
     let mut multi = Encoder::default();
     multi.multi_header(op::CREATE).string("/a").null().open_acl().int(0).multi_end();
     multi.0.extend(b"restore1");
-    multi.int(1).boolean(false).int(1000);
+    multi.int(1).boolean(false).int(1000).int(0);
     assert_eq!(connect(member).ask(op::MULTI, &multi.0).unwrap().error, code::OK);
     assert_eq!(script(&ensemble, "create -s /"), "Created /0000000001\n");
 }
@@ -364,26 +384,36 @@ fn only_the_superuser_reads_the_history_or_raises_a_counter() {
 fn mistakes_are_explained() {
     let mut ensemble = start_with("S", "");
     script(&ensemble, "create /a");
-    for (options, reason) in [
-        ("--path /a --at 2001-01-01T00:00:00Z", "begins only at"),
-        ("--path /a --at 2999-01-01T00:00:00Z", "in the future"),
-        ("--path /a --at 0x7700000007", "ends with transaction"),
-        ("--path /a --before 0x7700000001", "no transaction"),
-        ("--path /a --at 0x7700000000", "no transaction"),
-        ("--path /typo --at latest", "check the path"),
+    for (options, code, reason) in [
+        ("/a --at 2001-01-01T00:00:00Z", 4, "begins only at"),
+        ("/a --at 2999-01-01T00:00:00Z", 2, "in the future"),
+        ("/a --at 0x7700000007", 4, "no transaction"),
+        ("/a --before 0x7700000001", 4, "no transaction"),
+        ("/a --at 0x7700000000", 4, "no transaction"),
+        ("/typo --at latest", 4, "check the path"),
+        ("/a", 2, "--at"),
     ] {
-        assert_fails(run(&mut command(&ensemble, &format!("restore --yes {options}"))), reason);
+        assert_has(
+            &exit_with(code, &mut command(&ensemble, &format!("restore --yes {options}"))),
+            reason,
+        );
     }
-    assert_has(&zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"), "later than --since");
+    assert_has(&exit_with(4, &mut command(&ensemble, "history /typo")), "has not existed");
+    zk(&ensemble, "history /a --since 1h");
+    delete_history(&ensemble.members[0]);
+    assert_has(
+        &exit_with(3, &mut command(&ensemble, "history /a --since 1h")),
+        "later than --since",
+    );
     ensemble.members[0].kill();
-    assert_fails(run(&mut command(&ensemble, "history /a")), "can't reach");
+    assert_has(&exit_with(6, &mut command(&ensemble, "history /a")), "can't reach");
 }
 
 #[test]
 fn an_old_list_does_not_publish_newer_data() {
     let ensemble = start_with("S", "");
     let restore = make_mistake(&ensemble, "create /a", "setAcl /a ip:10.0.0.1:r");
-    assert_eq!(confirm_after(&ensemble, restore, "set /a secret"), Some(1));
+    assert_eq!(confirm_after(&ensemble, restore, "set /a secret"), Some(3));
     assert_has(&script(&ensemble, "getAcl /a"), "ip:10.0.0.1:r");
 }
 
@@ -394,9 +424,9 @@ fn a_replacement_is_announced_and_its_failure_deletes_nothing() {
     let good = format!("create /a; {children}; create /a/4 {:050000}", 0);
     let bad = format!("deleteall /a; create -c /a; {children}; create /a/4; setquota -B 125000 /a");
     let (code, output, _) = run(make_mistake(&ensemble, &good, &bad).arg("--yes"));
-    assert_eq!(code, 1);
+    assert_eq!(code, 3);
     assert_eq!(script(&ensemble, "ls /a"), "[1, 2, 3, 4]\n");
-    assert_has(&output, "deletes and recreates 5 nodes");
+    assert_has(&output, "replace 5 nodes");
 }
 
 #[test]
@@ -412,13 +442,13 @@ fn a_replacement_does_not_bring_back_a_node_deleted_during_the_question() {
     let ensemble = start_with("S", "");
     let bad = "deleteall /a; create -c /a; create /a/job";
     let restore = make_mistake(&ensemble, "create /a; create /a/job", bad);
-    assert_eq!(confirm_after(&ensemble, restore, "delete /a/job"), Some(1));
+    assert_eq!(confirm_after(&ensemble, restore, "delete /a/job"), Some(3));
     assert!(!script(&ensemble, "ls /a").contains("job"));
     assert!(!script(&ensemble, "create -s /a/").contains("/a/0000000000"));
 }
 
 #[test]
-fn a_disk_with_a_gap_after_the_moment_is_the_last_choice() {
+fn a_gap_is_what_no_disk_has_and_shows_the_result_of_its_changes() {
     const NAME: &[u8] = b"/a/lost-";
     let ensemble = start_with("SSS", "");
     let bad = "create -s /a/lost-; deleteall /a";
@@ -436,13 +466,18 @@ fn a_disk_with_a_gap_after_the_moment_is_the_last_choice() {
         log.write_all_at(b"?", at).unwrap();
         records.push((log, at));
     }
-    assert_has(&succeed(&mut restore), "may be used again");
+    assert_has(&exit_with(3, &mut restore), "may be used again");
+    let history = exit_with(3, &mut command(&ensemble, "history /a"));
+    assert_has(&history, "the history has a gap from");
+    assert_has(&history, "an unknown client deleted /a");
     for (log, at) in records {
         log.write_all_at(NAME, at).unwrap();
-        let output = succeed(&mut restore);
-        assert!(!output.contains("warning"), "{output}");
+        succeed(&mut restore);
+        assert_has(&zk(&ensemble, "history /a"), "/a/lost-");
         log.write_all_at(b"?", at).unwrap();
     }
+    exit_with(3, &mut advised(&history, "an unknown client"));
+    script(&ensemble, "sync /; stat /a");
 }
 
 #[test]
@@ -451,7 +486,7 @@ fn a_kind_that_an_ephemeral_child_preserves_is_a_failure() {
     let mut restore = make_mistake(&ensemble, "create /a old", "delete /a; create -c /a");
     let mut client = connect(&ensemble.members[0]);
     client.create("/a/live", b"", create_mode::EPHEMERAL).unwrap();
-    assert_fails(run(restore.arg("--yes")), "ephemeral node /a/live");
+    assert_has(&exit_with(3, restore.arg("--yes")), "ephemeral node /a/live");
     assert_eq!(script(&ensemble, "get /a"), "old\n");
 }
 
@@ -463,7 +498,7 @@ fn a_restore_does_not_write_to_another_ensemble() {
     let mut wrong = Command::new(right.get_program());
     wrong.args(right.get_args().map(|it| it.to_str().unwrap().replace(&from, &to)));
     wrong.arg("--yes").env("ZOOKEEPER_PASSWORD", "change-me");
-    assert_fails(run(&mut wrong), "the same ensemble");
+    assert_has(&exit_with(2, &mut wrong), "the same ensemble");
     assert_eq!(script(&other, "ls /"), "[zookeeper]\n");
 }
 
@@ -473,7 +508,7 @@ fn nodes_too_large_for_a_multi_do_not_stop_a_restore() {
     let [old, new] = [1, 2].map(|n| format!("/a/{n:01950}"));
     let good = format!("create /a; create {old}; create /a/b");
     let bad = format!("delete {old}; delete /a/b; create {new}");
-    assert_fails(run(make_mistake(&ensemble, &good, &bad).arg("--yes")), "skipped 1 node");
+    assert_has(&exit_with(3, make_mistake(&ensemble, &good, &bad).arg("--yes")), "skipped 1 node");
     assert_eq!(script(&ensemble, "ls /a"), "[b]\n");
 }
 
@@ -504,7 +539,7 @@ fn a_snapshot_with_a_wrong_file_time_does_not_hide_the_mistake() {
     script(&ensemble, "set /a bad");
     let snapshot = fs::File::open(take_snapshot(&ensemble.members[0])).unwrap();
     snapshot.set_modified(UNIX_EPOCH).unwrap();
-    zk(&ensemble, &format!("restore --yes --path /a --at {}", format_time(moment)));
+    zk(&ensemble, &format!("restore --yes /a --at {}", format_time(moment)));
     assert_eq!(script(&ensemble, "get /a"), "good\n");
 }
 
@@ -518,10 +553,13 @@ fn a_deletion_continues_across_other_writes_and_the_start_of_the_list() {
     let changes = zk_json(&ensemble, "history /a/1");
     let first = changes[1]["zxid"].as_str().unwrap();
     for since in ["0x0", first] {
-        let history = zk(&ensemble, &format!("history / -R --since {since}"));
-        assert_has(&history, &format!("--path /a --before {first}\n"));
+        let history = zk(&ensemble, &format!("history / --since {since}"));
+        assert_has(&history, &format!("/a --before {first}\n"));
     }
-    assert_has(&zk(&ensemble, &format!("history /b --until {first}")), "not existed between");
+    assert_has(
+        &exit_with(4, &mut command(&ensemble, &format!("history /b --until {first}"))),
+        "not existed between",
+    );
 }
 
 #[test]
@@ -545,4 +583,192 @@ fn a_dry_run_into_a_closed_pipe_succeeds() {
     let mut restore = make_mistake(&ensemble, "create /a", "delete /a");
     let (_, closed) = std::io::pipe().unwrap();
     assert!(restore.arg("--dry-run").stdout(closed).status().unwrap().success());
+}
+
+#[test]
+fn a_deletion_is_found_after_each_member_has_received_a_snapshot() {
+    let mut ensemble = start_with("SSS", "commitLogCount=0\nsnapshotSizeFactor=-1");
+    script(&ensemble, "create -p /billing/config EUR; deleteall /billing; create /load");
+    let leader = ensemble.leader().unwrap();
+    for index in ensemble.followers().into_iter().chain([leader]) {
+        ensemble.members[index].stop().unwrap();
+        ensemble.leader_except(Some(index)).unwrap();
+        ensemble.wait_until_all_serve().unwrap();
+        script(&ensemble, &"create -s /load/;".repeat(5));
+        ensemble.start_all().unwrap();
+    }
+    let history = zk(&ensemble, "history /billing");
+    assert_has(&history, "'EUR'");
+    assert_has(&zk(&ensemble, "history /load"), "16 changes");
+    succeed(&mut advised(&history, "deleted 2 nodes of /billing"));
+    assert_eq!(script(&ensemble, "sync /; get /billing/config").lines().last(), Some("EUR"));
+
+    // No disk has all of it.
+    for member in &ensemble.members {
+        let mut alone = Command::new(PROGRAM);
+        alone
+            .args(["history", "/load", "--user=super", "--timeout=60"])
+            .env("ZOOKEEPER_PASSWORD", "change-me");
+        assert_has(
+            &exit_with(3, alone.arg(format!("--admin=127.0.0.1:{}", member.admin_port))),
+            "in the gap",
+        );
+    }
+}
+
+#[test]
+fn a_node_that_the_settings_no_longer_allow_blocks_no_other() {
+    let dir = harness::scratch().unwrap();
+    fs::write(dir.path().join("users"), "alice=hers").unwrap();
+    let sasl = format!("sasl.usersFile={}/users", dir.path().display());
+    let mut ensemble = start_with("S", &sasl);
+    let good = "create /a; create /a/1 x sasl:alice:r; create /a/1/child; create -t 9000000 /a/2; create /a/3";
+    let mut restore = make_mistake(&ensemble, good, "deleteall /a");
+    ensemble.restart_each_with(&sasl, "").unwrap();
+    ensemble.restart_each_with("extendedTypesEnabled=true", "").unwrap();
+    let (code, output, errors) = run(restore.arg("--yes"));
+    assert_eq!(script(&ensemble, "ls -R /a"), "/a\n/a/1\n/a/1/child\n/a/3\n", "{errors}");
+    assert_eq!(code, 3);
+    assert_has(&output, "skip    /a/2  not supported; nodes with a TTL need extendedTypesEnabled");
+    assert_has(&script(&ensemble, "getAcl /a/1"), "sasl:alice:r");
+}
+
+#[test]
+fn lost_replies_and_a_killed_leader_neither_end_a_restore_nor_repeat_a_write() {
+    let mut ensemble = start_with("SSS", "");
+    let jobs: String = (0..5).map(|n| format!("create /a/{n} {n:040000};")).collect();
+    let direct = make_mistake(&ensemble, &format!("create /a; {jobs}"), "deleteall /a");
+    let (leader, follower) =
+        (ensemble.leader().unwrap(), ensemble.members[ensemble.followers()[0]].client);
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    proxy.set_nonblocking(true).unwrap();
+    let (servers, address) = (ensemble.connect_string(), proxy.local_addr().unwrap().to_string());
+    let mut restore = Command::new(PROGRAM);
+    restore.args(direct.get_args().map(|it| it.to_str().unwrap().replace(&servers, &address)));
+    restore.arg("--yes").env("ZOOKEEPER_PASSWORD", "change-me").stdout(Stdio::piped());
+    let (mut restore, mut multis) = (restore.spawn().unwrap(), 0);
+    let mut relay = |mut tool: TcpStream| -> Option<()> {
+        let mut server = TcpStream::connect(follower).unwrap();
+        for index in 0.. {
+            let request = read_frame(&mut tool).ok()??;
+            let is_multi = index > 0 && request[4..8] == op::MULTI.to_be_bytes();
+            multis += usize::from(is_multi);
+            if is_multi && multis == 3 {
+                ensemble.members[leader].kill();
+                break;
+            }
+            server.write_all(&frame(&request)).ok()?;
+            let reply = read_frame(&mut server).ok()??;
+            if is_multi && multis == 2 {
+                // A consumer takes the job whose reply is lost.
+                script(&ensemble, "delete /a/1");
+                break;
+            }
+            tool.write_all(&frame(&reply)).ok()?;
+        }
+        None
+    };
+    let has_ended = || {
+        proxy.accept().ok().and_then(|(tool, _)| relay(tool));
+        restore.try_wait().unwrap().is_some()
+    };
+    wait_until("the end of the restore", PATIENCE, has_ended).unwrap();
+    let output = restore.wait_with_output().unwrap();
+    assert!(output.status.success() && multis == 6, "{multis} {output:?}");
+    assert_has(&script(&ensemble, "sync /; ls /a"), "[0, 2, 3, 4]");
+}
+
+#[test]
+fn versions_return_unless_later_writes_have_used_them() {
+    let mut ensemble = start_with("S", "");
+    let names = ["deleted", "overwritten", "recreated"];
+    let good = names.map(|name| {
+        format!(
+            "create -p /a/{name}; setAcl /a/{name} world:anyone:rwa; {}",
+            format!("set /a/{name} good;").repeat(3)
+        )
+    });
+    let bad = "set /a/overwritten 4; set /a/overwritten 5; setAcl /a/overwritten world:anyone:ra; deleteall /a; create /a; create /a/recreated good world:anyone:rwa";
+    let mut restore = make_mistake(&ensemble, &good.concat(), bad);
+    let output = succeed(restore.arg("--yes"));
+    assert_eq!(ensemble.members[0].metric("zk_digest_mismatches_count"), Ok(0));
+    ensemble.members[0].kill();
+    ensemble.start_all().unwrap();
+    let found = names.map(|name| {
+        let node = &zk_json(&ensemble, &format!("shell get /a/{name}"))[0];
+        json!([node["data"], node["stat"]["version"], node["stat"]["aversion"]])
+    });
+    assert_eq!(json!(found), json!([["good", 3, 1], ["good", 6, 3], ["good", 3, 1]]));
+    assert_has(
+        &run(&mut command(&ensemble, "shell set -v 0 /a/deleted stale")).2,
+        "version does not match",
+    );
+    assert_has(&output, "note: /a/overwritten: the version is higher");
+    assert_has(&succeed(&mut restore), "nothing to restore");
+}
+
+#[test]
+fn the_clients_whose_ephemeral_nodes_were_deleted_are_named() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /kafka/ids");
+    let register = |name: &str| {
+        let mut broker = connect(&ensemble.members[0]);
+        log_in(&mut broker, name);
+        broker.create(&format!("/kafka/ids/{name}"), b"", create_mode::EPHEMERAL).unwrap();
+        broker
+    };
+    let (mut early, mut stopped) = (register("early"), register("stopped"));
+    let restore = format!("restore --yes /kafka --at {}", last_change(&ensemble));
+    let mut late = register("late");
+    script(&ensemble, "deleteall /kafka");
+    stopped.close().unwrap();
+    let output = exit_with(3, &mut command(&ensemble, &restore));
+    assert_has(&output, "omit    /kafka/ids/early  ephemeral");
+    assert_has(&output, "again: digest:early@127.0.0.1, digest:late@127.0.0.1\n");
+    assert_has(&output, "note: /kafka/ids/stopped: ephemeral");
+    early.close().unwrap();
+    late.create("/kafka/ids/late", b"", create_mode::EPHEMERAL).unwrap();
+    zk(&ensemble, &restore);
+}
+
+#[test]
+fn a_small_accident_is_offered_before_the_work_of_jobs() {
+    let ensemble = start_with("S", "");
+    let logs: String = (0..58).map(|n| format!("create -p /app/logs/{n};")).collect();
+    script(&ensemble, &format!("create -p /app/schema; create /app/config good; {logs}"));
+    let delete = |name: &str, paths: &[String]| {
+        let mut client = connect(&ensemble.members[0]);
+        log_in(&mut client, name);
+        for path in paths {
+            client.ask(op::DELETE, &Encoder::default().string(path).int(-1).0).unwrap();
+        }
+    };
+    let logs = Vec::from_iter((0..58).map(|n| format!("/app/logs/{n}")));
+    delete("job", &logs[..51]);
+    delete("bob", &["/app/schema".to_owned()]);
+    script(&ensemble, "set /app/config bad");
+    logs[51..].chunks(1).for_each(|path| delete("cron", path));
+    let history = zk(&ensemble, "history /app");
+    assert_has(&history, "/app/schema --before");
+    let summary = zk_json(&ensemble, "history /app").pop().unwrap();
+    let offers =
+        summary["summary"]["accidents"].as_array().unwrap().iter().map(|it| it["path"].clone());
+    assert_eq!(
+        Value::from_iter(offers),
+        json!(["/app/config", "/app/schema", "/app/logs", "/app/logs/57", "/app/logs/56"])
+    );
+    succeed(&mut advised(&history, "digest:bob@127.0.0.1 deleted /app/schema"));
+    assert_eq!(script(&ensemble, "ls -R /app"), "/app\n/app/config\n/app/logs\n/app/schema\n");
+}
+
+#[test]
+fn get_reads_an_old_value() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a one; set /a two");
+    let second = last_change(&ensemble);
+    script(&ensemble, "delete /a");
+    assert_eq!(zk(&ensemble, &format!("get /a --before {second}")), "one");
+    let node = &zk_json(&ensemble, &format!("get /a --at {second}"))[0];
+    assert_eq!(json!([node["data"], node["version"]]), json!(["two", 1]));
+    assert_has(&exit_with(4, &mut command(&ensemble, "get /a")), "did not exist at");
 }

@@ -62,8 +62,8 @@ pub(crate) fn run<T, E: Into<Failure>>(
 }
 
 /// Writes to standard output. A closed pipe (`| head`) is no failure.
-pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    match io::stdout().write_all(text.as_bytes()) {
+pub(crate) fn print(text: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), Failure> {
+    match io::stdout().write_all(text.as_ref()).and_then(|()| io::stdout().flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(Failure::new(Exit::Failed, format!("can't write to standard output: {error}")))
         }

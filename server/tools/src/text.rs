@@ -71,7 +71,7 @@ pub(crate) fn explain(RequestError { code, path }: &RequestError) -> String {
     format!("{}: {} ({code})", printable(path), explain_code(*code))
 }
 
-fn explain_code(code: ErrorCode) -> &'static str {
+pub(crate) fn explain_code(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::NO_NODE => "the node does not exist",
         ErrorCode::NODE_EXISTS => "the node already exists",

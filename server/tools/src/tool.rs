@@ -6,7 +6,7 @@ use crate::process::Failure;
 use crate::shell::Shell;
 use crate::target::Location;
 use crate::top::Top;
-use crate::undo::{HistoryCommand, RestoreCommand};
+use crate::undo::{GetCommand, HistoryCommand, RestoreCommand};
 use clap::{Command, Subcommand};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -25,12 +25,14 @@ pub enum Tool<L: Location, D: DataDirectory> {
     Shell(Box<Shell<L>>),
     /// Show the members of an ensemble, and the clients and paths that cause its load.
     Top(Box<Top<L>>),
-    /// List who changed a node, when, and from what to what. Needs the superuser.
+    /// List who changed a subtree and when, and how to undo likely accidents. Needs the superuser.
     History(Box<HistoryCommand<L>>),
     /// Return a subtree to an earlier moment, while clients continue. Needs the superuser.
     ///
-    /// Shows what was added, changed and deleted since then, and asks before it changes anything.
+    /// Lists what it will create, change and delete, and asks before it changes anything.
     Restore(Box<RestoreCommand<L>>),
+    /// Print a node's data at an earlier moment. Needs the superuser.
+    Get(Box<GetCommand<L>>),
     /// Print a script that completes this program's commands and options.
     Completions {
         /// The shell that will load the script.
@@ -55,6 +57,7 @@ impl<L: Location, D: DataDirectory> Tool<L, D> {
             Tool::Top(top) => top.execute()?,
             Tool::History(history) => history.execute()?,
             Tool::Restore(restore) => restore.execute()?,
+            Tool::Get(get) => get.execute()?,
             Tool::Completions { shell } => manuals::print_completions(program(), shell)?,
             Tool::Man { dir } => manuals::write_man_pages(program(), &dir)?,
         }

@@ -10,6 +10,7 @@ mod subtree;
 mod syntax;
 mod transfer;
 
+pub(crate) use print::hex_dump;
 pub use syntax::with_long_options;
 
 use crate::arguments::Output;

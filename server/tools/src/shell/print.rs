@@ -93,7 +93,7 @@ pub(super) fn node_json(path: &str, data: Option<&[u8]>, is_binary: bool) -> Val
     }
 }
 
-pub(super) fn hex_dump(data: &[u8]) -> Vec<String> {
+pub(crate) fn hex_dump(data: &[u8]) -> Vec<String> {
     let line = |(index, bytes): (usize, &[u8])| {
         let hex: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         let shown = |byte: &u8| match byte {

@@ -1,9 +1,12 @@
 //! Carries out a plan with one multi at a time, so that other clients wait only briefly.
 
-use super::plan::{PathStep, Stage, Step};
+use super::plan::{PathStep, Plan, Step};
+use super::writer::{OnceWriter, is_unanswered};
+use crate::text::explain_code;
+use futures::future::join_all;
 use std::collections::{BTreeMap, HashSet};
 use zk_admin_api::history::Node;
-use zk_client::{RequestError, Session, read_multi_error};
+use zk_client::{RequestError, Session};
 use zk_os::Progress;
 use zk_protocol::client::change::{PathVersion, SetDataRequest};
 use zk_protocol::client::create::{CreateMode, CreateRequest, CreateTtlRequest};
@@ -11,7 +14,7 @@ use zk_protocol::client::describe::cut;
 use zk_protocol::client::multi::{MultiRequest, WriteOp};
 use zk_protocol::client::reply::REQUEST_HEADER;
 use zk_protocol::client::restore::{Expected, RestoreOptions};
-use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::client::{ErrorCode, OpCode, Stat};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::jute::{Record, Writer};
 use zk_protocol::paths::parent;
@@ -23,26 +26,29 @@ const TEMPORARY_CHILD: &str = "zookeeper-restore-counter";
 /// Each refused multi is a transaction. After this many, a batch continues with short multis.
 const REFUSALS_MAX: usize = 8;
 const SHORT_MULTI_STEPS: usize = 8;
+/// Each setACL is a transaction, so this many are sent at once.
+const LISTS_AT_ONCE: usize = 64;
 /// Stands for a request that is not sent, because the server would close the connection.
 const TOO_LARGE: ErrorCode = ErrorCode(i32::MIN);
 
 /// Returns the paths that were skipped, with the reasons.
 pub(super) async fn apply<'a>(
-    session: &Session,
-    stages: &[Stage<'a>],
+    writer: &mut OnceWriter<'_>,
+    plan: &Plan<'a>,
     request_bytes_max: usize,
 ) -> Result<BTreeMap<&'a str, &'static str>, RequestError> {
     let bytes_max = request_bytes_max.saturating_sub(REQUEST_HEADER);
-    let total = stages.iter().map(|stage| stage.steps.len() as u64).sum();
-    let progress = Progress::new("restoring", total);
+    let mut lists = Vec::from_iter(plan.low_list_versions());
+    let steps: usize = plan.stages.iter().map(|stage| stage.steps.len()).sum();
+    let progress = Progress::new("restoring", (steps + lists.len()) as u64);
     let mut batch = Batch {
-        session,
+        writer,
         steps: Vec::new(),
         bytes: 0,
         recreated: HashSet::new(),
         skipped: BTreeMap::new(),
     };
-    for stage in stages {
+    for stage in &plan.stages {
         // A node that can't be created again must not be deleted.
         for &(path, step) in &stage.steps {
             if let Step::Create { then, parent_counter } = step {
@@ -67,13 +73,18 @@ pub(super) async fn apply<'a>(
                 batch.steps.push((path, step));
                 batch.bytes += bytes;
             } else if !batch.skipped.contains_key(path)
-                && let Err(error) = send_separately(session, path, step, bytes_max).await
+                && let Err(error) = send_separately(batch.writer, path, step, bytes_max).await
             {
                 batch.skip_or_fail(path, error.code)?;
             }
             progress.advance(1);
         }
         batch.send().await?;
+    }
+    lists.retain(|(path, _)| !batch.skipped.contains_key(path));
+    for lists in lists.chunks(LISTS_AT_ONCE) {
+        batch.raise_list_versions(lists).await?;
+        progress.advance(lists.len() as u64);
     }
     Ok(batch.skipped)
 }
@@ -83,8 +94,8 @@ fn can_split(before: &[PathStep<'_>], next: &str) -> bool {
     before.last().is_none_or(|(last, _)| ![next, parent(next)].contains(last))
 }
 
-struct Batch<'s, 'a> {
-    session: &'s Session,
+struct Batch<'w, 't, 'a> {
+    writer: &'w mut OnceWriter<'t>,
     steps: Vec<PathStep<'a>>,
     bytes: usize,
     /// Paths that replacements create. A replacement must not undo another client's delete.
@@ -92,7 +103,7 @@ struct Batch<'s, 'a> {
     skipped: BTreeMap<&'a str, &'static str>,
 }
 
-impl<'a> Batch<'_, 'a> {
+impl<'a> Batch<'_, '_, 'a> {
     async fn send(&mut self) -> Result<(), RequestError> {
         let mut refusals = 0;
         while !self.steps.is_empty() {
@@ -101,7 +112,7 @@ impl<'a> Batch<'_, 'a> {
             let end = (SHORT_MULTI_STEPS..steps.len())
                 .find(|&end| refusals >= REFUSALS_MAX && can_split(&steps[..end], steps[end].0))
                 .unwrap_or(steps.len());
-            let Some((index, code)) = send_multi(self.session, &steps[..end]).await? else {
+            let Some((index, code)) = send_multi(self.writer, &steps[..end]).await? else {
                 steps.drain(..end);
                 continue;
             };
@@ -116,7 +127,39 @@ impl<'a> Batch<'_, 'a> {
         Ok(())
     }
 
-    /// Fails unless the cause is limited to this node.
+    /// A multi can't set a list, so this follows the creates. It sets each list to its current entries.
+    async fn raise_list_versions(
+        &mut self,
+        nodes: &[(&'a str, &Node)],
+    ) -> Result<(), RequestError> {
+        let raise = async |session: &Session, path: &str, then: &Node| {
+            let (acl, Stat { czxid, version, aversion, .. }) = session.acl(path).await?;
+            if aversion >= then.aversion {
+                return Ok(());
+            }
+            let expected = Expected { czxid, version, aversion, counter_max: i32::MAX };
+            let body = encode_set_acl(path, &Node { acl, ..then.clone() }, expected);
+            session.request(OpCode::SET_ACL, path, body, |_| Ok(())).await
+        };
+        let results = self.writer.repeat(async |session| {
+            let all = join_all(nodes.iter().map(|(path, then)| raise(session, path, then))).await;
+            Result::<Vec<_>, _>::from_iter(all.into_iter().map(|result| match result {
+                Err(error) if is_unanswered(error.code) => Err(error),
+                result => Ok(result),
+            }))
+        });
+        for ((path, _), result) in nodes.iter().zip(results.await?) {
+            match result {
+                Err(error) if error.code != ErrorCode::NO_NODE => {
+                    self.skip_or_fail(path, error.code)?
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails only if no other node could be written either.
     fn skip_or_fail(&mut self, path: &'a str, code: ErrorCode) -> Result<(), RequestError> {
         let reason = match code {
             ErrorCode::BAD_VERSION
@@ -124,16 +167,20 @@ impl<'a> Batch<'_, 'a> {
             | ErrorCode::NO_CHILDREN_FOR_EPHEMERALS => "another client changed it",
             ErrorCode::NO_NODE => "it or its parent is missing",
             ErrorCode::NOT_EMPTY => "it has children",
-            TOO_LARGE => "its path or list is too large for jute.maxbuffer",
-            code => return Err(request_error(path, code)),
+            TOO_LARGE => "it is too large for jute.maxbuffer",
+            code if code == ErrorCode::NOT_READ_ONLY || is_unanswered(code) => {
+                return Err(request_error(path, code));
+            }
+            code => explain_code(code),
         };
         self.skipped.insert(path, reason);
         Ok(())
     }
 }
 
+/// The node as it is before the setData that completes it.
 fn without_data(node: &Node) -> Node {
-    Node { data: None, ..node.clone() }
+    Node { data: None, version: node.version.max(1) - 1, ..node.clone() }
 }
 
 fn request_error(path: &str, code: ErrorCode) -> RequestError {
@@ -142,62 +189,70 @@ fn request_error(path: &str, code: ErrorCode) -> RequestError {
 
 /// A multi can contain neither a setACL nor an operation that nearly fills a request.
 async fn send_separately(
-    session: &Session,
+    writer: &mut OnceWriter<'_>,
     path: &str,
     step: Step<'_>,
     bytes_max: usize,
 ) -> Result<(), RequestError> {
     let fail = |code| Err(request_error(path, code));
-    let check = async |now: &Node, aversion| match session.stat(path).await? {
-        stat if (stat.czxid, stat.aversion) == (now.czxid, aversion) => Ok(()),
-        _ => fail(ErrorCode::BAD_VERSION),
+    let mut check =
+        async |now: &Node, aversion| match writer.repeat(async |it| it.stat(path).await).await? {
+            stat if (stat.czxid, stat.aversion) == (now.czxid, aversion) => Ok(()),
+            _ => fail(ErrorCode::BAD_VERSION),
+        };
+    let set_data = |then: &Node, version| {
+        let request = SetDataRequest { path: path.to_owned(), data: then.data.clone(), version };
+        (OpCode::SET_DATA, request.to_vec())
     };
-    let send = async |op, body: Vec<u8>| {
-        if body.len() > bytes_max {
-            return fail(TOO_LARGE);
-        }
-        session.request(op, path, body, |_| Ok(())).await
-    };
-    let (then, version) = match step {
+    let (op, body) = match step {
         Step::SetAcl { then, now, version } => {
-            let mut body = Writer::new();
-            body.string(path);
-            body.vector(&then.acl);
-            body.int(now.aversion);
-            RestoreOptions::append(&[expect(Expected { version, ..unchanged(now) })], &mut body);
-            return send(OpCode::SET_ACL, body.into_vec()).await;
+            (OpCode::SET_ACL, encode_set_acl(path, then, Expected { version, ..unchanged(now) }))
         }
         Step::Create { then, parent_counter } => {
             let empty = without_data(then);
             let steps = [(path, Step::Create { then: &empty, parent_counter })];
-            if let Some((_, code)) = send_multi(session, &steps).await? {
+            if let Some((_, code)) = send_multi(writer, &steps).await? {
                 return fail(code);
             }
-            (then, 0)
+            set_data(then, empty.version)
         }
         Step::SetData { then, now, aversion } => {
             check(now, aversion).await?;
-            (then, now.version)
+            set_data(then, now.version)
         }
         Step::Delete { now } => {
             check(now, now.aversion).await?;
-            return session.delete(path, now.version).await;
+            (OpCode::DELETE, PathVersion { path: path.to_owned(), version: now.version }.to_vec())
         }
         Step::RaiseCounter { .. } => return fail(TOO_LARGE),
     };
-    let (path, data) = (path.to_owned(), then.data.clone());
-    send(OpCode::SET_DATA, SetDataRequest { path, data, version }.to_vec()).await
+    if body.len() > bytes_max {
+        return fail(TOO_LARGE);
+    }
+    writer.write(op, path, body).await.map(drop)
+}
+
+fn encode_set_acl(path: &str, then: &Node, expected: Expected) -> Vec<u8> {
+    let mut body = Writer::new();
+    body.string(path);
+    body.vector(&then.acl);
+    body.int(expected.aversion);
+    RestoreOptions::append(
+        &[RestoreOptions { version: then.aversion, ..expect(expected) }],
+        &mut body,
+    );
+    body.into_vec()
 }
 
 /// Returns the index and the error of the step that failed. No step was applied then.
 async fn send_multi(
-    session: &Session,
+    writer: &mut OnceWriter<'_>,
     steps: &[PathStep<'_>],
 ) -> Result<Option<(usize, ErrorCode)>, RequestError> {
     let Some((first, _)) = steps.first() else {
         return Ok(None);
     };
-    let failed = session.request(OpCode::MULTI, first, encode(steps), read_multi_error).await?;
+    let failed = writer.write(OpCode::MULTI, first, encode(steps)).await?;
     Ok(failed.map(|(operation, code)| {
         // A step can have two operations.
         let mut owners =
@@ -236,11 +291,14 @@ fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
             let expected = Expected { counter_max: now.counter, ..unchanged(now) };
             vec![(delete(path, now.version), expect(expected))]
         }
+        // Only a setData sets a version.
+        Step::Create { then, parent_counter } if then.version > 0 => vec![
+            create(path.clone(), &without_data(then), parent_counter),
+            set_data(path, then, None),
+        ],
         Step::Create { then, parent_counter } => vec![create(path, then, parent_counter)],
         Step::SetData { then, now, aversion } => {
-            let request = SetDataRequest { path, data: then.data.clone(), version: now.version };
-            let expected = Expected { aversion, ..unchanged(now) };
-            vec![(WriteOp::SetData(request), expect(expected))]
+            vec![set_data(path, then, Some(Expected { aversion, ..unchanged(now) }))]
         }
         Step::RaiseCounter { then } => {
             let path = format!("{}/{TEMPORARY_CHILD}", path.trim_end_matches('/'));
@@ -252,6 +310,15 @@ fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
         }
         Step::SetAcl { .. } => Vec::new(),
     }
+}
+
+fn set_data(path: String, then: &Node, expected: Option<Expected>) -> (WriteOp, RestoreOptions) {
+    let version = expected.map_or(0, |it| it.version);
+    let request = SetDataRequest { path, data: then.data.clone(), version };
+    (
+        WriteOp::SetData(request),
+        RestoreOptions { expected, parent_counter: 0, version: then.version },
+    )
 }
 
 fn create(path: String, node: &Node, parent_counter: i32) -> (WriteOp, RestoreOptions) {

@@ -1,32 +1,22 @@
-//! `history`: who changed a node, when, and from what to what.
+//! `history`: who changed a subtree, when, and from what to what.
 
-use super::nodes::{Nodes, describe, node_json, replay};
-use super::{
-    Outcome, ReachableMembers, UndoError, count_nodes, execute, parse_path, path_option,
-    show_progress,
-};
-use crate::arguments::Output;
-use crate::process::Failure;
-use crate::target::{Location, TargetOptions};
-use crate::text::{printable, printable_json};
+use super::accidents::{Accidents, Change, Series};
+use super::authors::Authors;
+use super::nodes::{Nodes, describe, node_json, paths_of_both, replay};
+use super::sources::Sources;
+use super::timeline::{Gap, State, Timeline, Visitor};
+use super::{Outcome, UndoError, indent, parse_path, print_json};
+use crate::arguments::{Output, Printing, moment};
+use crate::process::{Failure, print, run};
+use crate::target::{Location, Target, TargetOptions};
+use crate::text::{count, printable, table};
 use clap::Args;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::io::{self, Write};
-use zk_admin_api::history::JournalEntry;
-use zk_admin_api::history::{Item, Node};
+use std::collections::VecDeque;
+use zk_admin_api::history::{Item, Selection};
 use zk_protocol::client::describe::{cut, operation_name};
-use zk_protocol::ids::{SessionId, WallMs, Zxid};
-use zk_protocol::moment::{Moment, Position, format_time};
-use zk_protocol::paths::{is_same_or_below, parent};
-use zk_protocol::txn::{TxnEntry, TxnHeader};
-
-/// Deletions of one session with shorter pauses than this count as one series.
-const SERIES_PAUSE_MS: i64 = 60_000;
-/// Session ids that fit into a request's URL.
-const SESSIONS_PER_REQUEST: usize = 1000;
-/// The author of what the ensemble does itself.
-const ENSEMBLE: SessionId = SessionId(0);
+use zk_protocol::ids::{Epoch, Zxid};
+use zk_protocol::moment::{Moment, Position, Range, format_time};
 
 #[derive(Args)]
 #[command(allow_missing_positional = true)]
@@ -39,323 +29,290 @@ pub struct HistoryCommand<L: Location> {
 
 #[derive(Args)]
 struct HistoryArguments {
-    /// The node. It need not exist any more.
+    /// The root of the subtree. It need not exist any more.
     #[arg(value_parser = parse_path)]
     path: String,
-    /// Also list the changes of all nodes below it.
-    #[arg(short = 'R', long)]
-    recursive: bool,
-    /// Only changes after this moment: "10 minutes ago", 2026-12-17T10:00:00Z, or a zxid. Default:
-    /// all that a member's disk has.
-    #[arg(long, value_name = "MOMENT", value_parser = crate::arguments::moment)]
+    /// Leave out the nodes below it.
+    #[arg(long)]
+    node_only: bool,
+    /// Only changes after this moment: 1h, 2026-12-17T10:00:00Z, or a zxid. Default: as far back as
+    /// the members' disks reach.
+    #[arg(long, value_name = "MOMENT", value_parser = moment)]
     since: Option<Moment>,
     /// Only changes up to this moment.
-    #[arg(long, value_name = "MOMENT", default_value = "latest", value_parser = crate::arguments::moment)]
+    #[arg(long, value_name = "MOMENT", default_value = "latest", value_parser = moment)]
     until: Moment,
     /// List only the newest changes; 0 lists all.
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     limit: usize,
-    /// Output format. JSON has the complete data.
-    #[arg(short, long, value_enum, default_value = "text")]
-    output: Output,
+    #[command(flatten)]
+    printing: Printing,
 }
 
-struct Change {
-    header: TxnHeader,
-    path: String,
-    before: Option<Node>,
-    after: Option<Node>,
-}
-
-/// Deletions by one session, such as those of a `deleteall`.
-#[derive(Clone)]
-struct Series {
-    /// The smallest subtree that has all deleted nodes.
-    root: String,
-    /// The session's first create since the series began.
-    first_create: Option<Zxid>,
-    first: TxnHeader,
-    last_time: WallMs,
-    count: usize,
-}
-
-#[derive(Default)]
-struct Changes {
-    start: Option<Position>,
+struct Changes<'a> {
+    options: &'a HistoryArguments,
+    start: Position,
     nodes: Nodes,
     newest: VecDeque<Change>,
     total: usize,
-    series: HashMap<SessionId, Series>,
-    longest_series: Option<Series>,
+    /// With their reasons.
+    gaps: Vec<(Range, Vec<String>)>,
+    accidents: Accidents,
 }
 
-impl Changes {
-    fn add(&mut self, item: Item, options: &HistoryArguments) {
-        match item {
-            Item::Snapshot(start) => *self = Changes { start: Some(start), ..Changes::default() },
-            Item::Node(path, node) => drop(self.nodes.insert(path, node)),
-            Item::Change(entry) => {
-                let TxnHeader { zxid, time, .. } = entry.header;
-                let is_listed =
-                    !options.since.is_some_and(|since| since.includes(Position { zxid, time }));
-                let change = self.apply(entry);
-                // A deletion may have begun before --since.
-                self.update_series(&change, is_listed);
-                if is_listed {
-                    self.list(change, options.limit);
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn apply(&mut self, entry: TxnEntry) -> Change {
+impl Visitor for Changes<'_> {
+    fn visit(&mut self, item: Item) {
+        let Item::Change(entry) = &item else { return };
         let (header, path) = (entry.header, entry.txn.path().unwrap_or_default().to_owned());
         let before = self.nodes.get(&path).cloned();
-        replay(&mut self.nodes, entry);
+        replay(&mut self.nodes, item);
         let after = self.nodes.get(&path).cloned();
-        Change { header, path, before, after }
+        let (session, operation) = (Some(header.client_id), operation_name(header.op));
+        let at = Position { zxid: header.zxid, time: header.time };
+        self.add(Change { session, at, operation, path, before, after }, self.is_listed(at));
     }
 
-    fn list(&mut self, change: Change, limit: usize) {
-        self.newest.push_back(change);
-        self.total += 1;
-        if limit > 0 && self.total > limit {
-            self.newest.pop_front();
-        }
-    }
-
-    fn update_series(&mut self, change: &Change, is_listed: bool) {
-        let (header, session) = (change.header, change.header.client_id);
-        if change.before.is_none()
-            && let Some(series) = self.series.get_mut(&session)
-        {
-            series.first_create.get_or_insert(header.zxid);
-        }
-        let deleted = match (&change.before, &change.after) {
-            (Some(node), None) if session != ENSEMBLE && !node.kind.is_session() => node,
-            _ => return,
-        };
-        // A session that keeps creating and deleting nodes does not form one long series.
-        let series = self.series.remove(&session).filter(|it| {
-            header.time.0.saturating_sub(it.last_time.0) < SERIES_PAUSE_MS
-                && it.first_create.is_none_or(|zxid| deleted.czxid < zxid)
-        });
-        let mut series = series.unwrap_or_else(|| Series {
-            root: change.path.clone(),
-            first_create: None,
-            first: header,
-            last_time: header.time,
-            count: 0,
-        });
-        (series.last_time, series.count) = (header.time, series.count + 1);
-        while series.root.len() > 1 && !is_same_or_below(&change.path, &series.root) {
-            series.root = parent(&series.root).to_owned();
-        }
-        if is_listed && self.longest_series.iter().all(|it| series.count >= it.count) {
-            self.longest_series = Some(series.clone());
-        }
-        self.series.insert(session, series);
-    }
-}
-
-/// Entries of the session journals, by session and zxid.
-#[derive(Default)]
-struct Authors(BTreeMap<(String, Zxid), JournalEntry>);
-
-impl Authors {
-    /// Asks all members, because a session may have been connected to any of them.
-    async fn read(members: &ReachableMembers, headers: &[TxnHeader]) -> Self {
-        let (mut authors, mut errors) = (Authors::default(), members.errors.clone());
-        let headers = headers.iter().filter(|it| it.client_id != ENSEMBLE);
-        for (member, archive) in members.sources() {
-            let wanted = headers.clone().filter(|it| !archive || authors.of(it).is_none());
-            let times = wanted.clone().map(|it| it.time.0);
-            let Some((since, until)) = times.clone().min().zip(times.max()) else {
-                continue;
-            };
-            let sessions: BTreeSet<_> = wanted.map(|it| it.client_id.to_string()).collect();
-            for sessions in Vec::from_iter(sessions).chunks(SESSIONS_PER_REQUEST) {
-                let sessions = sessions.join(",");
-                let url = format!(
-                    "/commands/session_journal?archive={archive}&since={since}&until={until}&sessions={sessions}"
-                );
-                let mut stage = None;
-                let read = members.target.read_items(member, &url, |item| match item {
-                    Item::Progress(label, done) => show_progress(&mut stage, label, done),
-                    item => authors.add(item),
-                });
-                if let Err(error) = read.await {
-                    errors.push(error.to_string());
-                    break;
+    /// The states before and after a gap show the result of its changes.
+    fn skip(&mut self, Gap { from, to, reasons }: Gap) {
+        let old = std::mem::take(&mut self.nodes);
+        if self.is_listed(to.position) {
+            self.gaps.push((Range { from, to: to.position }, reasons));
+            for path in paths_of_both(&old, &to.nodes) {
+                let (old, new) = (old.get(path), to.nodes.get(path));
+                let is_replaced = old.map(|it| it.czxid) != new.map(|it| it.czxid);
+                let steps: &[_] = match (old, new) {
+                    _ if is_replaced => &[("delete", old, None), ("create", None, new)],
+                    (Some(a), Some(b)) if a.version != b.version => &[("setData", old, new)],
+                    (Some(a), Some(b)) if a.aversion != b.aversion => &[("setAcl", old, new)],
+                    _ => &[],
+                };
+                for &(operation, before, after) in steps.iter().filter(|it| it.1.or(it.2).is_some())
+                {
+                    let (path, before, after) = (path.to_owned(), before.cloned(), after.cloned());
+                    self.add(
+                        Change { session: None, at: from, operation, path, before, after },
+                        true,
+                    );
                 }
             }
         }
-        for error in errors {
-            eprintln!("warning: some clients may be unknown: {error}");
-        }
-        authors
-    }
-
-    fn add(&mut self, item: Item) {
-        if let Item::Session(line) = item
-            && let Ok(entry) = serde_json::from_str::<JournalEntry>(&line)
-        {
-            self.0.insert((entry.session.clone(), entry.after), entry);
-        }
-    }
-
-    fn of(&self, header: &TxnHeader) -> Option<&JournalEntry> {
-        let session = header.client_id.to_string();
-        let (_, entry) = self.0.range(..(session.clone(), header.zxid)).next_back()?;
-        (entry.session == session).then_some(entry)
-    }
-
-    fn name(&self, header: &TxnHeader) -> String {
-        match self.of(header) {
-            Some(entry) if entry.identities.is_empty() => format!("anonymous@{}", entry.address),
-            Some(entry) => {
-                let names = Vec::from_iter(entry.identities.iter().map(|it| escape_identity(it)));
-                printable(&format!("{}@{}", names.join(","), entry.address))
-            }
-            None if header.client_id == ENSEMBLE => "ensemble".to_owned(),
-            None => "unknown".to_owned(),
-        }
+        self.nodes = to.nodes;
     }
 }
 
-/// Anybody can choose a `digest` name. It must not look like a column, an identity or an address.
-fn escape_identity(identity: &str) -> String {
-    let escape = |c: char| {
-        if identity.starts_with("digest:") && (c.is_whitespace() || ",@".contains(c)) {
-            c.escape_unicode().to_string()
-        } else {
-            c.to_string()
+impl Changes<'_> {
+    fn is_listed(&self, position: Position) -> bool {
+        !self.options.since.is_some_and(|since| since.includes(position))
+    }
+
+    fn add(&mut self, change: Change, is_listed: bool) {
+        // A deletion may have begun before --since, and begins with the children.
+        if !self.options.node_only {
+            self.accidents.add(&change, is_listed);
         }
-    };
-    identity.chars().map(escape).collect()
+        if is_listed {
+            self.newest.push_back(change);
+            self.total += 1;
+            if (1..self.total).contains(&self.options.limit) {
+                self.newest.pop_front();
+            }
+        }
+    }
+
+    fn has_no_trace(&self) -> bool {
+        self.total == 0 && self.nodes.is_empty()
+    }
+
+    fn period(&self) -> String {
+        let since = self.options.since.filter(|since| since.includes(self.start));
+        let since = since.unwrap_or(Moment::Time(self.start.time));
+        match self.options.until {
+            Moment::Latest => format!("since {since}"),
+            until => format!("between {since} and {until}"),
+        }
+    }
+
+    /// Fails unless the list covers the whole period.
+    fn check(&self, sources: &Sources) -> Outcome {
+        let describe = |(gap, reasons): &(Range, Vec<_>)| {
+            format!(
+                "the history has a gap from {gap}; the list shows only the result of its changes{}",
+                indent(reasons)
+            )
+        };
+        let (mut problems, errors) =
+            (Vec::from_iter(self.gaps.iter().map(describe)), indent(&sources.errors));
+        let is_from_birth = [Zxid::ZERO, Epoch(1).start()].contains(&self.start.zxid);
+        if self.options.since.is_some() && self.is_listed(self.start) && !is_from_birth {
+            problems
+                .push(format!("the history begins later than --since, at {}{errors}", self.start));
+        }
+        if !problems.is_empty() {
+            return Err(UndoError::Partial(problems.join("\n")));
+        }
+        if self.has_no_trace() {
+            let phrase = format!("has not existed {}; check the path{errors}", self.period());
+            return Err(UndoError::NoNode(self.options.path.clone(), phrase));
+        }
+        Ok(())
+    }
 }
 
 impl<L: Location> HistoryCommand<L> {
     pub(crate) fn execute(self) -> Result<(), Failure> {
-        execute(async { self.options.run(ReachableMembers::find(self.target).await?).await })
+        run(async { self.options.run(&Sources::find(self.target.resolve().await?).await?).await })
     }
 }
 
 impl HistoryArguments {
-    async fn run(&self, members: ReachableMembers) -> Outcome {
-        let changes = match self.read(&members, self.since).await {
-            Err(error @ UndoError::Unavailable(_)) if self.since.is_some() => {
-                let mut changes = self.read(&members, None).await;
-                let disk_start = changes.as_ref().ok().and_then(|it| it.start);
-                if let Some(start) = members.archive_start()
-                    && disk_start.is_none_or(|it| start < it.zxid)
-                {
-                    changes = self.read(&members, Some(Moment::Zxid(start))).await.or(changes);
-                }
-                let changes = changes?;
-                eprintln!("warning: the list begins later than --since, because {error}");
-                changes
-            }
-            changes => changes?,
-        };
-        let listed = changes.newest.iter().map(|change| change.header);
-        let headers: Vec<_> =
-            listed.chain(changes.longest_series.as_ref().map(|it| it.first)).collect();
-        let authors = Authors::read(&members, &headers).await;
-        let printed = match self.output {
-            Output::Text if changes.total > 0 => print_table(&changes, &authors),
-            Output::Text => Ok(()),
-            Output::Json => print_json(&changes, &authors),
-        };
-        self.print_summary(&changes, &authors);
-        match printed {
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            printed => Ok(printed?),
+    async fn run(&self, sources: &Sources) -> Result<(), Failure> {
+        let mut changes = self.read(sources, self.since).await?;
+        // An archive can have months of transactions. Without --since, it is the last resort.
+        let mut earlier = sources
+            .archive_start()
+            .filter(|it| self.since.is_none() && it.zxid < changes.start.zxid);
+        if let Some(start) =
+            earlier.take_if(|_| changes.has_no_trace() || !self.until.includes(changes.start))
+        {
+            changes = self.read(sources, Some(Moment::Zxid(start.zxid))).await?;
         }
+        if !self.until.includes(changes.start) {
+            return Err(UndoError::TooEarly(changes.start, sources.errors.clone()).into());
+        }
+        let mut wanted = Vec::from_iter(changes.newest.iter().filter_map(Change::author));
+        wanted.extend(changes.accidents.candidates().iter().filter_map(|it| it.author));
+        let authors = Authors::read(sources, &wanted).await?;
+        let accidents = changes.accidents.likely(|it| authors.is_person(it));
+        let listing = Listing { changes: &changes, accidents, authors, target: &sources.target };
+        match self.printing.output {
+            Output::Json => listing.print_json()?,
+            Output::Text if changes.has_no_trace() => {}
+            Output::Text => {
+                listing.print_table()?;
+                listing.print_summary(earlier);
+            }
+        }
+        Ok(changes.check(sources)?)
     }
 
-    async fn read(&self, members: &ReachableMembers, since: Option<Moment>) -> Outcome<Changes> {
-        let mut query = format!("recursive={}&until={}", self.recursive, self.until);
-        query.extend(since.map(|since| format!("&since={since}")));
-        let mut changes = Changes::default();
-        members.read_history(&self.path, &query, |item| changes.add(item, self)).await?;
+    async fn read(&self, sources: &Sources, since: Option<Moment>) -> Outcome<Changes<'_>> {
+        let (path, recursive) = (self.path.clone(), !self.node_only);
+        let timeline =
+            Timeline { sources, selection: Selection { path, recursive, ..Selection::default() } };
+        let State { nodes, position: start } = timeline.start(since).await?;
+        let mut changes = Changes {
+            options: self,
+            start,
+            nodes,
+            newest: VecDeque::new(),
+            total: 0,
+            gaps: Vec::new(),
+            accidents: Accidents::default(),
+        };
+        timeline.walk(start, self.until, &mut changes).await?;
         Ok(changes)
     }
+}
 
-    fn print_summary(&self, changes: &Changes, authors: &Authors) {
-        let since = match (self.since, changes.start) {
-            (Some(since), Some(start)) if since.includes(start) => since.to_string(),
-            (_, start) => start.map(|it| format_time(it.time)).unwrap_or_default(),
-        };
-        let period = match self.until {
-            Moment::Latest => format!("since {since}"),
-            until => format!("between {since} and {until}"),
-        };
-        match (changes.newest.len(), changes.total) {
-            (_, 0) if changes.nodes.is_empty() => {
-                eprintln!("{} has not existed {period}.", printable(&self.path))
+struct Listing<'a> {
+    changes: &'a Changes<'a>,
+    accidents: Vec<&'a Series>,
+    authors: Authors,
+    target: &'a Target,
+}
+
+impl Listing<'_> {
+    fn undo(&self, series: &Series) -> String {
+        let option = if series.author.is_some() { "--before" } else { "--at" };
+        self.target.command("restore", &[&series.root, option, &series.start.zxid.to_string()])
+    }
+
+    fn print_table(&self) -> Result<(), Failure> {
+        let mut rows = vec![["TIME", "ZXID", "CLIENT", "OPERATION", "NODE"].map(String::from)];
+        for change @ Change { at, operation, path, before, after, .. } in &self.changes.newest {
+            let [time, zxid, client] = match change.author() {
+                Some(author) => {
+                    [format_time(at.time), at.zxid.to_string(), self.authors.name(author)]
+                }
+                None => ["in the gap after".to_owned(), at.zxid.to_string(), "unknown".to_owned()],
+            };
+            let node = format!("{}  {}", cut(path), describe(before.as_ref(), after.as_ref()));
+            rows.push([time, zxid, client, (*operation).to_owned(), node]);
+        }
+        if rows.len() > 1 { print(&(table(&rows).join("\n") + "\n")) } else { Ok(()) }
+    }
+
+    fn print_summary(&self, archive_start: Option<Position>) {
+        let (Changes { newest, total, options, .. }, period) =
+            (self.changes, self.changes.period());
+        match newest.len() {
+            listed if listed == *total => eprintln!("{} {period}.", count(listed, "change")),
+            listed => {
+                eprintln!("The last {listed} of {total} changes {period}; --limit 0 lists all.")
             }
-            (_, 0) => eprintln!("No changes {period}."),
-            (listed, total) if listed == total => eprintln!("These are all changes {period}."),
-            (listed, total) => eprintln!(
-                "These are the last {listed} of {total} changes {period}; --limit 0 lists all."
-            ),
         }
-        match &changes.longest_series {
-            Some(Series { root, first, count, .. }) if self.recursive => eprintln!(
-                "The largest deletion began at {}: {} by {}.\nTo undo it, run restore with {} --before {}",
-                format_time(first.time),
-                count_nodes(*count),
-                authors.name(first),
-                path_option(root),
-                first.zxid
-            ),
-            Some(_) => eprintln!(
-                "Children are deleted before their parent; --recursive shows where a deletion began."
-            ),
-            None => {}
+        if !self.authors.errors.is_empty() {
+            eprintln!(
+                "Older changes and the names of clients may be missing:{}",
+                indent(&self.authors.errors)
+            );
+        }
+        if let Some(Position { zxid, time }) = archive_start {
+            let command =
+                self.target.command("history", &[&options.path, "--since", &zxid.to_string()]);
+            eprintln!("The archive reaches back to {}:\n  {command}", format_time(time));
+        }
+        if !self.accidents.is_empty() {
+            eprintln!("\nLikely accidents, and how to undo each:");
+        }
+        for series in &self.accidents {
+            let (time, root) = (format_time(series.start.time), printable(&cut(&series.root)));
+            let who = match series.author {
+                Some(author) => format!("{time}  {}", self.authors.name(author)),
+                None => format!("after {time}  an unknown client"),
+            };
+            let what = match (series.is_deletion, series.count) {
+                (true, 1) => format!("deleted {root}"),
+                (true, count) => format!("deleted {count} nodes of {root}"),
+                (false, 1) => format!("changed {root}"),
+                (false, count) => format!("made {count} changes in {root}"),
+            };
+            eprintln!("{who} {what}\n  {}", self.undo(series));
         }
     }
-}
 
-fn print_table(changes: &Changes, authors: &Authors) -> io::Result<()> {
-    let mut rows =
-        vec![["TIME", "ZXID", "SESSION", "CLIENT", "OPERATION", "NODE"].map(String::from)];
-    for Change { header, path, before, after } in &changes.newest {
-        rows.push([
-            format_time(header.time),
-            header.zxid.to_string(),
-            header.client_id.to_string(),
-            authors.name(header),
-            operation_name(header.op).to_owned(),
-            printable(&format!("{}  {}", cut(path), describe(before.as_ref(), after.as_ref()))),
-        ]);
+    /// One object for each change, and then a summary.
+    fn print_json(&self) -> Result<(), Failure> {
+        let Changes { newest, total, start, gaps, .. } = self.changes;
+        for change in newest {
+            print_json(&json!({
+                "time": change.at.time,
+                "zxid": change.at.zxid,
+                "inGap": change.session.is_none(),
+                "client": change.author().map(|it| self.authors.json(it)),
+                "operation": change.operation,
+                "path": change.path,
+                "before": change.before.as_ref().map(node_json),
+                "after": change.after.as_ref().map(node_json),
+            }))?;
+        }
+        let accidents = Vec::from_iter(self.accidents.iter().map(|series| {
+            json!({
+                "time": series.start.time,
+                "zxid": series.start.zxid,
+                "client": series.author.map(|it| self.authors.json(it)),
+                "operation": if series.is_deletion { "delete" } else { "change" },
+                "path": series.root,
+                "count": series.count,
+                "undo": self.undo(series),
+            })
+        }));
+        print_json(&json!({"summary": {
+            "start": start,
+            "changes": total,
+            "gaps": Vec::from_iter(gaps.iter().map(|(gap, _)| gap)),
+            "unavailable": self.authors.errors,
+            "accidents": accidents,
+        }}))
     }
-    // One client's long name must not widen all rows.
-    let width = |column: usize| rows.iter().map(|row| row[column].len().min(48)).max().unwrap_or(0);
-    let widths: [usize; 6] = std::array::from_fn(width);
-    rows.iter().try_for_each(|row| {
-        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
-        writeln!(io::stdout(), "{}", Vec::from_iter(cells).join("  ").trim_end())
-    })
-}
-
-fn print_json(changes: &Changes, authors: &Authors) -> io::Result<()> {
-    for Change { header, path, before, after } in &changes.newest {
-        let author = authors.of(header);
-        let line = json!({
-            "time": format_time(header.time),
-            "zxid": header.zxid.to_string(),
-            "session": header.client_id.to_string(),
-            "address": author.map(|it| &it.address),
-            "identities": author.map(|it| &it.identities),
-            "operation": operation_name(header.op),
-            "path": path,
-            "before": before.as_ref().map(node_json),
-            "after": after.as_ref().map(node_json),
-        });
-        writeln!(io::stdout(), "{}", printable_json(&line.to_string()))?;
-    }
-    Ok(())
 }

@@ -1,30 +1,41 @@
-//! The tools `history` and `restore`. A member streams a subtree of an old snapshot and the changes
-//! since then (`server/src/admin/history.rs`); the tools replay them.
+//! The tools `history`, `restore` and `get`. Members stream a subtree of their snapshots and logs
+//! (`server/src/admin/history.rs`); the tools join and replay them.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | `sources`, `timeline` | the disks and the archive; the one history that they have together |
+//! | `authors` | the client behind a session |
+//! | `nodes` | *pure*: replays changes, and describes them |
+//! | `history`, `accidents` | the command; *pure*: the changes that were probably mistakes |
+//! | `restore`, `goal`, `plan` | the command; *pure*: the state that it aims at, and the writes |
+//! | `apply`, `writer` | sends the writes in batches, each exactly once |
+//! | `get` | the command |
 
+mod accidents;
 mod apply;
+mod authors;
+mod get;
+mod goal;
 mod history;
 mod nodes;
 mod plan;
 mod restore;
+mod sources;
+mod timeline;
+mod writer;
 
+pub(crate) use get::GetCommand;
 pub(crate) use history::HistoryCommand;
 pub(crate) use restore::RestoreCommand;
 
-use crate::process::{Exit, Failure};
-use crate::target::{Location, MemberAddress, Target, TargetError, TargetOptions};
-use crate::text::{explain, printable, shell_quoted};
-use futures::future::join_all;
-use std::collections::VecDeque;
+use crate::arguments::Output;
+use crate::process::{Exit, Failure, print};
+use crate::target::TargetError;
+use crate::text::{printable, printable_json};
+use serde_json::Value;
 use std::io;
-use std::time::Duration;
-use url::form_urlencoded::byte_serialize;
-use zk_admin_api::archive::ArchiveReport;
-use zk_admin_api::commands::HasSession;
-use zk_admin_api::history::Item;
-use zk_admin_api::member::MemberReport;
-use zk_client::RequestError;
-use zk_os::Progress;
-use zk_protocol::ids::{SessionId, Zxid};
+use zk_protocol::ids::Zxid;
+use zk_protocol::moment::{Moment, Position};
 use zk_protocol::paths;
 
 #[derive(Debug, thiserror::Error)]
@@ -33,36 +44,29 @@ enum UndoError {
     Target(#[from] TargetError),
     #[error("--server must not end with a path here; name the node by its full path")]
     Chroot,
-    /// One reason for each attempt.
-    #[error("no member can provide this history:\n  {}", .0.join("\n  "))]
+    /// Here and below, the list has the reason of each source that failed.
+    #[error("no member can provide this history{}", indent(.0))]
     Unavailable(Vec<String>),
+    #[error("the history begins only at {}{}", .0, indent(.1))]
+    TooEarly(Position, Vec<String>),
+    #[error("this moment is in a gap of the history; the last one before the gap is {}{}", .0, indent(.1))]
+    Gap(Position, Vec<String>),
     #[error("the history has no transaction {0}; `history` lists the zxids")]
     NoTransaction(Zxid),
     #[error("{0} is in the future")]
-    Future(String),
-    #[error("{} exists neither now nor at that moment; check the path", printable(.0))]
-    NoNode(String),
+    Future(Moment),
+    /// The path and a phrase.
+    #[error("{} {}", printable(.0), .1)]
+    NoNode(String, String),
     #[error(
         "nothing was changed: without a terminal, add --yes to restore or --dry-run to only compare"
     )]
     NeedsConsent,
     #[error("nothing was changed")]
     Declined,
-    #[error("the restore is incomplete: {}. To finish it, run restore with {}", explain(.0), .1)]
-    Interrupted(RequestError, String),
-    #[error(
-        "the restore is incomplete: {}. Raise the quota with the shell's setquota. To finish it, run restore with {}",
-        explain(.0), .1
-    )]
-    Quota(RequestError, String),
-    #[error(
-        "the restore skipped {0}. To try again and overwrite other clients' changes, run restore with {1}"
-    )]
-    Skipped(String, String),
-    #[error(
-        "the kept nodes are not restored: session {1} has the ephemeral node {0}. Stop its client. To finish it, run restore with {2}"
-    )]
-    Kept(String, SessionId, String),
+    /// What is missing, and what to do.
+    #[error("{0}")]
+    Partial(String),
     #[error(
         "nothing was changed: no member at {0} confirms the session that --server opened. --server and --admin must name the same ensemble"
     )]
@@ -71,14 +75,43 @@ enum UndoError {
     Io(#[from] io::Error),
 }
 
+impl From<UndoError> for Failure {
+    fn from(error: UndoError) -> Self {
+        let exit = match &error {
+            UndoError::Target(error) => error.exit(),
+            UndoError::Chroot
+            | UndoError::Future(_)
+            | UndoError::NeedsConsent
+            | UndoError::OtherEnsemble(_) => Exit::Usage,
+            UndoError::Unavailable(_) => Exit::Unavailable,
+            UndoError::TooEarly(..)
+            | UndoError::Gap(..)
+            | UndoError::NoTransaction(_)
+            | UndoError::NoNode(..) => Exit::NotFound,
+            UndoError::Partial(_) => Exit::Partial,
+            UndoError::Declined | UndoError::Io(_) => Exit::Failed,
+        };
+        Failure::new(exit, error)
+    }
+}
+
 type Outcome<T = ()> = Result<T, UndoError>;
 
-fn execute(tool: impl Future<Output = Outcome>) -> Result<(), Failure> {
-    // The worker reads kubectl's output while this thread waits for an answer or a full pipe.
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    let runtime = runtime.worker_threads(1).enable_all().build();
-    let result = runtime.map_err(UndoError::Io).and_then(|it| it.block_on(tool));
-    result.map_err(|error| Failure::new(Exit::Failed, error))
+/// Puts each text on a line of its own, below the sentence before them.
+fn indent(lines: &[String]) -> String {
+    lines.iter().flat_map(|line| ["\n  ", line]).collect()
+}
+
+/// Prints a line of the result. The caller escapes `text`.
+fn print_line(output: Output, json: &Value, text: &str) -> Result<(), Failure> {
+    match output {
+        Output::Json => print_json(json),
+        Output::Text => print(&format!("{}\n", text.trim_end())),
+    }
+}
+
+fn print_json(json: &Value) -> Result<(), Failure> {
+    print(&(printable_json(&json.to_string()) + "\n"))
 }
 
 fn parse_path(text: &str) -> Result<String, String> {
@@ -87,135 +120,4 @@ fn parse_path(text: &str) -> Result<String, String> {
         return Err("/zookeeper belongs to the ensemble itself".to_owned());
     }
     Ok(text.to_owned())
-}
-
-/// `--path` with its value, for a person to copy into a shell.
-fn path_option(path: &str) -> String {
-    format!("--path {}", shell_quoted(path))
-}
-
-fn count_nodes(count: usize) -> String {
-    format!("{count} node{}", if count == 1 { "" } else { "s" })
-}
-
-/// The members that answer.
-struct ReachableMembers {
-    target: Target,
-    /// With their pages `/member`. The member whose disk reaches back furthest is first.
-    members: Vec<(MemberAddress, MemberReport)>,
-    /// Why the other members are missing.
-    errors: Vec<String>,
-}
-
-impl ReachableMembers {
-    async fn find(options: TargetOptions<impl Location>) -> Outcome<Self> {
-        let target = options.resolve().await?;
-        if target.has_chroot() {
-            return Err(UndoError::Chroot);
-        }
-        let all = target.members().await?;
-        let pages = join_all(all.iter().map(|it| target.member_report(it))).await;
-        let (mut members, mut errors) = (Vec::new(), Vec::new());
-        for (member, page) in all.into_iter().zip(pages) {
-            match page {
-                Ok(page) => members.push((member, page)),
-                Err(error) => errors.push(error.to_string()),
-            }
-        }
-        members.sort_by_key(|(_, page)| {
-            let oldest = page.disk.as_ref().and_then(|disk| disk.undo_from);
-            oldest.map_or(Zxid(i64::MAX), |oldest| oldest.zxid)
-        });
-        Ok(ReachableMembers { target, members, errors })
-    }
-
-    /// Fails unless the session belongs to these members' ensemble.
-    async fn confirm_session(&self, session: SessionId) -> Outcome {
-        /// The member that has the connection knows the session at once, but it may not be listed.
-        const DELAYS_MS: [u64; 3] = [0, 200, 2000];
-        let url = format!("/commands/has_session?id={}", session.0);
-        for delay_ms in DELAYS_MS {
-            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
-            for (member, _) in &self.members {
-                let page = self.target.get_protected::<HasSession>(member, &url).await;
-                if page.is_ok_and(|page| page.exists) {
-                    return Ok(());
-                }
-            }
-        }
-        Err(UndoError::OtherEnsemble(self.target.name()))
-    }
-
-    fn has_reached_epoch_of(&self, zxid: Zxid) -> bool {
-        let mut pages = self.members.iter().map(|(_, page)| page);
-        pages.any(|page| page.current_epoch >= zxid.epoch())
-    }
-
-    fn archives(&self) -> impl Iterator<Item = &ArchiveReport> {
-        self.members.iter().filter_map(|(_, page)| page.archive.as_ref())
-    }
-
-    /// From where the archive has no gap.
-    fn archive_start(&self) -> Option<Zxid> {
-        self.archives().find_map(|archive| match archive.gaps.last() {
-            Some(gap) => Some(gap.until.zxid),
-            None => Some(archive.restorable?.from.zxid),
-        })
-    }
-
-    /// All disks, and then the archive. True stands for the member's archive.
-    fn sources(&self) -> impl Iterator<Item = (&MemberAddress, bool)> {
-        let disks = self.members.iter().map(|(member, _)| (member, false));
-        // Without `canContinue`, the archive may be another ensemble's.
-        let mut members = self.members.iter();
-        let archive = members.find(|(_, page)| {
-            page.serving && page.archive.as_ref().is_some_and(|it| it.can_continue)
-        });
-        disks.chain(archive.map(|(member, _)| (member, true)))
-    }
-
-    /// Reads from the first source that has the whole history, or else from one with a gap after the
-    /// moment. Each attempt begins with [`Item::Snapshot`].
-    async fn read_history(&self, path: &str, query: &str, mut visit: impl FnMut(Item)) -> Outcome {
-        let serving = self.members.iter().filter(|(_, page)| page.serving);
-        let zxids = serving.map(|(_, page)| page.last_zxid);
-        // A zxid with the counter 0 is the start of an epoch, not a transaction.
-        let seen = zxids.filter(|zxid| zxid.counter() > 0).max().unwrap_or_default().0;
-        let path: String = byte_serialize(path.as_bytes()).collect();
-        let mut errors = self.errors.clone();
-        let mut attempts: VecDeque<_> = self.sources().map(|source| (source, false)).collect();
-        while let Some((source @ (member, archive), accepts_gap)) = attempts.pop_front() {
-            let url =
-                format!("/commands/history?path={path}&seen={seen}&archive={archive}&{query}");
-            let (mut stage, mut has_gap) = (None, false);
-            let read = self.target.read_items(member, &url, |item| match item {
-                Item::Progress(label, done) => show_progress(&mut stage, label, done),
-                item => {
-                    has_gap |= matches!(item, Item::Incomplete(_));
-                    visit(item);
-                }
-            });
-            match read.await {
-                Ok(()) if has_gap && !accepts_gap && !attempts.is_empty() => {
-                    attempts.push_back((source, true))
-                }
-                Ok(()) => return Ok(()),
-                Err(error @ (TargetError::Stream(..) | TargetError::Unreachable { .. })) => {
-                    let source = if archive { "the archive, through " } else { "" };
-                    errors.push(format!("{source}{error}"));
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-        let failure = self.archives().find_map(|archive| Some(&archive.error.as_ref()?.message));
-        errors.extend(failure.map(|text| format!("the archive: {}", printable(text))));
-        Err(UndoError::Unavailable(errors))
-    }
-}
-
-fn show_progress(stage: &mut Option<(Progress, String, i32)>, label: String, done: i32) {
-    stage.take_if(|(_, current, shown)| *current != label || *shown > done);
-    let (progress, _, shown) = stage.get_or_insert_with(|| (Progress::new(&label, 1000), label, 0));
-    progress.advance(done.abs_diff(*shown).into());
-    *shown = done;
 }

@@ -4,7 +4,7 @@ use crate::text::format_bytes;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use zk_admin_api::history::Node;
+use zk_admin_api::history::{Item, Node};
 use zk_protocol::client::describe::acl_texts;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::paths;
@@ -16,14 +16,31 @@ const PREVIEW_CHARS: usize = 48;
 /// By path.
 pub(super) type Nodes = BTreeMap<String, Node>;
 
+/// Depth first.
+pub(super) fn paths_of_both<'a>(first: &'a Nodes, second: &'a Nodes) -> Vec<&'a str> {
+    let added = second.keys().filter(|path| !first.contains_key(*path));
+    let mut paths: Vec<&str> = first.keys().chain(added).map(String::as_str).collect();
+    paths.sort_by(|a, b| a.split('/').cmp(b.split('/')));
+    paths
+}
+
 pub(super) fn raise_counter(nodes: &mut Nodes, path: &str, counter: i32) {
     if let Some(node) = nodes.get_mut(path) {
         node.counter = node.counter.max(counter);
     }
 }
 
+pub(super) fn replay(nodes: &mut Nodes, item: Item) {
+    match item {
+        Item::Node(path, node) => drop(nodes.insert(path, node)),
+        Item::Change(entry) => apply(nodes, entry),
+        Item::Counter(path, counter) => raise_counter(nodes, &path, counter),
+        _ => {}
+    }
+}
+
 /// After a fuzzy snapshot, a change may be applied already, or its node may be missing.
-pub(super) fn replay(nodes: &mut Nodes, TxnEntry { header, txn, .. }: TxnEntry) {
+fn apply(nodes: &mut Nodes, TxnEntry { header, txn, .. }: TxnEntry) {
     let kind = match txn {
         Txn::Create { ephemeral: true, .. } => EphemeralKind::Session(header.client_id),
         Txn::CreateContainer { .. } => EphemeralKind::Container,
@@ -101,7 +118,7 @@ fn preview(data: &[u8], focus: usize) -> String {
     }
 }
 
-/// The caller escapes the text.
+/// How a node changes. The caller escapes the text.
 pub(super) fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
     let mut parts = Vec::new();
     if let (Some(from), Some(to)) = (from, to) {
@@ -116,8 +133,15 @@ pub(super) fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
         if from.kind != to.kind {
             parts.push(both.map(kind_name).join(" -> "));
         }
-        if from.counter > to.counter {
-            parts.push(format!("sequence counter {} -> {}", from.counter, to.counter));
+        // A change of the data or the list implies that of its version.
+        if parts.is_empty() {
+            let numbers = [
+                ("version", both.map(|node| node.version)),
+                ("version of the list", both.map(|node| node.aversion)),
+                ("sequence counter", both.map(|node| node.counter)),
+            ];
+            let raised = numbers.into_iter().filter(|(_, [from, to])| from < to);
+            parts.extend(raised.map(|(name, [from, to])| format!("{name} {from} -> {to}")));
         }
     } else if let Some(node) = from.or(to) {
         parts.extend((!data(node).is_empty()).then(|| preview(data(node), 0)));

@@ -1,6 +1,6 @@
 //! Compares a subtree's old and current state, and derives the writes that restore it. No I/O.
 
-use super::nodes::{Nodes, data};
+use super::nodes::{Nodes, data, paths_of_both};
 use std::collections::HashSet;
 use zk_admin_api::history::Node;
 use zk_protocol::client::{Acl, Perms};
@@ -8,21 +8,21 @@ use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::SessionId;
 use zk_protocol::paths::{is_same_or_below, parent};
 
-/// What has happened to a node since the moment.
+/// What a restore does with a node.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Status {
-    Added,
-    Changed,
-    Deleted,
+pub(super) enum Action {
+    Delete,
+    Change,
+    Create,
     /// The kind of the node or of an ancestor differs, and only a create sets a kind.
-    Replaced,
+    Replace,
     /// The node differs, but restoring all of it would delete an ephemeral node.
-    Kept,
+    Keep,
 }
 
 pub(super) struct Difference<'a> {
     pub(super) path: &'a str,
-    pub(super) status: Status,
+    pub(super) action: Action,
     pub(super) then: Option<&'a Node>,
     pub(super) now: Option<&'a Node>,
 }
@@ -75,12 +75,10 @@ pub(super) struct Plan<'a> {
     pub(super) stages: Vec<Stage<'a>>,
 }
 
-/// `then` and `now` also have the ancestors of `root`. The counters in `then` are the highest since.
+/// `then` and `now` also have the ancestors of `root`. `then` has the wanted counters and versions.
 pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> {
-    let added = now.keys().filter(|path| !then.contains_key(*path));
-    let mut paths: Vec<&str> = then.keys().chain(added).map(String::as_str).collect();
     // Depth first, so that a parent and its first child are created together.
-    paths.sort_by(|a, b| a.split('/').cmp(b.split('/')));
+    let paths = paths_of_both(then, now);
     let restorable = |path: &str| then.get(path).filter(|node| !node.kind.is_session());
     let needs_ancestors = restorable(root).is_some();
     let pinned = ancestors_of_ephemerals(now);
@@ -117,26 +115,27 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
             writes.push((path, Step::Create { then, parent_counter }));
             writes.extend((then.counter > 0).then_some((path, Step::RaiseCounter { then })));
         };
-        let status = match (then, now) {
-            (Some(_), _) if is_blocked => Status::Kept,
-            (None, Some(_)) if pinned.contains(path) => Status::Kept,
+        let action = match (then, now) {
+            (Some(_), _) if is_blocked => Action::Keep,
+            (None, Some(_)) if pinned.contains(path) => Action::Keep,
             (None, Some(now)) if !is_blocked => {
                 deletions.push((path, Step::Delete { now }));
-                Status::Added
+                Action::Delete
             }
             (None, _) => continue,
             (Some(then), None) => {
                 create(then);
-                Status::Deleted
+                Action::Create
             }
             (Some(then), Some(now)) if is_replaced => {
                 deletions.push((path, Step::Delete { now }));
                 create(then);
-                Status::Replaced
+                Action::Replace
             }
             (Some(then), Some(now)) => {
                 let (steps, is_counter_low) = (updates(then, now), then.counter > now.counter);
-                if steps.is_empty() && !is_counter_low && !has_other_kind {
+                let is_low = is_counter_low || then.aversion > now.aversion;
+                if steps.is_empty() && !is_low && !has_other_kind {
                     continue;
                 }
                 let steps = steps.into_iter().map(|step| (path, step));
@@ -146,10 +145,10 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
                     writes.extend(steps);
                 }
                 writes.extend(is_counter_low.then_some((path, Step::RaiseCounter { then })));
-                if has_other_kind { Status::Kept } else { Status::Changed }
+                if has_other_kind { Action::Keep } else { Action::Change }
             }
         };
-        differences.push(Difference { path, status, then, now });
+        differences.push(Difference { path, action, then, now });
     }
     // The first stage frees quota.
     let mut stages = vec![Stage::new(deletions, shrinks, false)];
@@ -161,11 +160,24 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
     Plan { differences, stages }
 }
 
-impl Plan<'_> {
+impl<'a> Plan<'a> {
+    /// The nodes whose list has the right entries after the stages, but too low a version.
+    pub(super) fn low_list_versions(&self) -> impl Iterator<Item = (&'a str, &'a Node)> {
+        self.differences.iter().filter_map(|it| {
+            let then = it.then?;
+            let version = match it.action {
+                Action::Create | Action::Replace => 0,
+                Action::Change => it.now.filter(|now| now.acl == then.acl)?.aversion,
+                Action::Delete | Action::Keep => return None,
+            };
+            (version < then.aversion).then_some((it.path, then))
+        })
+    }
+
     /// An ephemeral node that prevents the return of an old node, and its session.
     pub(super) fn find_obstacle<'n>(&self, now: &'n Nodes) -> Option<(&'n str, SessionId)> {
         let mut differences = self.differences.iter();
-        let kept = differences.find(|it| it.status == Status::Kept && it.then.is_some())?.path;
+        let kept = differences.find(|it| it.action == Action::Keep && it.then.is_some())?.path;
         now.iter().find_map(|(path, node)| match node.kind {
             EphemeralKind::Session(session)
                 if is_same_or_below(path, kept) || is_same_or_below(kept, path) =>
@@ -192,11 +204,16 @@ fn updates<'a>(then: &'a Node, now: &'a Node) -> Vec<Step<'a>> {
     // Private data must never be stored under a public list.
     let is_public = |acl: &Acl| acl.id.scheme == "world" && acl.perms.allows(Perms::READ);
     let is_acl_first = then.acl != now.acl && !then.acl.iter().any(is_public);
-    let aversion = now.aversion.wrapping_add(is_acl_first.into());
-    let version = now.version.wrapping_add((then.data != now.data && !is_acl_first).into());
+    let sets_data = then.data != now.data || then.version > now.version;
+    let after = |now: i32, wanted: i32, is_set: bool| match is_set {
+        true if wanted > 0 => wanted.max(now.wrapping_add(1)),
+        _ => now.wrapping_add(is_set.into()),
+    };
+    let aversion = after(now.aversion, then.aversion, is_acl_first);
+    let version = after(now.version, then.version, sets_data && !is_acl_first);
     let steps = [
         is_acl_first.then_some(Step::SetAcl { then, now, version }),
-        (then.data != now.data).then_some(Step::SetData { then, now, aversion }),
+        sets_data.then_some(Step::SetData { then, now, aversion }),
         (then.acl != now.acl && !is_acl_first).then_some(Step::SetAcl { then, now, version }),
     ];
     steps.into_iter().flatten().collect()

@@ -1,35 +1,44 @@
-//! `restore`: shows how a subtree differs from an earlier moment, asks, and writes the old state.
+//! `restore`: lists the writes that return a subtree to an earlier moment, asks, and sends them.
 
 use super::apply::apply;
-use super::nodes::{Nodes, describe, node_json, raise_counter, replay};
-use super::plan::{Difference, Plan, Status, plan};
-use super::{Outcome, ReachableMembers, UndoError, count_nodes, execute, parse_path, path_option};
-use crate::arguments::{Output, zxid};
-use crate::process::Failure;
+use super::authors::{Author, Authors};
+use super::goal::Goal;
+use super::nodes::{describe, node_json};
+use super::plan::{Action, Difference, Plan, plan};
+use super::sources::{Current, Sources};
+use super::timeline::{State, Timeline, When};
+use super::writer::OnceWriter;
+use super::{UndoError, parse_path, print_line};
+use crate::arguments::{Output, Printing, zxid};
+use crate::process::{Failure, print, run};
 use crate::target::{Location, TargetOptions};
-use crate::text::{printable, printable_json};
-use clap::{ArgGroup, Args};
+use crate::terminal::{can_ask, confirm, paint};
+use crate::text::{count, explain, printable};
+use clap::Args;
+use crossterm::style::Color;
 use serde_json::{Value, json};
-use std::io::{self, IsTerminal, Write};
-use zk_admin_api::history::Item;
-use zk_client::SessionOptions;
+use std::collections::{BTreeMap, BTreeSet};
+use zk_admin_api::history::Selection;
+use zk_client::{Session, SessionOptions};
 use zk_os::now;
-use zk_protocol::client::ErrorCode;
 use zk_protocol::client::describe::cut;
-use zk_protocol::ids::{WallMs, Zxid};
-use zk_protocol::moment::{Moment, format_time};
+use zk_protocol::ephemeral::EphemeralKind;
+use zk_protocol::ids::Zxid;
+use zk_protocol::moment::{Moment, Position};
+use zk_protocol::paths::{is_same_or_below, parent};
 
-/// Lines of text for each status, except in a dry run.
+/// Lines of text in each list, except in a dry run.
 const LINES_MAX: usize = 20;
-const STATUSES: [(Status, &str); 5] = [
-    (Status::Added, "added"),
-    (Status::Changed, "changed"),
-    (Status::Deleted, "deleted"),
-    (Status::Replaced, "replaced"),
-    (Status::Kept, "kept"),
+const ACTIONS: [(Action, &str, Color); 5] = [
+    (Action::Create, "create", Color::Green),
+    (Action::Change, "change", Color::Yellow),
+    (Action::Delete, "delete", Color::Red),
+    (Action::Replace, "replace", Color::Magenta),
+    (Action::Keep, "keep", Color::Cyan),
 ];
 
 #[derive(Args)]
+#[command(allow_missing_positional = true, mut_group("When", |group| group.required(true)))]
 pub struct RestoreCommand<L: Location> {
     #[command(flatten)]
     target: TargetOptions<L>,
@@ -38,217 +47,344 @@ pub struct RestoreCommand<L: Location> {
 }
 
 #[derive(Args)]
-#[command(group(ArgGroup::new("moment").required(true)))]
 struct RestoreArguments {
     /// The root of the subtree.
-    #[arg(long, value_parser = parse_path)]
+    #[arg(value_parser = parse_path)]
     path: String,
-    /// The moment to return to: "10 minutes ago", 2026-12-17T10:00:00Z, or a zxid.
-    #[arg(long, value_name = "MOMENT", group = "moment", value_parser = crate::arguments::moment)]
-    at: Option<Moment>,
-    /// Return to the state just before this transaction. `history` lists the zxids.
-    #[arg(long, value_name = "ZXID", value_parser = zxid, group = "moment")]
-    before: Option<Zxid>,
+    #[command(flatten)]
+    when: When,
     /// Do not ask.
     #[arg(short, long)]
     yes: bool,
-    /// List all differences, and change nothing.
+    /// List all writes, and change nothing.
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Output format.
-    #[arg(short, long, value_enum, default_value = "text")]
-    output: Output,
+    /// Where an incomplete restore began, so that one command undoes all of its runs. That restore
+    /// prints the value.
+    #[arg(long, value_name = "ZXID:PATH", value_parser = parse_origin)]
+    resume: Option<(Zxid, String)>,
+    #[command(flatten)]
+    printing: Printing,
 }
 
-/// The subtree and its ancestors, at the moment and now.
-#[derive(Default)]
-struct States {
-    then: Nodes,
-    then_zxid: Zxid,
-    then_time: WallMs,
-    next_zxid: Zxid,
-    now: Nodes,
-    now_zxid: Option<Zxid>,
-    request_bytes_max: usize,
-    warning: Option<String>,
-}
-
-impl States {
-    fn add(&mut self, item: Item) {
-        match item {
-            Item::Snapshot(_) => *self = States::default(),
-            Item::Node(path, node) if self.now_zxid.is_some() => {
-                raise_counter(&mut self.then, &path, node.counter);
-                self.now.insert(path, node);
-            }
-            Item::Node(path, node) => drop(self.then.insert(path, node)),
-            Item::Change(entry) => replay(&mut self.then, entry),
-            Item::Counter(path, counter) => raise_counter(&mut self.then, &path, counter),
-            Item::Reached(last, next) => {
-                (self.then_zxid, self.then_time, self.next_zxid) = (last.zxid, last.time, next);
-            }
-            Item::Incomplete(reason) => self.warning = Some(printable(&reason)),
-            Item::Current(zxid, bytes_max) => {
-                self.now_zxid = Some(zxid);
-                self.request_bytes_max = bytes_max.try_into().unwrap_or_default();
-            }
-            _ => {}
-        }
-    }
+fn parse_origin(text: &str) -> Result<(Zxid, String), String> {
+    let (start, path) = text.split_once(':').ok_or("expected a value such as 0x100000002:/app")?;
+    Ok((zxid(start)?, parse_path(path)?))
 }
 
 impl<L: Location> RestoreCommand<L> {
     pub(crate) fn execute(self) -> Result<(), Failure> {
-        execute(async { self.options.run(ReachableMembers::find(self.target).await?).await })
+        run(self.run())
+    }
+
+    async fn run(self) -> Result<(), Failure> {
+        let (options, sources) =
+            (&self.options, &Sources::find(self.target.resolve().await?).await?);
+        let path = &options.path;
+        let selection =
+            Selection { path: path.clone(), recursive: true, restore: true, brief: false };
+        let mut timeline = Timeline { sources, selection };
+        let State { nodes, position: moment } = timeline.state(&options.when).await?;
+        let mut goal = Goal::new(nodes);
+        timeline.selection.brief = true;
+        timeline.walk(moment, Moment::Latest, &mut goal).await?;
+        let current = &sources.read_current(&timeline.selection).await?;
+        goal.finish(&current.nodes);
+        if !goal.nodes.contains_key(path) && !current.nodes.contains_key(path) {
+            let history = sources.target.command("history", &[path]);
+            let phrase = format!(
+                "exists neither now nor at {moment}; check the path, or see when it did:\n  {history}"
+            );
+            return Err(UndoError::NoNode(path.clone(), phrase).into());
+        }
+        let plan = plan(path, &goal.nodes, &current.nodes);
+        Restore { options, sources, moment, goal: &goal, current, plan }.run().await
     }
 }
 
-impl RestoreArguments {
-    async fn run(&self, members: ReachableMembers) -> Outcome {
-        let states = self.read(&members).await?;
-        let plan = plan(&self.path, &states.then, &states.now);
-        match self.show(&plan, &states) {
-            Err(error) if self.dry_run && error.kind() == io::ErrorKind::BrokenPipe => {}
-            shown => shown?,
+struct Restore<'a> {
+    options: &'a RestoreArguments,
+    sources: &'a Sources,
+    moment: Position,
+    goal: &'a Goal,
+    current: &'a Current,
+    plan: Plan<'a>,
+}
+
+impl Restore<'_> {
+    async fn run(&self) -> Result<(), Failure> {
+        self.print_actions()?;
+        let mut problems = Vec::from_iter(self.print_lost_ephemerals().await?);
+        problems.extend(self.goal.gaps.iter().map(|gap| {
+format!("the history has a gap from {gap}; its versions and sequence numbers may be used again")
+}));
+        if let Some((path, session)) = self.plan.find_obstacle(&self.current.nodes) {
+            let (path, again) = (printable(&cut(path)), self.resume_command());
+            problems.push(format!("the kept nodes can't be restored while session {session} has the ephemeral node {path}. Stop its client, and run:\n  {again}"));
         }
-        if self.dry_run {
+        self.print_summary()?;
+        let has_writes = !self.plan.stages.is_empty() || self.written().next().is_some();
+        if has_writes && !self.options.dry_run {
+            self.ask(&problems)?;
+            problems.extend(self.write().await?);
+        }
+        if problems.is_empty() {
+            Ok(())
+        } else {
+            Err(UndoError::Partial(problems.join("\n")).into())
+        }
+    }
+
+    fn written(&self) -> impl Iterator<Item = &Difference<'_>> {
+        self.plan.differences.iter().filter(|it| it.action != Action::Keep)
+    }
+
+    fn ask(&self, problems: &[String]) -> Result<(), UndoError> {
+        if self.options.yes {
             return Ok(());
         }
-        if !plan.stages.is_empty() {
-            if !self.yes {
-                let (path, name) = (printable(&self.path), members.target.name());
-                confirm(&format!("Restore {path} of {name}?"))?;
+        if !can_ask() {
+            return Err(UndoError::NeedsConsent);
+        }
+        problems.iter().for_each(|problem| eprintln!("warning: {problem}"));
+        let (path, name) = (printable(&self.options.path), self.sources.target.name());
+        confirm(&format!("Restore {path} of {name}?"))?.then_some(()).ok_or(UndoError::Declined)
+    }
+
+    /// The state before the restore's first run, and the subtree that has all of its writes.
+    fn origin(&self) -> (Zxid, &str) {
+        let root = self.options.path.as_str();
+        let first = self.plan.differences.first().map(|it| it.path);
+        match &self.options.resume {
+            Some((zxid, path)) => (*zxid, path),
+            None => {
+                (self.current.zxid, first.filter(|it| is_same_or_below(root, it)).unwrap_or(root))
             }
-            self.write(&members, &plan, &states).await?;
         }
-        plan.find_obstacle(&states.now).map_or(Ok(()), |(path, session)| {
-            let again = self.options_for(states.then_zxid);
-            Err(UndoError::Kept(printable(&cut(path)), session, again))
-        })
     }
 
-    fn options_for(&self, zxid: Zxid) -> String {
-        format!("{} --at {zxid}", path_option(&self.path))
+    fn resume_command(&self) -> String {
+        let ((start, root), at) = (self.origin(), self.moment.zxid.to_string());
+        self.sources.target.command(
+            "restore",
+            &[&self.options.path, "--at", &at, "--resume", &format!("{start}:{root}")],
+        )
     }
 
-    async fn read(&self, members: &ReachableMembers) -> Outcome<States> {
-        let before = self.before.map(|zxid| Moment::Zxid(Zxid(zxid.0.max(1) - 1)));
-        let moment = before.or(self.at).unwrap_or(Moment::Latest);
-        if matches!(moment, Moment::Time(time) if time > now()) {
-            return Err(UndoError::Future(moment.to_string()));
+    /// Returns what is incomplete.
+    async fn write(&self) -> Result<Vec<String>, Failure> {
+        let (target, (start, root), again) =
+            (&self.sources.target, self.origin(), self.resume_command());
+        let session = target.open_session(SessionOptions::default()).await?;
+        if target.kubernetes().is_none()
+            && let Err(error) = self.sources.confirm_session(session.first_id).await
+        {
+            session.close().await;
+            return Err(error.into());
         }
-        let mut states = States::default();
-        let query = format!("recursive=true&restore=true&since={moment}&until={moment}");
-        members.read_history(&self.path, &query, |item| states.add(item)).await?;
-        let starts_epoch = |zxid: Zxid| {
-            zxid.counter() == 0
-                && (Some(zxid) <= states.now_zxid || members.has_reached_epoch_of(zxid))
+        // Before the first write, because the tool may be killed.
+        let undo = target.command("restore", &[root, "--at", &start.to_string()]);
+        let text = format!("If this restore is interrupted:  {again}\nTo undo it:  {undo}");
+        self.print(&json!({"resume": again, "undo": undo}), &text)?;
+        let mut writer =
+            OnceWriter::new(target, session, Position { zxid: self.current.zxid, time: now() });
+        let skipped = apply(&mut writer, &self.plan, self.current.request_bytes_max).await;
+        let mut problems = Vec::new();
+        if let Ok(skipped) = &skipped {
+            problems.extend(self.check_version(&writer.session, skipped).await);
+        }
+        writer.session.close().await;
+        let skipped = match skipped {
+            Ok(skipped) => skipped,
+            Err(error) => {
+                return Ok(vec![format!(
+                    "the restore is incomplete: {}. To finish it:\n  {again}",
+                    explain(&error)
+                )]);
+            }
         };
-        match (self.before, moment) {
-            (Some(zxid), _) if zxid != states.next_zxid => Err(UndoError::NoTransaction(zxid)),
-            (None, Moment::Zxid(zxid)) if zxid != states.then_zxid && !starts_epoch(zxid) => {
-                Err(UndoError::NoTransaction(zxid))
-            }
-            _ if states.then.contains_key(&self.path) || states.now.contains_key(&self.path) => {
-                Ok(states)
-            }
-            _ => Err(UndoError::NoNode(self.path.clone())),
+        let lines = skipped
+            .iter()
+            .map(|(path, reason)| (*path, json!({"reason": reason}), (*reason).to_owned()));
+        self.print_list("skip", Color::Red, lines)?;
+        let restored = self.written().filter(|it| !skipped.contains_key(it.path)).count();
+        let json = json!({"restored": restored, "skipped": skipped.len()});
+        self.print(&json, &format!("Restored {}.", count(restored, "node")))?;
+        if !skipped.is_empty() {
+            let reasons = Vec::from_iter(BTreeSet::from_iter(skipped.values().copied())).join("; ");
+            let nodes = count(skipped.len(), "node");
+            problems.push(format!("the restore skipped {nodes} ({reasons}). To try again and overwrite other clients' changes:\n  {again}"));
+        }
+        Ok(problems)
+    }
+
+    /// Apache's leader ignores the wanted numbers without an error. The largest step shows that.
+    async fn check_version(
+        &self,
+        session: &Session,
+        skipped: &BTreeMap<&str, &str>,
+    ) -> Option<String> {
+        let written = self.written().filter(|it| !skipped.contains_key(it.path));
+        let steps = written.filter_map(|it| {
+            let wanted = it.then?.version;
+            Some((wanted.saturating_sub(it.now.map_or(0, |now| now.version)), wanted, it.path))
+        });
+        let (_, wanted, path) = steps.max()?;
+        let found = session.stat(path).await.ok()?.version;
+        (found < wanted).then(|| format!(
+"{} has version {found} instead of {wanted}. While Apache's server leads, versions and sequence counters can't be raised", printable(&cut(path))))
+    }
+
+    fn print(&self, json: &Value, text: &str) -> Result<(), Failure> {
+        print_line(self.options.printing.output, json, text)
+    }
+
+    /// Each line has a path, and its details as JSON and as text.
+    fn print_list<'p>(
+        &self,
+        action: &str,
+        colour: Color,
+        mut lines: impl Iterator<Item = (&'p str, Value, String)>,
+    ) -> Result<(), Failure> {
+        let shows_all = self.options.dry_run || self.options.printing.output == Output::Json;
+        let label = paint(&format!("{action:7}"), colour);
+        for (path, mut json, details) in
+            lines.by_ref().take(if shows_all { usize::MAX } else { LINES_MAX })
+        {
+            (json["action"], json["path"]) = (action.into(), path.into());
+            self.print(
+                &json,
+                &format!("{label} {}  {}", printable(&cut(path)), printable(&details)),
+            )?;
+        }
+        match lines.count() {
+            0 => Ok(()),
+            more => print(&format!("{label} {more} more, which --dry-run lists\n")),
         }
     }
 
-    fn print(&self, json: &Value, text: &str) -> io::Result<()> {
-        match self.output {
-            Output::Json => writeln!(io::stdout(), "{}", printable_json(&json.to_string())),
-            Output::Text => writeln!(io::stdout(), "{}", printable(text.trim_end())),
-        }
+    fn with_action(&self, action: Action) -> impl Iterator<Item = &Difference<'_>> {
+        self.plan.differences.iter().filter(move |it| it.action == action)
     }
 
-    fn show(&self, plan: &Plan<'_>, states: &States) -> io::Result<()> {
-        let shows_all = self.dry_run || self.output == Output::Json;
-        let mut counts = [0; STATUSES.len()];
-        for ((status, name), count) in STATUSES.into_iter().zip(&mut counts) {
-            let differences = plan.differences.iter().filter(|it| it.status == status);
-            *count = differences.clone().count();
-            let shown = if shows_all { *count } else { LINES_MAX };
-            for &Difference { path, then, now, .. } in differences.take(shown) {
-                let json = json!({"status": name, "path": path, "then": then.map(node_json), "now": now.map(node_json)});
-                let text = format!("{name:8} {}  {}", cut(path), describe(then, now));
-                self.print(&json, &text)?;
-            }
-            if *count > shown {
-                writeln!(io::stdout(), "{name:8} {} more, which --dry-run lists", *count - shown)?;
-            }
-        }
-        let [added, changed, deleted, replaced, kept] = counts;
-        let (zxid, time) = (states.then_zxid.to_string(), format_time(states.then_time));
-        let mut text =
-            format!("Since {zxid} ({time}): {added} added, {changed} changed, {deleted} deleted");
-        if kept > 0 {
-            text += &format!(", {kept} kept because of ephemeral nodes");
-        }
-        text += &match added {
-            _ if plan.differences.is_empty() => ". There is nothing to restore.".to_owned(),
-            0 => ".".to_owned(),
-            _ => format!(". A restore deletes {}.", count_nodes(added)),
-        };
-        if replaced > 0 {
-            let nodes = count_nodes(replaced);
-            text += &format!(" To change a node's kind, a restore deletes and recreates {nodes}.");
-        }
-        let json = json!({"zxid": zxid, "time": time, "added": added, "changed": changed, "deleted": deleted, "replaced": replaced, "kept": kept});
-        self.print(&json, &text)?;
-        if let Some(reason) = &states.warning {
-            eprintln!(
-                "warning: sequence numbers that were used after {zxid} may be used again: {reason}"
-            );
+    fn print_actions(&self) -> Result<(), Failure> {
+        for (action, name, colour) in ACTIONS {
+            let lines = self.with_action(action).map(|&Difference { path, then, now, .. }| {
+                let json = match self.options.printing.output {
+                    Output::Json => {
+                        json!({"before": now.map(node_json), "after": then.map(node_json)})
+                    }
+                    Output::Text => Value::Null,
+                };
+                (path, json, describe(now, then))
+            });
+            self.print_list(name, colour, lines)?;
         }
         Ok(())
     }
 
-    async fn write(&self, members: &ReachableMembers, plan: &Plan<'_>, states: &States) -> Outcome {
-        let undo_at = states.now_zxid.unwrap_or_default();
-        let [again, undo] = [states.then_zxid, undo_at].map(|zxid| self.options_for(zxid));
-        let session = members.target.open_session(SessionOptions::default()).await?;
-        if members.target.kubernetes().is_none()
-            && let Err(error) = members.confirm_session(session.first_id).await
-        {
-            session.close().await;
-            return Err(error);
+    /// Returns which clients to restart. A restore must not create their nodes: another client may
+    /// have taken over a lock meanwhile.
+    async fn print_lost_ephemerals(&self) -> Result<Option<String>, Failure> {
+        let at = Position { zxid: self.current.zxid.next(), time: self.moment.time };
+        let lost = self.goal.lost_ephemerals.iter();
+        let lost = lost.flat_map(|(&session, paths)| {
+            paths.iter().map(move |path| (path.as_str(), Author { session, at }))
+        });
+        let mut lost = Vec::from_iter(lost);
+        if lost.is_empty() {
+            return Ok(None);
         }
-        // Before the first write, because the tool may be killed.
-        eprintln!("If this restore is interrupted, run restore with {again}");
-        eprintln!("To undo it, run restore with {undo}");
-        let skipped = apply(&session, &plan.stages, states.request_bytes_max).await;
-        session.close().await;
-        let skipped = skipped.map_err(|error| match error.code {
-            ErrorCode::QUOTA_EXCEEDED => UndoError::Quota(error, again.clone()),
-            _ => UndoError::Interrupted(error, again.clone()),
-        })?;
-        for (path, reason) in &skipped {
-            let json = json!({"status": "skipped", "path": path, "reason": reason});
-            self.print(&json, &format!("skipped  {}  {reason}", cut(path)))?;
+        lost.sort_by_key(|(path, owner)| (*path, owner.session));
+        let owners = Vec::from_iter(lost.iter().map(|(_, owner)| *owner));
+        let authors = Authors::read(self.sources, &owners).await?;
+        let lines = lost.iter().map(|&(path, owner)| {
+            (
+                path,
+                json!({"client": authors.json(owner)}),
+                format!("ephemeral, of {}", authors.name(owner)),
+            )
+        });
+        self.print_list("omit", Color::Red, lines)?;
+        let mut clients =
+            Vec::from_iter(BTreeSet::from_iter(owners.iter().map(|it| authors.name(*it))));
+        if clients.len() > LINES_MAX {
+            let more = clients.drain(LINES_MAX..).count();
+            clients.push(format!("and {more} more"));
         }
-        let planned = plan.differences.iter().filter(|it| it.status != Status::Kept);
-        let restored = planned.filter(|it| !skipped.contains_key(it.path)).count();
-        let json =
-            json!({"restored": restored, "skipped": skipped.len(), "undoAt": undo_at.to_string()});
-        self.print(&json, &format!("Restored {}.", count_nodes(restored)))?;
-        match skipped.len() {
-            0 => Ok(()),
-            count => Err(UndoError::Skipped(count_nodes(count), again)),
-        }
+        let (nodes, clients) = (count(lost.len(), "ephemeral node"), clients.join(", "));
+        Ok(Some(format!(
+            "{nodes} can't be restored. After the restore, restart these clients, unless they create their nodes again: {clients}"
+        )))
     }
-}
 
-fn confirm(question: &str) -> Outcome {
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(UndoError::NeedsConsent);
+    fn print_summary(&self) -> Result<(), Failure> {
+        let (notes, mut parts) = (self.notes(), Vec::new());
+        let mut json = json!({"at": self.moment, "notes": notes});
+        for (action, name, _) in ACTIONS {
+            let nodes = self.with_action(action).count();
+            json[name] = nodes.into();
+            parts.extend((nodes > 0).then(|| format!("{name} {}", count(nodes, "node"))));
+        }
+        let mut text = match parts.is_empty() {
+            true => format!("Compared with {}, there is nothing to restore.", self.moment),
+            false => {
+                format!("To return to {}, the restore will {}.", self.moment, parts.join(", "))
+            }
+        };
+        text.extend(notes.iter().map(|note| format!("\nnote: {}", printable(note))));
+        self.print(&json!({"summary": json}), &text)
     }
-    eprint!("{question} [y/N] ");
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    match answer.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(UndoError::Declined),
+
+    /// How the result differs from the moment, although the restore is complete.
+    fn notes(&self) -> Vec<String> {
+        let Goal { nodes, old_versions, lost_ephemerals, .. } = self.goal;
+        let mut notes = Vec::new();
+        let mut note = |paths: &mut dyn Iterator<Item = &str>, text: &str| match (
+            paths.next().map(cut),
+            paths.count(),
+        ) {
+            (None, _) => {}
+            (Some(path), 0) => notes.push(format!("{path}: {text}")),
+            (Some(path), more) => notes.push(format!("{path} and {more} more: {text}")),
+        };
+        let created = |has_kind: fn(EphemeralKind) -> bool| {
+            let all = self.with_action(Action::Create).chain(self.with_action(Action::Replace));
+            all.filter(move |it| it.then.is_some_and(|node| has_kind(node.kind))).map(|it| it.path)
+        };
+        note(
+            &mut self.with_action(Action::Replace).map(|it| it.path),
+            "deleted and created again, because only a create sets a node's kind",
+        );
+        note(
+            &mut self.with_action(Action::Keep).map(|it| it.path),
+            "kept because of ephemeral nodes",
+        );
+        note(&mut created(|_| true), "created with new zxids and times");
+        note(&mut created(|kind| matches!(kind, EphemeralKind::Ttl(_))), "the TTL starts again");
+        let lasting = nodes.iter().filter(|(_, node)| !node.kind.is_session());
+        let parents = BTreeSet::from_iter(lasting.map(|(path, _)| parent(path)));
+        note(
+            &mut created(|kind| kind == EphemeralKind::Container)
+                .filter(|it| !parents.contains(it)),
+            "an empty container, which the ensemble may soon delete again",
+        );
+        note(
+            &mut old_versions.keys().map(String::as_str).filter(|it| {
+                is_same_or_below(it, &self.options.path) && !nodes[*it].kind.is_session()
+            }),
+            "the version is higher than at that moment, because versions never go back. Check applications that store versions, such as ClickHouse",
+        );
+        let listed = BTreeSet::from_iter(lost_ephemerals.values().flatten());
+        let ended = nodes.iter().filter(|(path, node)| {
+            node.kind.is_session()
+                && !self.current.nodes.contains_key(*path)
+                && !listed.contains(path)
+        });
+        note(
+            &mut ended.map(|(path, _)| path.as_str()),
+            "ephemeral, and not restored. Its session has deleted it or has ended",
+        );
+        notes
     }
 }

@@ -75,7 +75,7 @@ fn archive_and_restore(suite: &Suite, elsewhere: &Kube) -> Outcome {
         run_command(accident(suite, "compare", &address).args(["/app", "/other"]))?;
     }
 
-    kube.plugin(&["restore", NAME, "--path", "/app", "--at", &at, "--yes"])?;
+    kube.plugin(&["restore", NAME, "/app", "--at", &at, "--yes"])?;
     run_command(accident(suite, "compare", &ensemble.service).arg("/app")).map(drop)
 }
 

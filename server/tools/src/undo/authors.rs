@@ -1,0 +1,122 @@
+//! Finds the clients behind sessions in the session journals.
+
+use super::Outcome;
+use super::sources::Sources;
+use crate::text::printable;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use zk_admin_api::history::{Item, JournalEntry};
+use zk_protocol::ids::{SessionId, Zxid};
+use zk_protocol::moment::Position;
+
+/// Session ids that fit into a request's URL.
+const SESSIONS_PER_REQUEST: usize = 1000;
+/// The session of what the ensemble does itself.
+pub(super) const ENSEMBLE: SessionId = SessionId(0);
+
+/// A session at a transaction. Its address and its identities can change.
+#[derive(Clone, Copy)]
+pub(super) struct Author {
+    pub(super) session: SessionId,
+    pub(super) at: Position,
+}
+
+pub(super) struct Authors {
+    /// By session and zxid.
+    entries: BTreeMap<(String, Zxid), JournalEntry>,
+    /// Why journals are missing.
+    pub(super) errors: Vec<String>,
+}
+
+impl Authors {
+    /// Asks all members, because a session may have been connected to any of them.
+    pub(super) async fn read(sources: &Sources, wanted: &[Author]) -> Outcome<Self> {
+        let mut authors = Authors { entries: BTreeMap::new(), errors: sources.errors.clone() };
+        let wanted = wanted.iter().filter(|it| it.session != ENSEMBLE);
+        for source in &sources.all {
+            let wanted =
+                wanted.clone().filter(|it| !source.is_archive || authors.of(**it).is_none());
+            let times = wanted.clone().map(|it| it.at.time.0);
+            let Some((since, until)) = times.clone().min().zip(times.max()) else {
+                continue;
+            };
+            let sessions: BTreeSet<_> = wanted.map(|it| it.session.to_string()).collect();
+            for sessions in Vec::from_iter(sessions).chunks(SESSIONS_PER_REQUEST) {
+                let sessions = sessions.join(",");
+                let query =
+                    format!("session_journal?since={since}&until={until}&sessions={sessions}");
+                let read = sources.read(source, &query, &mut authors.errors, |item| {
+                    if let Item::Session(line) = item
+                        && let Ok(entry) = serde_json::from_str::<JournalEntry>(&line)
+                    {
+                        authors.entries.insert((entry.session.clone(), entry.after), entry);
+                    }
+                });
+                if !read.await? {
+                    break;
+                }
+            }
+        }
+        Ok(authors)
+    }
+
+    fn of(&self, Author { session, at }: Author) -> Option<&JournalEntry> {
+        let session = session.to_string();
+        let (_, entry) = self.entries.range(..(session.clone(), at.zxid)).next_back()?;
+        (entry.session == session).then_some(entry)
+    }
+
+    /// Applications neither name a person nor log in as the superuser.
+    pub(super) fn is_person(&self, author: Author) -> bool {
+        self.of(author).is_some_and(|entry| entry.person.is_some() || is_superuser(entry))
+    }
+
+    pub(super) fn name(&self, author: Author) -> String {
+        let entry = match self.of(author) {
+            Some(entry) => entry,
+            None if author.session == ENSEMBLE => return "ensemble".to_owned(),
+            None => return format!("session {}", author.session),
+        };
+        let login = match entry.identities.as_slice() {
+            [] => "anonymous".to_owned(),
+            all => {
+                let shown = all.iter().filter(|it| *it != "digest:super" || !is_superuser(entry));
+                Vec::from_iter(shown.map(|it| escape_identity(it))).join(",")
+            }
+        };
+        // The address of a forwarded port says nothing.
+        let is_local = entry.address.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+        printable(&match &entry.person {
+            Some(person) if is_local => format!("{person} as {login}"),
+            Some(person) => format!("{person} as {login}@{}", entry.address),
+            None => format!("{login}@{}", entry.address),
+        })
+    }
+
+    pub(super) fn json(&self, author: Author) -> Value {
+        let entry = self.of(author);
+        json!({
+            "session": author.session.to_string(),
+            "address": entry.map(|it| &it.address),
+            "identities": entry.map(|it| &it.identities),
+            "person": entry.map(|it| &it.person),
+        })
+    }
+}
+
+fn is_superuser(entry: &JournalEntry) -> bool {
+    entry.identities.iter().any(|it| it == "super")
+}
+
+/// Anybody can choose a `digest` name. It must not look like a column, an identity or an address.
+fn escape_identity(identity: &str) -> String {
+    let escape = |c: char| {
+        if identity.starts_with("digest:") && (c.is_whitespace() || ",@".contains(c)) {
+            c.escape_unicode().to_string()
+        } else {
+            c.to_string()
+        }
+    };
+    identity.chars().map(escape).collect()
+}

@@ -1,0 +1,59 @@
+//! `get`: a node's data at a moment.
+
+use super::nodes::{data, node_json};
+use super::sources::Sources;
+use super::timeline::{State, Timeline, When};
+use super::{UndoError, parse_path, print_json};
+use crate::arguments::{Output, Printing};
+use crate::process::{Failure, print, run};
+use crate::shell::hex_dump;
+use crate::target::{Location, TargetOptions};
+use crate::text::printable;
+use clap::Args;
+use serde_json::json;
+use std::io::{self, IsTerminal};
+use zk_admin_api::history::Selection;
+
+#[derive(Args)]
+#[command(allow_missing_positional = true)]
+pub struct GetCommand<L: Location> {
+    #[command(flatten)]
+    target: TargetOptions<L>,
+    /// The node. It need not exist any more.
+    #[arg(value_parser = parse_path)]
+    path: String,
+    #[command(flatten)]
+    when: When,
+    #[command(flatten)]
+    printing: Printing,
+}
+
+impl<L: Location> GetCommand<L> {
+    pub(crate) fn execute(self) -> Result<(), Failure> {
+        run(self.run())
+    }
+
+    async fn run(self) -> Result<(), Failure> {
+        let (path, sources) = (self.path, &Sources::find(self.target.resolve().await?).await?);
+        let selection = Selection { path: path.clone(), ..Selection::default() };
+        let State { nodes, position } = Timeline { sources, selection }.state(&self.when).await?;
+        let Some(node) = nodes.get(&path) else {
+            let history = sources.target.command("history", &[&path]);
+            let phrase = format!("did not exist at {position}. To see when it did:\n  {history}");
+            return Err(UndoError::NoNode(path, phrase).into());
+        };
+        if self.printing.output == Output::Json {
+            let mut json = node_json(node);
+            (json["path"], json["at"]) = (json!(path), json!(position));
+            return print_json(&json);
+        }
+        if !io::stdout().is_terminal() {
+            return print(data(node));
+        }
+        let lines = match str::from_utf8(data(node)) {
+            Ok(text) => text.lines().map(printable).collect(),
+            Err(_) => hex_dump(data(node)),
+        };
+        print(&(lines.join("\n") + "\n"))
+    }
+}

@@ -1,0 +1,175 @@
+//! The members' disks and the archive, and the requests that read a part of one of them.
+
+use super::nodes::Nodes;
+use super::{Outcome, UndoError};
+use crate::process::Exit;
+use crate::target::{MemberAddress, Target, TargetError};
+use crate::text::printable;
+use futures::future::join_all;
+use std::time::Duration;
+use url::form_urlencoded::byte_serialize;
+use zk_admin_api::commands::HasSession;
+use zk_admin_api::history::{Item, Selection};
+use zk_admin_api::member::MemberReport;
+use zk_os::Progress;
+use zk_protocol::ids::{SessionId, Zxid};
+use zk_protocol::moment::Position;
+
+/// A member's disk, or the archive as that member reads it.
+pub(super) struct Source {
+    member: MemberAddress,
+    pub(super) is_archive: bool,
+}
+
+/// The nodes that a member has now.
+#[derive(Default)]
+pub(super) struct Current {
+    pub(super) nodes: Nodes,
+    pub(super) zxid: Zxid,
+    pub(super) request_bytes_max: usize,
+}
+
+pub(super) struct Sources {
+    pub(super) target: Target,
+    /// The disks, and then the archive.
+    pub(super) all: Vec<Source>,
+    /// Why other sources are missing.
+    pub(super) errors: Vec<String>,
+    reports: Vec<MemberReport>,
+}
+
+impl Sources {
+    pub(super) async fn find(target: Target) -> Outcome<Self> {
+        if target.has_chroot() {
+            return Err(UndoError::Chroot);
+        }
+        let members = target.members().await?;
+        let pages = join_all(members.iter().map(|it| target.member_report(it))).await;
+        // Otherwise there may be an election, which the members wait for.
+        let has_quorum = pages.iter().flatten().any(|page| page.serving);
+        let (mut all, mut errors, mut reports) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut archive, mut archive_error) = (None, None);
+        for (member, page) in members.into_iter().zip(pages) {
+            match page {
+                Err(error) => keep_reason(error, "", &mut errors)?,
+                Ok(page) if has_quorum && !page.serving => {
+                    errors.push(format!("{} is not part of the quorum", member.name))
+                }
+                Ok(page) => {
+                    match &page.archive {
+                        // Without `canContinue`, the archive may be another ensemble's.
+                        Some(it) if it.can_continue => archive = Some(member.clone()),
+                        Some(it) => archive_error = it.error.clone().or(archive_error),
+                        None => {}
+                    }
+                    all.push(Source { member, is_archive: false });
+                    reports.push(page);
+                }
+            }
+        }
+        errors.extend(archive_error.map(|it| format!("the archive: {}", printable(&it.message))));
+        all.extend(archive.map(|member| Source { member, is_archive: true }));
+        Ok(Sources { target, all, errors, reports })
+    }
+
+    fn disks(&self) -> impl Iterator<Item = &Source> {
+        self.all.iter().filter(|it| !it.is_archive)
+    }
+
+    /// Fails unless the session belongs to these members' ensemble.
+    pub(super) async fn confirm_session(&self, session: SessionId) -> Outcome {
+        /// The member that has the connection knows the session at once, but it may not be listed.
+        const DELAYS_MS: [u64; 3] = [0, 200, 2000];
+        let url = format!("/commands/has_session?id={}", session.0);
+        for delay_ms in DELAYS_MS {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            for Source { member, .. } in self.disks() {
+                let page = self.target.get_protected::<HasSession>(member, &url).await;
+                if page.is_ok_and(|page| page.exists) {
+                    return Ok(());
+                }
+            }
+        }
+        Err(UndoError::OtherEnsemble(self.target.name()))
+    }
+
+    /// Whether the zxid is the start of the current epoch or an earlier one.
+    pub(super) fn starts_epoch(&self, zxid: Zxid) -> bool {
+        let has_reached =
+            |it: &MemberReport| it.current_epoch >= zxid.epoch() || it.last_zxid >= zxid;
+        zxid.counter() == 0 && self.reports.iter().any(has_reached)
+    }
+
+    pub(super) fn archive_start(&self) -> Option<Position> {
+        self.reports.iter().find_map(|it| Some(it.archive.as_ref()?.restorable?.from))
+    }
+
+    /// Reads a stream of items, and shows its progress. If only this source is at fault, adds the
+    /// reason to `errors` and returns false.
+    pub(super) async fn read(
+        &self,
+        source: &Source,
+        command: &str,
+        errors: &mut Vec<String>,
+        mut visit: impl FnMut(Item),
+    ) -> Outcome<bool> {
+        let (url, mut stage) = (format!("/commands/{command}&archive={}", source.is_archive), None);
+        let read = self.target.read_items(&source.member, &url, |item| match item {
+            Item::Progress(label, done) => show_progress(&mut stage, label, done),
+            item => visit(item),
+        });
+        let Err(error) = read.await else { return Ok(true) };
+        keep_reason(error, if source.is_archive { "the archive, through " } else { "" }, errors)?;
+        Ok(false)
+    }
+
+    /// The command that reads a part of the history.
+    pub(super) fn query(&self, selection: &Selection, part: &str) -> String {
+        let zxids = self.reports.iter().filter(|it| it.serving).map(|it| it.last_zxid);
+        // A zxid with the counter 0 is the start of an epoch, not a transaction.
+        let seen = zxids.filter(|zxid| zxid.counter() > 0).max().unwrap_or_default();
+        let Selection { path, recursive, restore, brief } = selection;
+        let path: String = byte_serialize(path.as_bytes()).collect();
+        format!(
+            "history?part={part}&path={path}&recursive={recursive}&restore={restore}&brief={brief}&seen={seen}"
+        )
+    }
+
+    pub(super) async fn read_current(&self, selection: &Selection) -> Outcome<Current> {
+        let (query, mut errors) = (self.query(selection, "tree"), self.errors.clone());
+        for source in self.disks() {
+            let mut current = Current::default();
+            let read = self.read(source, &query, &mut errors, |item| match item {
+                Item::Node(path, node) => drop(current.nodes.insert(path, node)),
+                Item::Current(zxid, bytes_max) => {
+                    current.zxid = zxid;
+                    current.request_bytes_max = bytes_max.try_into().unwrap_or_default();
+                }
+                _ => {}
+            });
+            if read.await? {
+                return Ok(current);
+            }
+        }
+        Err(UndoError::Unavailable(errors))
+    }
+}
+
+/// Fails if the error is the user's, so that all members would repeat it.
+fn keep_reason(error: TargetError, prefix: &str, errors: &mut Vec<String>) -> Outcome {
+    if let Exit::Denied | Exit::Usage = error.exit() {
+        return Err(error.into());
+    }
+    let reason = format!("{prefix}{error}");
+    if !errors.contains(&reason) {
+        errors.push(reason);
+    }
+    Ok(())
+}
+
+fn show_progress(stage: &mut Option<(Progress, String, i32)>, label: String, done: i32) {
+    stage.take_if(|(_, current, shown)| *current != label || *shown > done);
+    let (progress, _, shown) = stage.get_or_insert_with(|| (Progress::new(&label, 1000), label, 0));
+    progress.advance(done.abs_diff(*shown).into());
+    *shown = done;
+}

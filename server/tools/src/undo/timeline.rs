@@ -1,0 +1,265 @@
+//! Joins the sources into one history. It begins with any source's snapshot. Where one source's log
+//! ends, another one's continues. A gap is what none of them has.
+
+use super::nodes::{Nodes, replay};
+use super::sources::{Source, Sources};
+use super::{Outcome, UndoError};
+use crate::arguments::{moment, zxid};
+use clap::Args;
+use zk_admin_api::history::{Item, Selection};
+use zk_os::now;
+use zk_protocol::ids::Zxid;
+use zk_protocol::moment::{Moment, Position};
+
+/// The options that name a moment.
+#[derive(Args)]
+#[group(multiple = false)]
+pub(super) struct When {
+    /// The moment: an age such as 10m, a time such as 2026-12-17T10:00:00Z, or a zxid.
+    #[arg(long, value_name = "MOMENT", value_parser = moment)]
+    at: Option<Moment>,
+    /// The moment just before this transaction. `history` lists the zxids.
+    #[arg(long, value_name = "ZXID", value_parser = zxid)]
+    before: Option<Zxid>,
+}
+
+/// The selected nodes after a transaction.
+pub(super) struct State {
+    pub(super) nodes: Nodes,
+    pub(super) position: Position,
+}
+
+/// Transactions that no source has.
+pub(super) struct Gap {
+    /// The last transaction before them.
+    pub(super) from: Position,
+    /// The first known state after them.
+    pub(super) to: State,
+    /// Why each source lacks them.
+    pub(super) reasons: Vec<String>,
+}
+
+/// What replays a history.
+pub(super) trait Visitor {
+    fn visit(&mut self, item: Item);
+    fn skip(&mut self, gap: Gap);
+}
+
+type Snapshot<'a> = (Position, &'a Source);
+
+pub(super) struct Timeline<'a> {
+    pub(super) sources: &'a Sources,
+    pub(super) selection: Selection,
+}
+
+impl<'a> Timeline<'a> {
+    /// The exact state at a moment. Without options, that is the present.
+    pub(super) async fn state(&self, when: &When) -> Outcome<State> {
+        let before = when.before.map(|zxid| Moment::Zxid(Zxid(zxid.0.max(1) - 1)));
+        let moment = before.or(when.at).unwrap_or(Moment::Latest);
+        if matches!(moment, Moment::Time(time) if time > now()) {
+            return Err(UndoError::Future(moment));
+        }
+        let (state, next) = self.replay_to(moment).await?;
+        match (when.before, moment) {
+            (Some(zxid), _) if next != Some(zxid) => Err(UndoError::NoTransaction(zxid)),
+            (None, Moment::Zxid(zxid))
+                if zxid != state.position.zxid && !self.sources.starts_epoch(zxid) =>
+            {
+                Err(UndoError::NoTransaction(zxid))
+            }
+            _ => Ok(state),
+        }
+    }
+
+    /// Also returns the transaction after the moment.
+    async fn replay_to(&self, moment: Moment) -> Outcome<(State, Option<Zxid>)> {
+        let (mut errors, mut oldest, mut gap) = (self.sources.errors.clone(), Vec::new(), None);
+        // Listing an archive can take long.
+        for is_archive in [false, true] {
+            let snapshots = self.list(&[is_archive], &mut errors).await?;
+            oldest.extend(snapshots.first().map(|(position, _)| *position));
+            for base in self.bases(snapshots, moment).await? {
+                if gap.is_some_and(|gap: Position| base.0.zxid <= gap.zxid) {
+                    continue;
+                }
+                let Some((mut state, fuzzy_until)) = self.load(base, &mut errors).await? else {
+                    continue;
+                };
+                let visit = |item| replay(&mut state.nodes, item);
+                let next = match self.follow(&mut state.position, moment, visit).await {
+                    Err(UndoError::Gap(from, reasons)) => {
+                        (gap, errors) = (Some(from), reasons);
+                        continue;
+                    }
+                    next => next?,
+                };
+                if state.position.zxid >= fuzzy_until {
+                    return Ok((state, next));
+                }
+                errors.push(format!("a snapshot has parts of transactions up to {fuzzy_until}; choose a later moment"));
+            }
+        }
+        Err(match (gap, oldest.into_iter().min_by_key(|it| it.zxid)) {
+            (Some(gap), _) => UndoError::Gap(gap, errors),
+            (_, Some(oldest)) if !moment.includes(oldest) => UndoError::TooEarly(oldest, errors),
+            _ => UndoError::Unavailable(errors),
+        })
+    }
+
+    /// The newest snapshot up to `since`, or else the oldest. Without `since`, the oldest on a disk.
+    pub(super) async fn start(&self, since: Option<Moment>) -> Outcome<State> {
+        let (mut errors, mut all) = (self.sources.errors.clone(), Vec::new());
+        for is_archive in [false, true] {
+            let snapshots = self.list(&[is_archive], &mut errors).await?;
+            all.extend(&snapshots);
+            let bases = match since {
+                Some(since) => self.bases(snapshots, since).await?,
+                None => snapshots,
+            };
+            if let Some(state) = self.load_first(bases, &mut errors).await? {
+                return Ok(state);
+            }
+        }
+        all.sort_by_key(|(position, _): &Snapshot<'_>| position.zxid);
+        self.load_first(all, &mut errors).await?.ok_or(UndoError::Unavailable(errors))
+    }
+
+    /// Visits everything after `last` up to `until`, across gaps.
+    pub(super) async fn walk(
+        &self,
+        mut last: Position,
+        until: Moment,
+        visitor: &mut impl Visitor,
+    ) -> Outcome {
+        while until.includes(last) {
+            let (from, mut reasons) =
+                match self.follow(&mut last, until, |it| visitor.visit(it)).await {
+                    Err(UndoError::Gap(from, reasons)) => (from, reasons),
+                    end => return end.map(drop),
+                };
+            let mut later = self.list(&[false, true], &mut reasons).await?;
+            later.retain(|(position, _)| position.zxid > from.zxid);
+            let Some(to) = self.load_first(later, &mut reasons).await? else {
+                let current = self.sources.read_current(&self.selection).await?;
+                let position = Position { zxid: current.zxid, time: now() };
+                visitor.skip(Gap { from, to: State { nodes: current.nodes, position }, reasons });
+                break;
+            };
+            last = to.position;
+            visitor.skip(Gap { from, to, reasons });
+        }
+        Ok(())
+    }
+
+    /// Visits the transactions after `last` up to `until`, and advances it. Returns the next one.
+    pub(super) async fn follow(
+        &self,
+        last: &mut Position,
+        until: Moment,
+        mut visit: impl FnMut(Item),
+    ) -> Outcome<Option<Zxid>> {
+        let (mut errors, mut index) = (self.sources.errors.clone(), 0);
+        // The source whose log has ended at `last`.
+        let mut exhausted = None;
+        while let Some(source) = self.sources.all.get(index) {
+            let (start, mut next, mut items) = (last.zxid, None, Vec::new());
+            let query =
+                self.sources.query(&self.selection, &format!("log&zxid={start}&until={until}"));
+            let mut failure = Vec::new();
+            // A stream can break within a transaction, which the next source then repeats.
+            let read = self.sources.read(source, &query, &mut failure, |item| match item {
+                Item::Reached(position) => {
+                    items.drain(..).for_each(&mut visit);
+                    *last = position;
+                }
+                Item::Next(position) => next = Some(position.zxid),
+                item => items.push(item),
+            });
+            // Only a disk's log ends with the present.
+            if read.await? && (next.is_some() || !source.is_archive) {
+                return Ok(next);
+            }
+            if last.zxid == start {
+                index += 1;
+            } else {
+                (exhausted, index) = (Some(index), 0);
+                errors.clone_from(&self.sources.errors);
+            }
+            index += usize::from(exhausted == Some(index));
+            errors.extend(failure);
+        }
+        if until == Moment::Zxid(last.zxid) { Ok(None) } else { Err(UndoError::Gap(*last, errors)) }
+    }
+
+    /// The snapshots of the sources whose `is_archive` is among `kinds`, oldest first.
+    async fn list(&self, kinds: &[bool], errors: &mut Vec<String>) -> Outcome<Vec<Snapshot<'a>>> {
+        let (query, mut snapshots) = (self.sources.query(&self.selection, "snapshots"), Vec::new());
+        for source in self.sources.all.iter().filter(|it| kinds.contains(&it.is_archive)) {
+            let add = |item| {
+                if let Item::Snapshot(position) = item {
+                    snapshots.push((position, source));
+                }
+            };
+            self.sources.read(source, &query, errors, add).await?;
+        }
+        snapshots.sort_by_key(|(position, _)| position.zxid);
+        Ok(snapshots)
+    }
+
+    /// The snapshots up to a moment, the best first.
+    async fn bases(
+        &self,
+        mut snapshots: Vec<Snapshot<'a>>,
+        moment: Moment,
+    ) -> Outcome<Vec<Snapshot<'a>>> {
+        snapshots.retain(|(position, _)| moment.includes(*position));
+        snapshots.reverse();
+        // A file's time is not from the leader's clock, so a snapshot may be later than it seems.
+        // Prefer one whose next transaction shows that it is not.
+        for (index, (Position { zxid, .. }, source)) in snapshots.iter().enumerate() {
+            let mut is_proven = source.is_archive || !matches!(moment, Moment::Time(_));
+            if !is_proven {
+                let query =
+                    self.sources.query(&self.selection, &format!("log&zxid={zxid}&until={zxid}"));
+                let check =
+                    |item| is_proven |= matches!(item, Item::Next(it) if moment.includes(it));
+                self.sources.read(source, &query, &mut Vec::new(), check).await?;
+            }
+            if is_proven {
+                snapshots.rotate_left(index);
+                break;
+            }
+        }
+        Ok(snapshots)
+    }
+
+    async fn load_first(
+        &self,
+        snapshots: Vec<Snapshot<'_>>,
+        errors: &mut Vec<String>,
+    ) -> Outcome<Option<State>> {
+        for snapshot in snapshots {
+            if let Some((state, _)) = self.load(snapshot, errors).await? {
+                return Ok(Some(state));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Also returns the last transaction of which the snapshot may have parts.
+    async fn load(
+        &self,
+        (position, source): Snapshot<'_>,
+        errors: &mut Vec<String>,
+    ) -> Outcome<Option<(State, Zxid)>> {
+        let query =
+            self.sources.query(&self.selection, &format!("snapshot&zxid={}", position.zxid));
+        let (mut nodes, mut fuzzy_until) = (Nodes::new(), position.zxid);
+        let read = self.sources.read(source, &query, errors, |item| match item {
+            Item::Fuzzy(zxid) => fuzzy_until = zxid,
+            item => replay(&mut nodes, item),
+        });
+        Ok(read.await?.then_some((State { nodes, position }, fuzzy_until)))
+    }
+}

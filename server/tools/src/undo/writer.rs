@@ -1,0 +1,135 @@
+//! Sends a restore's writes exactly once, also if a member or the leader fails.
+
+use super::sources::Sources;
+use super::timeline::Timeline;
+use crate::target::Target;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use zk_admin_api::history::{Item, Selection};
+use zk_client::{RequestError, Session, SessionOptions, read_multi_error};
+use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::jute::Reader;
+use zk_protocol::moment::{Moment, Position};
+
+/// Long enough for an election, and for a session to expire.
+const RECOVERY_MAX: Duration = Duration::from_secs(120);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// A request that makes the server close the connection must not be repeated for ever.
+const ATTEMPTS_MAX: usize = 5;
+
+/// Whether the request may or may not have been applied.
+pub(super) fn is_unanswered(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::CONNECTION_LOSS
+            | ErrorCode::OPERATION_TIMEOUT
+            | ErrorCode::SESSION_EXPIRED
+            | ErrorCode::SESSION_MOVED
+    )
+}
+
+pub(super) struct OnceWriter<'a> {
+    target: &'a Target,
+    pub(super) session: Session,
+    /// A transaction before the session's first write.
+    start: Position,
+    /// The session's successful writes.
+    acknowledged: usize,
+}
+
+impl<'a> OnceWriter<'a> {
+    pub(super) fn new(target: &'a Target, session: Session, start: Position) -> Self {
+        OnceWriter { target, session, start, acknowledged: 0 }
+    }
+
+    /// For a refused multi, returns the index and the error of the operation that failed.
+    pub(super) async fn write(
+        &mut self,
+        op: OpCode,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Result<Option<(usize, ErrorCode)>, RequestError> {
+        let mut attempts = 0;
+        loop {
+            let read = |reply: &mut Reader<'_>| {
+                if op == OpCode::MULTI { read_multi_error(reply) } else { Ok(None) }
+            };
+            match self.session.request(op, path, body.clone(), read).await {
+                Ok(refusal) => {
+                    self.acknowledged += usize::from(refusal.is_none());
+                    return Ok(refusal);
+                }
+                Err(error) => {
+                    if self.recover(error, &mut attempts).await? {
+                        return Ok(None);
+                    }
+                }
+            }
+        }
+    }
+
+    /// For requests that may be sent twice. If they write, [`OnceWriter::write`] must not follow.
+    pub(super) async fn repeat<T>(
+        &mut self,
+        send: impl AsyncFn(&Session) -> Result<T, RequestError>,
+    ) -> Result<T, RequestError> {
+        let mut attempts = 0;
+        loop {
+            match send(&self.session).await {
+                Ok(reply) => return Ok(reply),
+                Err(error) => self.recover(error, &mut attempts).await?,
+            };
+        }
+    }
+
+    /// Replaces the session after a lost reply. Returns whether an unanswered write was applied.
+    async fn recover(
+        &mut self,
+        error: RequestError,
+        attempts: &mut usize,
+    ) -> Result<bool, RequestError> {
+        *attempts += 1;
+        if !is_unanswered(error.code) || *attempts == ATTEMPTS_MAX {
+            return Err(error);
+        }
+        let recovery = async {
+            let committed = self.close_and_count_writes().await;
+            self.session = loop {
+                match self.target.open_session(SessionOptions::default()).await {
+                    Ok(session) => break session,
+                    Err(_) => sleep(RETRY_INTERVAL).await,
+                }
+            };
+            committed > std::mem::take(&mut self.acknowledged)
+        };
+        timeout(RECOVERY_MAX, recovery).await.or(Err(error))
+    }
+
+    /// The nodes can't tell whether a write was applied, because other clients may have changed them
+    /// since. The log can, once it has the end of the session.
+    async fn close_and_count_writes(&mut self) -> usize {
+        let (id, mut writes, mut last, mut is_closed) = (self.session.first_id, 0, None, false);
+        while !is_closed {
+            sleep(RETRY_INTERVAL).await;
+            self.session.close().await;
+            let Ok(sources) = &Sources::find(self.target.clone()).await else { continue };
+            let selection =
+                Selection { path: "/".to_owned(), recursive: true, restore: true, brief: true };
+            let visit = |item| match item {
+                Item::Closed(session) => is_closed |= session == id,
+                Item::Change(entry) if entry.header.client_id == id => {
+                    writes +=
+                        usize::from(last.replace(entry.header.zxid) != Some(entry.header.zxid));
+                }
+                _ => {}
+            };
+            // After a failure, the next round continues at `start`.
+            drop(
+                Timeline { sources, selection }
+                    .follow(&mut self.start, Moment::Latest, visit)
+                    .await,
+            );
+        }
+        writes
+    }
+}
