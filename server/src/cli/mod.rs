@@ -24,7 +24,7 @@ mod trim;
 mod txnlog;
 
 use crate::admin::connection::AdminSecurity;
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use std::fmt::Display;
 use std::io::Write;
 use std::process::ExitCode;
@@ -33,9 +33,9 @@ use zk_config::{PeerTlsConfig, ServerConfig};
 use zk_metrics::log_writer;
 use zk_protocol::server_list::HostPort;
 use zk_tls::{PeerTls, TlsError};
-use zk_tools::process::{Exit, block_on};
+use zk_tools::process::{Exit, Failure, block_on};
 use zk_tools::target::AddressOptions;
-use zk_tools::{Tool, with_long_options};
+use zk_tools::{Tool, command_line};
 
 /// A ZooKeeper server with the protocols and disk formats of Apache ZooKeeper 3.9.
 #[derive(Parser)]
@@ -90,7 +90,7 @@ enum Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let Cli { command } = Cli::parse_from(with_long_options(std::env::args_os()));
+    let Cli { command } = command_line::parse();
     match command {
         Command::Dev(dev) => dev.execute(),
         Command::Run(run) => run.execute(),
@@ -111,15 +111,16 @@ pub fn main() -> ExitCode {
         Command::Purge(purge) => purge.execute(),
         Command::Snapshot(snapshot) => snapshot.execute(),
         Command::Txnlog(txnlog) => txnlog.execute(),
-        Command::Tool(tool) => {
-            tool.execute(Cli::command).unwrap_or_else(|failure| fail(failure.exit, failure.message))
-        }
+        Command::Tool(tool) => tool
+            .execute(command_line::definition::<Cli>)
+            .unwrap_or_else(|failure| fail(failure.exit, failure.message)),
     }
 }
 
 /// Prints the error as one line on standard error, and returns the exit code.
 fn fail(exit: Exit, error: impl Display) -> ExitCode {
-    let _closed = log_writer::Lines.write_all(format!("zookeeper-server: {error}\n").as_bytes());
+    let line = Failure { exit, message: error.to_string() }.line("zookeeper-server");
+    let _closed = log_writer::Lines.write_all(line.as_bytes());
     exit.into()
 }
 
@@ -146,4 +147,12 @@ fn key_value(text: &str) -> Result<(String, String), String> {
     text.split_once('=')
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .ok_or_else(|| format!("`{text}` is not key=value"))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_command_has_examples_that_parse() {
+        zk_tools::command_line::assert_examples_parse::<super::Cli>("zookeeper-server ");
+    }
 }

@@ -1,7 +1,7 @@
 //! `kubectl zk` with real servers and a script in place of kubectl. The commands in
 //! `docs/operate/tools.md` test it on Kubernetes.
 
-use crate::tools::shell::{assert_fails, enter};
+use crate::tools::shell::{assert_exits, enter};
 use crate::tools::terminal::Terminal;
 use crate::tools::{SUPERUSER_CONFIG, run, start};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -97,16 +97,37 @@ fn the_plugin_finds_the_cluster_a_running_pod_and_the_password() {
     assert!(shell("--user=alice whoami").1.contains("sasl:alice"));
     assert!(cluster.read("calls").ends_with("--context=current --namespace=shop\n"));
     assert_eq!(shell("--anonymous whoami").1, "ip:127.0.0.1\n");
-    assert_fails(shell("--user=bob whoami"), "demo has no user bob");
-    assert_fails(shell("dmeo whoami"), "dmeo not found");
+    assert_exits(5, shell("--user=bob whoami"), "demo has no user bob");
+    assert_exits(4, shell("dmeo whoami"), "dmeo not found");
 
     fs::remove_file(cluster.dir.path().join("demo-superuser")).unwrap();
     let (code, _, errors) = shell("whoami");
     assert!(code == 0 && errors.contains("without a login"), "{errors}");
     let items = ["a", "b"].map(|name| json!({"metadata": {"name": name}}));
     cluster.write("clusters", json!({"items": items}));
-    assert_fails(shell("whoami"), "ZooKeeperClusters: a, b");
+    assert_exits(2, shell("whoami"), "ZooKeeperClusters: a, b");
     cluster.wait_for_forwarders(0);
+}
+
+#[test]
+fn the_options_of_kubectl_work_in_any_position() {
+    let cluster = Cluster::start();
+    assert_eq!(run(&mut cluster.zk("shell", "create /a")).0, 0);
+    // The namespace and the context have the names of commands.
+    for (first, rest) in [
+        ("-ntop", "--context get history demo /a"),
+        ("history", "demo -n top --context get -o json /a"),
+        ("shell", "demo ls -n top -s /a --context=get"),
+        ("--context=get", "-n top shell demo setquota -n 5 /a"),
+        ("shell", "demo delquota -n /a --namespace top --context get"),
+        ("shell", "set -sv 0 /a -n=top --context get -- -n"),
+    ] {
+        cluster.write("calls", "");
+        let (code, _, errors) = run(&mut cluster.zk(first, rest));
+        assert_eq!(code, 0, "{first} {rest}: {errors}");
+        assert!(cluster.read("calls").ends_with("--namespace=top --context=get\n"));
+    }
+    assert_eq!(run(&mut cluster.zk("shell", "get /a")).1, "-n");
 }
 
 #[test]
@@ -149,16 +170,16 @@ fn doctor_names_the_pod_that_is_down_and_the_warnings_of_the_operator() {
 #[test]
 fn a_missing_permission_and_a_stopped_ensemble_are_not_reported_as_failed_members() {
     let cluster = Cluster::start();
-    let assert_refused = |text| {
-        for (tool, arguments, expected) in [("doctor", "demo", 2), ("shell", "demo ls /", 1)] {
+    let assert_refused = |text, expected| {
+        for (tool, arguments) in [("doctor", "demo"), ("shell", "demo ls /")] {
             let (code, output, errors) = run(&mut cluster.zk(tool, arguments));
             assert_eq!((code, errors.matches(text).count()), (expected, 1), "{output}{errors}");
         }
     };
     cluster.write("forbidden", "");
-    assert_refused(r#""pods/portforward"; ask an administrator"#);
+    assert_refused(r#""pods/portforward"; ask an administrator"#, 5);
     cluster.write("cluster", json!({"metadata": {"name": "demo"}, "spec": {"replicas": 0}}));
-    assert_refused("demo is stopped");
+    assert_refused("demo is stopped", 6);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod dev;
 mod doctor;
+mod habits;
 mod kubectl;
 mod limits;
 mod manuals;

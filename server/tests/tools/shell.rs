@@ -38,8 +38,13 @@ fn check(ensemble: &Ensemble, transcript: &str) {
 }
 
 #[track_caller]
-pub(crate) fn assert_fails((code, _, errors): (i32, String, String), reason: &str) {
-    assert!(code == 1 && errors.contains(reason), "{code}: {errors}");
+pub(crate) fn assert_fails(result: (i32, String, String), reason: &str) {
+    assert_exits(1, result, reason);
+}
+
+#[track_caller]
+pub(crate) fn assert_exits(expected: i32, (code, _, errors): (i32, String, String), reason: &str) {
+    assert!(code == expected && errors.contains(reason), "{code}: {errors}");
 }
 
 /// Types a line, and waits until it has run. Keys that arrive earlier may be echoed twice.
@@ -183,7 +188,7 @@ fn a_quota_is_enforced_and_leaves_no_nodes_when_deleted() {
         []",
     );
     let masked = "addauth digest a:b\nsetAcl /zookeeper/quota auth::cdrw\nsetquota -n 1 /a";
-    assert_fails(script(&ensemble, masked), "needs the permission `a`");
+    assert_exits(5, script(&ensemble, masked), "needs the permission `a`");
 }
 
 #[test]
@@ -263,8 +268,8 @@ fn subtrees_are_searched_and_measured_as_far_as_they_are_readable() {
     );
     let result = script(&ensemble, "find /a");
     assert_eq!(result.1, "/a\n/a/b\n/a/b/lock-1\n");
-    assert_fails(result, "/a/a: permission denied");
-    assert_fails(script(&ensemble, "export /a file"), "/a/a: permission denied");
+    assert_exits(3, result, "/a/a: permission denied");
+    assert_exits(5, script(&ensemble, "export /a file"), "/a/a: permission denied");
     assert!(!ensemble.dir().join("file").exists());
 }
 
@@ -309,7 +314,7 @@ fn an_import_reproduces_an_export_and_overwrites_only_on_request() {
         > deleteall /b
         > setAcl /a digest:bob:hash:a,world:anyone:r",
     );
-    assert_fails(script(&ensemble, "export /a"), "--no-acl");
+    assert_exits(5, script(&ensemble, "export /a"), "--no-acl");
     assert_eq!(script(&ensemble, "export /a --no-acl").0, 0);
 }
 
@@ -331,11 +336,11 @@ fn import_and_deleteall_report_nodes_that_they_cannot_change() {
     ] {
         assert!(output.ends_with("\nnew\n"), "{errors}");
     }
-    assert_fails(import("old", "/c", "ip:127.0.0.1:r"), "as the superuser");
+    assert_exits(3, import("old", "/c", "ip:127.0.0.1:r"), "as the superuser");
     check(&ensemble, "> get /c\nold");
 
     let lines = "create -p /d/a/b\nsetAcl /d world:anyone:r\ndeleteall /d";
-    assert_fails(script(&ensemble, lines), "1 of 3 nodes are already deleted: /d/a: permission");
+    assert_exits(3, script(&ensemble, lines), "1 of 3 nodes are already deleted: /d/a: permission");
 }
 
 #[test]
@@ -373,14 +378,14 @@ fn the_shell_verifies_the_server_and_logs_in_with_a_certificate_or_a_password() 
         let (_, output, errors) = whoami("127.0.0.1", &format!("--cacert=trust.pem {login}"));
         assert!(output.contains(identity), "{output}{errors}");
     }
-    for (host, options, reason) in [
-        ("127.0.0.1", "--cacert=trust.pem --user=bob", "login failed"),
-        ("127.0.0.1", "--cacert=trust.pem --user=super", "refuses the superuser's login"),
-        ("127.0.0.1", "--cacert=other.crt", "UnknownIssuer"),
-        ("localhost", "--cacert=trust.pem", "is not for localhost"),
-        ("127.0.0.1", "", "TLS"),
+    for (host, options, reason, code) in [
+        ("127.0.0.1", "--cacert=trust.pem --user=bob", "login failed", 5),
+        ("127.0.0.1", "--cacert=trust.pem --user=super", "refuses the superuser's login", 5),
+        ("127.0.0.1", "--cacert=other.crt", "UnknownIssuer", 6),
+        ("localhost", "--cacert=trust.pem", "is not for localhost", 6),
+        ("127.0.0.1", "", "TLS", 6),
     ] {
-        assert_fails(whoami(host, options), reason);
+        assert_exits(code, whoami(host, options), reason);
     }
 }
 
@@ -431,7 +436,7 @@ fn the_session_its_logins_and_its_watches_survive_a_killed_server() {
     }
     ensemble.members[0].kill();
     terminal.wait_for("the connection was lost");
-    assert_fails(script(&ensemble, "ls /"), "can't open a session");
+    assert_exits(6, script(&ensemble, "ls /"), "can't open a session");
     ensemble.start_all().unwrap();
     terminal.wait_for("reconnected with the same session");
     assert!(enter(&mut terminal, "get /e").contains("\nmine"));
@@ -470,6 +475,41 @@ fn a_script_writes_nothing_after_its_session_has_expired() {
     assert!(!exists("late"));
     writeln!(input, "create /late").unwrap();
     drop(input);
-    assert_eq!(process.wait_with_output().unwrap().status.code(), Some(1));
+    assert_eq!(process.wait_with_output().unwrap().status.code(), Some(6));
     assert!(!exists("late"));
+}
+
+#[test]
+fn deleteall_asks_a_person_and_prints_the_restore_of_the_moment_after_the_answer() {
+    let ensemble = start("S", "");
+    script(&ensemble, "create -p /team/a/b");
+    let mut command = shell(&ensemble, "--user alice --digest");
+    command.env("ZOOKEEPER_PASSWORD", "hers");
+    let mut terminal = Terminal::start(command, 250, 40);
+    let server = format!("localhost:{}", ensemble.members[0].client.port());
+    enter(&mut terminal, &format!("connect {server}/team"));
+    terminal.send("deleteall /a\r");
+    terminal.wait_for("Delete /team/a: 2 nodes? [y/N]");
+    terminal.send("\x03");
+    terminal.wait_for("nothing was deleted");
+    enter(&mut terminal, "create -e /a/lock");
+    terminal.send("deleteall /a\r");
+    terminal.wait_for("3 nodes (1 ephemeral");
+    let written = run(&mut shell(&ensemble, "set /team/a/b late -o json")).1;
+    let written: Value = serde_json::from_str(&written).unwrap();
+    let written = zk_tools::arguments::zxid(written["stat"]["mzxid"].as_str().unwrap()).unwrap();
+    terminal.send("y\r");
+    let screen = terminal.wait_for("Deleted 3 nodes.");
+    // The last transaction closed the writer's session.
+    let undo = format!(
+        "{PROGRAM} restore --server {server} --user super /team/a --at {:#x}\n",
+        written.0 + 1
+    );
+    assert!(screen.contains(&undo), "{undo}{screen}");
+
+    let mut declined = Terminal::start(shell(&ensemble, "deleteall /team"), 250, 24);
+    declined.wait_for("1 node? [y/N]");
+    declined.send("\r");
+    assert_eq!(declined.wait_for_exit().code(), Some(1));
+    Terminal::start(shell(&ensemble, "deleteall /team --yes"), 250, 24).wait_for("Deleted 1 node.");
 }

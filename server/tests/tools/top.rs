@@ -130,10 +130,10 @@ fn json_has_each_measure_for_clients_users_paths_and_operations() {
     ask(&mut bob, op::SET_DATA, &write("/a/b"));
     bob.create("/a/c", b"", 0).unwrap();
     let view = json_view(&ensemble);
-    let seconds = 9.0 / view["total"]["requests_per_second"].as_f64().unwrap();
+    let seconds = 9.0 / view["total"]["requestsPerSecond"].as_f64().unwrap();
     let count = |list: &str, key: &str, measure: &str| {
         let mut rows = view[list].as_array().unwrap().iter();
-        let rate = &rows.find(|row| row["key"] == key).unwrap()[format!("{measure}_per_second")];
+        let rate = &rows.find(|row| row["key"] == key).unwrap()[format!("{measure}PerSecond")];
         rate.as_f64().unwrap() * seconds
     };
     for (list, key, measure, expected) in [
@@ -146,11 +146,11 @@ fn json_has_each_measure_for_clients_users_paths_and_operations() {
         ("operations", "notification", "bytes", 36),
     ] {
         assert_eq!(count(list, key, measure).round(), f64::from(expected), "{key} {measure}");
-        assert!(count(list, key, "time_ms") > 0.0);
+        assert!(count(list, key, "timeMs") > 0.0);
     }
     assert_eq!(view["clients"][0]["key"]["session"], format!("{:#x}", alice.session.id));
     assert_eq!(view["members"][0]["role"], "standalone");
-    assert!(view["members"][0]["disk_free_bytes"].as_u64() > Some(0));
+    assert!(view["members"][0]["diskFreeBytes"].as_u64() > Some(0));
 }
 
 #[test]
@@ -201,6 +201,6 @@ fn members_that_are_down_are_listed_and_top_fails_only_if_all_are() {
     .unwrap();
     ensemble.members[1].kill();
     let (code, out, error) = run(tool("top", &ensemble).arg("--once"));
-    assert_eq!((code, out.as_str()), (1, ""));
+    assert_eq!((code, out.as_str()), (6, ""));
     assert!(error.contains("no member answers"), "{error}");
 }

@@ -1,6 +1,6 @@
 //! `kubectl zk adopt`: the manifest that takes over a running ensemble.
 
-use crate::process::{Exit, Failure, block_on, print};
+use crate::process::{Exit, Failure, print, run};
 use crate::target::{CLUSTERS, KubectlOptions};
 use clap::Args;
 use serde_json::Value;
@@ -16,9 +16,7 @@ pub(crate) struct Adopt {
 
 impl Adopt {
     pub(crate) fn execute(self) -> Result<(), Failure> {
-        let set = block_on(self.kubectl.get(&format!("statefulset/{}", self.name)))
-            .map_err(|error| Failure::new(Exit::Failed, error))?
-            .map_err(|error| Failure::new(Exit::Failed, error))?;
+        let set = run(self.kubectl.get(&format!("statefulset/{}", self.name)))?;
         print(&manifest(&set)?)?;
         if io::stderr().is_terminal() {
             let namespace = set["metadata"]["namespace"].as_str().unwrap_or_default();

@@ -7,6 +7,7 @@
 //! | module | content |
 //! | --- | --- |
 //! | [`plugin`], `tool` | the program `kubectl-zk`; [`Tool`], the commands of both programs |
+//! | [`command_line`] | options in any position, and the examples of all commands |
 //! | [`target`] | finds the members, reads their pages, and opens sessions |
 //! | `shell` | reads and changes nodes |
 //! | `top` | shows the load |
@@ -33,6 +34,7 @@
 
 mod adopt;
 pub mod arguments;
+pub mod command_line;
 pub mod doctor;
 mod manuals;
 pub mod plugin;
@@ -46,5 +48,4 @@ mod tool;
 mod top;
 mod undo;
 
-pub use shell::with_long_options;
 pub use tool::Tool;

@@ -20,17 +20,3 @@ pub(crate) fn write_man_pages(program: Command, dir: &Path) -> Result<(), Failur
         |error| Failure::new(Exit::Failed, format!("can't write to {}: {error}", dir.display())),
     )
 }
-
-/// The subcommands or options that may follow `before` and begin with `prefix`.
-pub(crate) fn candidates(mut root: Command, before: &[&str], prefix: &str) -> Vec<String> {
-    root.build();
-    let command =
-        before.iter().fold(&root, |command, word| command.find_subcommand(word).unwrap_or(command));
-    let options = command.get_arguments().filter(|_| prefix.starts_with('-'));
-    let options = options.filter_map(|option| match option.get_long() {
-        Some(long) => Some(format!("--{long}")),
-        None => option.get_short().map(|short| format!("-{short}")),
-    });
-    let commands = command.get_subcommands().map(Command::to_string);
-    commands.chain(options).filter(|name| name.starts_with(prefix)).collect()
-}

@@ -1,10 +1,9 @@
 //! The program `kubectl-zk`, which kubectl runs for `kubectl zk`.
 
 use crate::adopt::Adopt;
+use crate::command_line::{candidates, definition, parse};
 use crate::doctor::NoDataDirectory;
-use crate::manuals::candidates;
 use crate::process::{Failure, print};
-use crate::shell::with_long_options;
 use crate::target::ClusterOptions;
 use crate::tool::Tool;
 use clap::{CommandFactory, Parser};
@@ -17,9 +16,14 @@ use zk_admin_api::member::VERSION;
 /// kubectl completes `kubectl zk` with the program of this name: a link to the plugin.
 const COMPLETION_NAME: &str = "kubectl_complete-zk";
 
-/// Inspect a ZooKeeperCluster. Finds its members, forwards their ports and logs in by running kubectl.
+const USAGE_NOTES: &str = "\
+Here, bank is the ZooKeeperCluster. Omit the name if the namespace has only one.
+-n, --context, --kubeconfig and -o json work in any position after `kubectl zk`.
+`kubectl zk COMMAND --help` has the command's options and more examples.";
+
+/// Inspect and repair a ZooKeeperCluster. Finds its members, forwards their ports and logs in by running kubectl.
 #[derive(Parser)]
-#[command(name = "kubectl-zk", bin_name = "kubectl zk", version = VERSION)]
+#[command(name = "kubectl-zk", bin_name = "kubectl zk", version = VERSION, after_help = USAGE_NOTES)]
 enum Plugin {
     /// Print the ZooKeeperCluster that takes over a running ensemble of Apache ZooKeeper.
     ///
@@ -36,14 +40,14 @@ pub fn main() -> ExitCode {
     let result = if Path::new(&program).ends_with(COMPLETION_NAME) {
         complete().map(|()| ExitCode::SUCCESS)
     } else {
-        match Plugin::parse_from(with_long_options(env::args_os())) {
+        match parse() {
             Plugin::Adopt(adopt) => adopt.execute().map(|()| ExitCode::SUCCESS),
-            Plugin::Tool(tool) => tool.execute(Plugin::command),
+            Plugin::Tool(tool) => tool.execute(definition::<Plugin>),
         }
     };
-    result.unwrap_or_else(|Failure { exit, message }| {
-        let _closed = writeln!(io::stderr(), "kubectl zk: {message}");
-        exit.into()
+    result.unwrap_or_else(|failure| {
+        let _closed = io::stderr().write_all(failure.line("kubectl zk").as_bytes());
+        failure.exit.into()
     })
 }
 
@@ -54,4 +58,12 @@ fn complete() -> Result<(), Failure> {
     let last = words.pop().unwrap_or_default();
     let lines = candidates(Plugin::command(), &words, last).into_iter().map(|it| it + "\n");
     print(&lines.collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_command_has_examples_that_parse() {
+        crate::command_line::assert_examples_parse::<super::Plugin>("kubectl zk ");
+    }
 }

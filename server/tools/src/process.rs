@@ -1,9 +1,20 @@
 //! How a command runs and ends.
 
+use crate::text::printable_json;
 use serde::Serialize;
+use serde_json::json;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+use zk_protocol::client::ErrorCode;
+
+/// Whether the command line has `--output json`.
+static HAS_JSON_ERRORS: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn set_json_errors(is_json: bool) {
+    HAS_JSON_ERRORS.store(is_json, Ordering::Relaxed);
+}
 
 /// The exit codes of all commands. 0 means that all is well.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -28,6 +39,22 @@ impl From<Exit> for ExitCode {
     }
 }
 
+impl From<ErrorCode> for Exit {
+    fn from(code: ErrorCode) -> Self {
+        match code {
+            ErrorCode::NO_NODE => Exit::NotFound,
+            ErrorCode::NO_AUTH
+            | ErrorCode::AUTH_FAILED
+            | ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH => Exit::Denied,
+            ErrorCode::CONNECTION_LOSS
+            | ErrorCode::OPERATION_TIMEOUT
+            | ErrorCode::SESSION_EXPIRED
+            | ErrorCode::NOT_READ_ONLY => Exit::Unavailable,
+            _ => Exit::Failed,
+        }
+    }
+}
+
 /// Why a tool failed. The program prints it on standard error.
 #[derive(Debug)]
 pub struct Failure {
@@ -40,6 +67,16 @@ pub struct Failure {
 impl Failure {
     pub(crate) fn new(exit: Exit, error: impl Display) -> Self {
         Failure { exit, message: error.to_string() }
+    }
+
+    /// The text for standard error, in the format that the command line selects.
+    pub fn line(&self, program: &str) -> String {
+        let Failure { exit, message } = self;
+        if !HAS_JSON_ERRORS.load(Ordering::Relaxed) {
+            return format!("{program}: {message}\n");
+        }
+        let json = json!({"error": {"reason": exit, "message": message, "exitCode": *exit as u8}});
+        printable_json(&json.to_string()) + "\n"
     }
 }
 

@@ -18,6 +18,26 @@ fn kubectl_completes_commands_and_options() {
     let complete = |words| output(Command::new(PLUGIN).arg0("kubectl_complete-zk").args(words));
     assert_eq!(complete(["shell", "demo", "--n"]), "--namespace\n");
     assert_eq!(complete(["shell", "demo", "exp"]), "export\n");
+    assert_eq!(complete(["-n", "top", "she"]), "shell\n");
+    assert_eq!(complete(["-n", "prod", "--cont"]), "--context\n");
+    assert_eq!(complete(["shell", "ls", "--cont"]), "--context\n");
+}
+
+#[test]
+fn a_usage_error_says_what_to_type() {
+    for (line, expected) in [
+        ("history bank", "PATH is missing"),
+        ("history /a bank", "the cluster's name comes first"),
+        ("bank history /a", "kubectl zk history -n prod bank /billing"),
+        ("history /a --since", "a value is required for '--since"),
+        ("ls /", "kubectl zk shell -n prod bank ls /billing"),
+        ("shell delquota /a -n prod", "write --namespace"),
+        ("shell setquota -n 5 /a -n prod", "write --namespace"),
+    ] {
+        let output = Command::new(PLUGIN).args(line.split(' ')).env("PATH", "").output().unwrap();
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(2) && errors.contains(expected), "{line}: {errors}");
+    }
 }
 
 #[test]

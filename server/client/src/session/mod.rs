@@ -13,7 +13,7 @@ use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::create::CreateMode;
 use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Stat};
-use zk_protocol::ids::SessionId;
+use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Record, Writer};
 use zk_protocol::paths::CONFIG_NODE;
 
@@ -51,7 +51,7 @@ pub struct RequestError {
 struct Request {
     op: OpCode,
     body: Vec<u8>,
-    reply: oneshot::Sender<Result<Vec<u8>, ErrorCode>>,
+    reply: oneshot::Sender<Result<(Zxid, Vec<u8>), ErrorCode>>,
 }
 
 /// A session with an ensemble. Dropping it closes the session in the background.
@@ -123,16 +123,30 @@ impl Session {
         body: Vec<u8>,
         read: impl FnOnce(&mut Reader<'_>) -> Result<T, JuteError>,
     ) -> Result<T, RequestError> {
+        let reply = self.exchange(op, body).await;
+        reply
+            .and_then(|(_, body)| {
+                read(&mut Reader::new(&body)).or(Err(ErrorCode::MARSHALLING_ERROR))
+            })
+            .map_err(|code| RequestError { code, path: subject.to_owned() })
+    }
+
+    /// Waits until the server has the leader's committed transactions, and returns its last zxid.
+    pub async fn sync(&self, path: &str) -> Result<Zxid, RequestError> {
+        let mut body = Writer::new();
+        body.string(&self.absolute(path));
+        let reply = self.exchange(OpCode::SYNC, body.into_vec()).await;
+        reply.map(|(zxid, _)| zxid).map_err(|code| RequestError { code, path: path.to_owned() })
+    }
+
+    async fn exchange(&self, op: OpCode, body: Vec<u8>) -> Result<(Zxid, Vec<u8>), ErrorCode> {
         let (reply, receiver) = oneshot::channel();
         // If the task has ended, this drops `reply`.
         drop(self.requests.send(Request { op, body, reply }));
-        let reply = match tokio::time::timeout(self.timeout, receiver).await {
+        match tokio::time::timeout(self.timeout, receiver).await {
             Ok(reply) => reply.unwrap_or(Err(ErrorCode::CONNECTION_LOSS)),
             Err(_) => Err(ErrorCode::OPERATION_TIMEOUT),
-        };
-        reply
-            .and_then(|body| read(&mut Reader::new(&body)).or(Err(ErrorCode::MARSHALLING_ERROR)))
-            .map_err(|code| RequestError { code, path: subject.to_owned() })
+        }
     }
 
     /// Sends a request that begins with a path. `write` appends the other fields.

@@ -145,7 +145,7 @@ impl State {
         if (request.op, code) == (OpCode::AUTH, ErrorCode::OK) {
             self.handshake.logins.push(request.body);
         }
-        let reply = (code == ErrorCode::OK).then(|| body.rest().to_vec());
+        let reply = (code == ErrorCode::OK).then(|| (zxid, body.rest().to_vec()));
         drop(request.reply.send(reply.ok_or(code)));
         Ok(Some(request.op))
     }

@@ -70,7 +70,10 @@ pub struct Doctor<L: Location, D: DataDirectory> {
 impl<L: Location, D: DataDirectory> Doctor<L, D> {
     pub(crate) fn execute(self) -> Result<ExitCode, Failure> {
         let output = self.printing.output;
-        let report = self.examine().map_err(|error| Failure::new(Exit::Usage, error))?;
+        let report = self.examine().map_err(|error| match error {
+            GatherError::Target(error) => error.into(),
+            error => Failure::new(Exit::Usage, error),
+        })?;
         let text = match output {
             Output::Json => printable_json(&serde_json::json!(report).to_string()) + "\n",
             Output::Text if io::stdout().is_terminal() => {

@@ -67,7 +67,13 @@ pub(super) struct DoctorReport {
     pub(super) subject: String,
     pub(super) findings: Vec<Finding>,
     /// Checks that lacked facts, with the first reason.
+    #[serde(serialize_with = "as_list")]
     pub(super) not_checked: BTreeMap<Check, String>,
+}
+
+/// The names of checks are values, because they do not have the style of keys.
+fn as_list<S: serde::Serializer>(all: &BTreeMap<Check, String>, out: S) -> Result<S::Ok, S::Error> {
+    out.collect_seq(all.iter().map(|it| serde_json::json!({"check": it.0, "reason": it.1})))
 }
 
 /// The width of the labels in front of the text.

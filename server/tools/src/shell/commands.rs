@@ -5,7 +5,9 @@ use super::print::{Printer, Printout, hex_dump, node_json};
 use super::syntax::{
     Command, Create, Get, ReadOptions, Reconfig, RemoveWatches, Set, SetAcl, WatchMode,
 };
-use super::{Outcome, file_error, read_file, refuse};
+use super::{Outcome, file_error, read_file, refuse, refuse_as};
+use crate::process::Exit;
+use crate::target::Target;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
 use zk_admin_api::member::VERSION;
@@ -23,6 +25,7 @@ use zk_protocol::server_list::{Ensemble, HostPort};
 #[derive(Clone, Copy)]
 pub(super) struct Executor<'a> {
     pub(super) session: &'a Session,
+    pub(super) target: &'a Target,
     pub(super) out: Printer,
 }
 
@@ -57,7 +60,9 @@ impl Executor<'_> {
             Command::Delete { node, expected } => {
                 Ok(self.session.delete(&node.path, expected.version).await?)
             }
-            Command::Deleteall { node, batch } => self.delete_all(&node.path, batch.get()).await,
+            Command::Deleteall { node, batch, .. } => {
+                self.delete_all(&node.path, batch.get()).await
+            }
             Command::Tree { root, depth } => self.tree(&root.path, depth).await,
             Command::Find(find) => self.find(find).await,
             Command::Du { root, depth } => self.sizes(&root.path, depth).await,
@@ -122,7 +127,7 @@ impl Executor<'_> {
         let (path, acl) = (&create.path, &create.acl.0);
         let number = if create.sequential { "0" } else { "" };
         paths::validate(&format!("{path}{number}"))
-            .or_else(|error| refuse(format!("{path}: {error}")))?;
+            .or_else(|error| refuse_as(Exit::Usage, format!("{path}: {error}")))?;
         let mode = match (create.sequential, create.ephemeral, create.ttl) {
             _ if create.container => CreateMode::Container,
             (false, _, Some(_)) => CreateMode::PersistentWithTtl,
@@ -138,7 +143,10 @@ impl Executor<'_> {
         let data = create.data.as_deref().map(str::as_bytes);
         let created = self.session.create_as(mode, create.ttl, path, data, acl).await;
         let Some(path) = unless(ErrorCode::NO_NODE, created)? else {
-            return refuse(format!("the parent of {path} does not exist; -p creates it (NoNode)"));
+            return refuse_as(
+                Exit::NotFound,
+                format!("the parent of {path} does not exist; -p creates it (NoNode)"),
+            );
         };
         self.out.print(Printout::new(json!({"path": path}), [format!("Created {path}")]))
     }
@@ -162,9 +170,9 @@ impl Executor<'_> {
         let (path, text) = (&set.node.path, set.data.unwrap_or_default());
         let data = match set.file {
             Some(file) => read_file(&file)?,
-            None if set.base64 => {
-                BASE64_STANDARD.decode(text).or_else(|_| refuse("the data is not base64"))?
-            }
+            None if set.base64 => BASE64_STANDARD
+                .decode(text)
+                .or_else(|_| refuse_as(Exit::Usage, "the data is not base64"))?,
             None => text.into_bytes(),
         };
         let stat = self.session.set_data(path, Some(&data), set.expected.version).await?;
@@ -207,7 +215,7 @@ impl Executor<'_> {
     }
 
     async fn sync(self, path: &str) -> Outcome {
-        self.session.request_on(OpCode::SYNC, path, |_| (), |_| Ok(())).await?;
+        self.session.sync(path).await?;
         self.out.print(Printout::new(json!({"path": path}), ["Sync is OK".to_owned()]))
     }
 

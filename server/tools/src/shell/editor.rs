@@ -81,7 +81,7 @@ impl Completer for Completion {
             let word = if word.is_empty() { "/" } else { word };
             return Ok((start, self.paths(word).unwrap_or_default()));
         }
-        let names = crate::manuals::candidates(Line::command(), &before, word);
+        let names = crate::command_line::candidates(Line::command(), &before, word);
         let pair = |name| Pair { replacement: format!("{name} "), display: name };
         Ok((start, names.into_iter().map(pair).collect()))
     }

@@ -1,7 +1,8 @@
 //! Prints watch events and changes of the connection.
 
 use super::print::{Printer, Printout};
-use super::{Outcome, ShellError};
+use super::{Outcome, refuse_as};
+use crate::process::Exit;
 use rustyline::ExternalPrinter;
 use serde_json::json;
 use std::sync::Arc;
@@ -58,7 +59,7 @@ impl Events {
     pub(super) async fn print_next(&mut self) -> Outcome<bool> {
         let event = self.receiver.recv().await;
         if matches!(event, Ok(Event::Expired) | Err(RecvError::Closed)) {
-            return Err(ShellError::Refused(EXPIRED.to_owned()));
+            return refuse_as(Exit::Unavailable, EXPIRED);
         }
         match self.describe(event) {
             Some(Message::Watch(printout)) => return self.out.print(printout).map(|()| true),

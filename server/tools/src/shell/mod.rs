@@ -11,13 +11,15 @@ mod syntax;
 mod transfer;
 
 pub(crate) use print::hex_dump;
-pub use syntax::with_long_options;
+pub(crate) use syntax::with_long_options;
 
-use crate::arguments::Output;
+use crate::arguments::Printing;
+use crate::command_line::{definition, parse_words, usage_message};
 use crate::process::{Exit, Failure};
 use crate::target::{ConnectString, Location, Target, TargetError, TargetOptions};
+use crate::terminal::{can_ask, confirm, is_yes};
 use crate::text::{explain, printable};
-use clap::{Args, Parser};
+use clap::Args;
 use commands::Executor;
 use editor::{Completion, Editor, add_to_history, new_editor};
 use events::Events;
@@ -41,9 +43,8 @@ pub struct Shell<L: Location> {
     /// Also accept a server that has no quorum and serves only reads.
     #[arg(short = 'r', long)]
     allow_read_only: bool,
-    /// Output format.
-    #[arg(short, long, value_enum, default_value = "text", global = true)]
-    output: Output,
+    #[command(flatten)]
+    printing: Printing,
     #[command(subcommand)]
     command: Option<Command>,
 }
@@ -54,14 +55,14 @@ enum ShellError {
     Target(#[from] TargetError),
     #[error("{}", explain(.0))]
     Request(#[from] RequestError),
-    #[error("{}", .0.to_string().trim_start_matches("error: ").trim_end())]
+    #[error("{}", usage_message(.0))]
     Syntax(#[from] clap::Error),
     #[error("{0}; the line is not shown, because it may contain a password")]
     PrivateSyntax(clap::error::ErrorKind),
     #[error(transparent)]
     Quote(#[from] OpenQuote),
-    #[error("{}", printable(.0))]
-    Refused(String),
+    #[error("{}", printable(.1))]
+    Refused(Exit, String),
     #[error("{}: {}", .0.display(), printable(.1))]
     File(PathBuf, String),
     #[error("input or output failed: {0}")]
@@ -77,7 +78,11 @@ enum ShellError {
 type Outcome<T = ()> = Result<T, ShellError>;
 
 fn refuse<T>(reason: impl Into<String>) -> Outcome<T> {
-    Err(ShellError::Refused(reason.into()))
+    refuse_as(Exit::Failed, reason)
+}
+
+fn refuse_as<T>(exit: Exit, reason: impl Into<String>) -> Outcome<T> {
+    Err(ShellError::Refused(exit, reason.into()))
 }
 
 fn file_error(file: &Path, error: impl ToString) -> ShellError {
@@ -97,6 +102,9 @@ impl ShellError {
         match self {
             Self::Syntax(_) | Self::PrivateSyntax(_) | Self::Quote(_) => Exit::Usage,
             Self::Script(_, error) => error.exit_code(),
+            Self::Target(error) => error.exit(),
+            Self::Request(error) => error.code.into(),
+            Self::Refused(exit, _) => *exit,
             _ => Exit::Failed,
         }
     }
@@ -117,13 +125,14 @@ impl<L: Location> Shell<L> {
         let is_interactive = !is_one_shot && io::stdin().is_terminal();
         let mut shell = Interpreter {
             runtime: runtime.handle().clone(),
+            syntax: definition::<Line>(),
             target: runtime.block_on(self.target.resolve())?,
             options: SessionOptions {
                 allows_read_only: self.allow_read_only,
                 replaces_expired: is_interactive,
                 ..SessionOptions::default()
             },
-            out: Printer { format: self.output, is_one_shot },
+            out: Printer { format: self.printing.output, is_one_shot },
             editor: is_interactive.then(new_editor).transpose()?,
             session: None,
             events: None,
@@ -144,6 +153,7 @@ impl<L: Location> Shell<L> {
 
 struct Interpreter {
     runtime: Handle,
+    syntax: clap::Command,
     target: Target,
     options: SessionOptions,
     out: Printer,
@@ -192,7 +202,7 @@ impl Interpreter {
             };
             // Pasted text may have several lines.
             if let Err(error) = input.lines().try_for_each(|line| self.run_line(line)) {
-                eprintln!("error: {error}");
+                eprint!("{}", Failure::new(error.exit_code(), error).line("error"));
             }
         }
         Ok(())
@@ -205,7 +215,7 @@ impl Interpreter {
         if let (false, Some(editor)) = (is_private(text), &mut self.editor) {
             add_to_history(editor, text);
         }
-        let line = match Line::try_parse_from(with_long_options(split(text)?)) {
+        let line = match parse_words(&self.syntax, &split(text)?) {
             Err(help) if !help.use_stderr() => return Ok(help.print()?),
             Err(error) if self.editor.is_none() && is_private(text) => {
                 return Err(ShellError::PrivateSyntax(error.kind()));
@@ -227,6 +237,14 @@ impl Interpreter {
     }
 
     fn execute(&mut self, line: Line) -> Outcome {
+        if let Line::Command(Command::Deleteall { node, yes: false, .. }) = &line
+            && can_ask()
+        {
+            let question = self.wait(self.executor()?.deletion_question(&node.path))?;
+            if !self.confirm(&question)? {
+                return refuse("nothing was deleted");
+            }
+        }
         match line {
             Line::Command(command) => self.wait(self.executor()?.execute(command))?,
             Line::Addauth { scheme, auth } => self.wait(self.executor()?.add_auth(scheme, auth))?,
@@ -253,9 +271,19 @@ impl Interpreter {
         Ok(())
     }
 
+    /// The editor has the keys that were typed ahead, and it handles Ctrl-C.
+    fn confirm(&mut self, question: &str) -> io::Result<bool> {
+        match &mut self.editor {
+            Some(editor) => {
+                Ok(editor.readline(&format!("{question} [y/N] ")).is_ok_and(|it| is_yes(&it)))
+            }
+            None => confirm(question),
+        }
+    }
+
     fn executor(&self) -> Outcome<Executor<'_>> {
         match &self.session {
-            Some(session) => Ok(Executor { session, out: self.out }),
+            Some(session) => Ok(Executor { session, target: &self.target, out: self.out }),
             None => refuse("the session is closed; `connect` opens a new one"),
         }
     }

@@ -5,7 +5,8 @@ use super::acl::is_masked;
 use super::commands::{Executor, ancestors, unless};
 use super::print::Printout;
 use super::syntax::{DelQuota, SetQuota};
-use super::{Outcome, refuse};
+use super::{Outcome, refuse, refuse_as};
+use crate::process::Exit;
 use serde_json::json;
 use zk_protocol::client::ErrorCode;
 use zk_protocol::paths::is_same_or_below;
@@ -36,7 +37,7 @@ impl Executor<'_> {
 
     async fn read_limits(self, path: &str) -> Outcome<(StatsTrack, i32)> {
         let limits = self.read_counts(&limit_path(path)).await?;
-        limits.map_or_else(|| refuse(format!("{path} has no quota")), Ok)
+        limits.map_or_else(|| refuse_as(Exit::NotFound, format!("{path} has no quota")), Ok)
     }
 
     pub(super) async fn set_quota(self, quota: SetQuota) -> Outcome {
@@ -56,9 +57,12 @@ impl Executor<'_> {
                 return refuse(format!("{other} has a quota, and quotas can't be nested"));
             }
             if acl.iter().any(is_masked) {
-                return refuse(format!(
-                    "{QUOTA_ROOT}: copying its access control list needs the permission `a`"
-                ));
+                return refuse_as(
+                    Exit::Denied,
+                    format!(
+                        "{QUOTA_ROOT}: copying its access control list needs the permission `a`"
+                    ),
+                );
             }
             self.create_parents(&node, &acl).await?;
             let limits = changed(StatsTrack::default(), changes);

@@ -3,17 +3,21 @@
 use super::commands::{Executor, unless};
 use super::print::Printout;
 use super::syntax::Find;
-use super::{Outcome, refuse};
-use crate::text::{explain, format_bytes};
+use super::{Outcome, refuse, refuse_as};
+use crate::arguments::Output;
+use crate::process::Exit;
+use crate::text::{count, explain, format_bytes, printable};
 use futures::future::join_all;
 use serde_json::json;
 use std::cmp::Reverse;
+use std::io::{self, IsTerminal};
 use wildmatch::WildMatch;
 use zk_client::read_children;
 use zk_client::{RequestError, Session};
+use zk_os::Progress;
 use zk_protocol::client::{ErrorCode, OpCode, Stat};
 use zk_protocol::jute::text;
-use zk_protocol::paths::CONFIG_NODE;
+use zk_protocol::paths::{CONFIG_NODE, is_same_or_below};
 use zk_protocol::quota::QUOTA_ROOT;
 
 /// Requests in flight. Through a forwarded port, round trips would otherwise take most of the time.
@@ -126,7 +130,10 @@ impl<'a> Walk<'a> {
             match node {
                 Err(error) if error.code == ErrorCode::NO_AUTH => {
                     eprintln!("{}", explain(&error));
-                    result = refuse("the result lacks the subtrees that you may not read");
+                    result = refuse_as(
+                        Exit::Partial,
+                        "the result lacks the subtrees that you may not read",
+                    );
                 }
                 node => visit(node?)?,
             }
@@ -152,23 +159,81 @@ impl Executor<'_> {
         Walk::new(self.session, root, options).visit(print).await
     }
 
-    pub(super) async fn delete_all(self, root: &str, batch: usize) -> Outcome {
+    /// The paths to delete, parents first, and how many of them are ephemeral.
+    async fn plan_deletion(self, root: &str) -> Outcome<(Vec<String>, usize)> {
         let absolute = self.session.absolute(root);
         if root == "/" || ["/zookeeper", QUOTA_ROOT, CONFIG_NODE].contains(&absolute.as_str()) {
             return refuse(format!("{root} can't be deleted; name a node below it"));
         }
+        let mut walk = Walk::new(self.session, root, WalkOptions::default());
+        let (mut paths, mut ephemeral, progress) = (Vec::new(), 0, Progress::new("Counting", 0));
+        while let Some(node) = walk.next().await.transpose()? {
+            ephemeral += usize::from(node.stat.ephemeral_owner.0 != 0);
+            paths.push(node.path);
+            progress.advance(1);
+        }
+        Ok((paths, ephemeral))
+    }
+
+    pub(super) async fn deletion_question(self, root: &str) -> Outcome<String> {
+        let (paths, ephemeral) = self.plan_deletion(root).await?;
+        let mut subject = printable(&self.session.absolute(root));
+        if self.target.kubernetes().is_some() {
+            subject += &format!(" in {}", self.target.name());
+        }
+        let warning = match ephemeral {
+            0 => String::new(),
+            _ => format!(" ({ephemeral} ephemeral, which no restore brings back)"),
+        };
+        Ok(format!("Delete {subject}: {}{warning}?", count(paths.len(), "node")))
+    }
+
+    /// The command that returns a subtree to its current state, if there is one.
+    async fn undo_command(self, root: &str) -> Outcome<Option<String>> {
+        let absolute = self.session.absolute(root);
+        if is_same_or_below(&absolute, "/zookeeper") || self.target.is_apache().await {
+            return Ok(None);
+        }
+        let zxid = self.session.sync(root).await?.to_string();
+        Ok(Some(self.target.superuser_command("restore", &[&absolute, "--at", &zxid])))
+    }
+
+    pub(super) async fn delete_all(self, root: &str, batch: usize) -> Outcome {
+        let (paths, ephemeral) = self.plan_deletion(root).await?;
+        let is_json = self.out.format == Output::Json;
+        let has_terminal = io::stderr().is_terminal();
+        let undo = if has_terminal || is_json { self.undo_command(root).await? } else { None };
+        if let (true, Some(undo)) = (has_terminal, &undo) {
+            // Before the first deletion, so that it is on the screen however the process ends.
+            eprintln!("To undo this deletion:\n  {undo}");
+        }
         let delete = async |path| unless(ErrorCode::NO_NODE, self.session.delete(path, -1).await);
-        let paths = self.paths(root).await?;
-        let (mut deleted, total) = (0, paths.len());
+        let (mut deleted, total, mut failure) = (0, paths.len(), None);
+        let progress = Progress::new("Deleting", total as u64);
         for batch in paths.rchunks(batch) {
             let results = join_all(batch.iter().rev().map(|path| delete(path))).await;
             deleted += results.iter().flatten().count();
-            if let Some(error) = results.into_iter().find_map(Result::err) {
-                let error = explain(&error);
-                return refuse(format!("{deleted} of {total} nodes are already deleted: {error}"));
+            progress.advance(batch.len() as u64);
+            failure = results.into_iter().find_map(Result::err);
+            if failure.is_some() {
+                break;
             }
         }
-        Ok(())
+        drop(progress);
+        let json = json!({"path": root, "deleted": deleted, "ephemeral": ephemeral, "undo": undo});
+        let printed = self.out.print(Printout::new(json, []));
+        if let Some(error) = failure {
+            let exit = if deleted > 0 { Exit::Partial } else { error.code.into() };
+            let error = explain(&error);
+            return refuse_as(
+                exit,
+                format!("{deleted} of {total} nodes are already deleted: {error}"),
+            );
+        }
+        if has_terminal && !is_json {
+            eprintln!("Deleted {}.", count(deleted, "node"));
+        }
+        printed
     }
 
     pub(super) async fn tree(self, root: &str, depth_max: Option<usize>) -> Outcome {

@@ -83,13 +83,16 @@ pub(super) enum Command {
         #[command(flatten)]
         expected: Expected,
     },
-    /// Delete a subtree.
+    /// Delete a subtree. On a terminal, asks first and prints how to undo it.
     Deleteall {
         #[command(flatten)]
         node: Node,
         /// How many requests to send at once.
         #[arg(short, default_value = "100")]
         batch: NonZeroUsize,
+        /// Do not ask.
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Draw a subtree.
     Tree {
@@ -449,7 +452,9 @@ fn path(text: &str) -> Result<String, PathError> {
 }
 
 /// Gives zkCli's long options, such as `reconfig -add`, their second hyphen.
-pub fn with_long_options(words: impl IntoIterator<Item = impl Into<OsString>>) -> Vec<OsString> {
+pub(crate) fn with_long_options(
+    words: impl IntoIterator<Item = impl Into<OsString>>,
+) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
     let has = |command| words.iter().any(|word| word == command);
     let (is_shell, is_reconfig) = (has("shell"), has("reconfig"));
@@ -498,6 +503,11 @@ pub(super) fn is_private(line: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_command_has_examples_that_parse() {
+        crate::command_line::assert_examples_parse::<Line>("");
+    }
 
     #[test]
     fn quotes_are_special_only_at_the_start_of_a_word() {

@@ -6,7 +6,8 @@ use super::commands::{Executor, ancestors, unless};
 use super::print::Printout;
 use super::subtree::PIPELINE_DEPTH;
 use super::syntax::{Diff, Export, Import};
-use super::{Outcome, ShellError, file_error, read_file, refuse};
+use super::{Outcome, ShellError, file_error, read_file, refuse, refuse_as};
+use crate::process::Exit;
 use crate::text::{explain, printable_json};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::try_join_all;
@@ -150,9 +151,12 @@ impl Executor<'_> {
         };
         let node = unless(ErrorCode::NO_NODE, read.await)?;
         if node.iter().flat_map(|(node, _)| &node.acl).any(is_masked) {
-            return refuse(format!(
-                "{path}: reading its access control list needs the permission `a`; log in, or use --no-acl"
-            ));
+            return refuse_as(
+                Exit::Denied,
+                format!(
+                    "{path}: reading its access control list needs the permission `a`; log in, or use --no-acl"
+                ),
+            );
         }
         Ok(node)
     }
@@ -228,9 +232,14 @@ impl Executor<'_> {
         let mut conflicts = changes.iter().filter(|change| change.existing.is_some());
         let changed = conflicts.clone().count();
         if let (false, Some(Change { path, .. })) = (import.overwrite, conflicts.next()) {
+            let (root, file) =
+                (self.session.absolute(&import.node.path), import.file.to_string_lossy());
+            let mut words = vec!["diff", &root, "--file", &file];
+            words.extend(import.no_acl.then_some("--no-acl"));
+            let diff = self.target.command("shell", &words);
             return refuse(format!(
                 "nothing was imported: {path} exists and differs ({changed} in total); \
-                 `diff --file` lists such nodes, and --overwrite changes them"
+                 --overwrite changes such nodes. To list them: {diff}"
             ));
         }
         if let Some(parent) = ancestors(&import.node.path).next_back() {
@@ -243,7 +252,10 @@ impl Executor<'_> {
                     ErrorCode::NO_AUTH => "repeat it as the superuser",
                     _ => "repeat it when this error is resolved",
                 };
-                refuse(format!("the import is incomplete; {advice}: {}", explain(&error)))
+                refuse_as(
+                    Exit::Partial,
+                    format!("the import is incomplete; {advice}: {}", explain(&error)),
+                )
             })?;
         }
         let (created, unchanged) = (changes.len() - changed, subtree.len() - changes.len());

@@ -5,7 +5,8 @@ use super::{
     ADMIN_PORT, Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with,
     option_words,
 };
-use crate::text::printable;
+use crate::process::Exit;
+use crate::text::{printable, shell_quoted};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Args;
 use parking_lot::Mutex;
@@ -64,6 +65,7 @@ impl KubectlOptions {
 #[derive(Args)]
 pub struct ClusterOptions {
     /// The ZooKeeperCluster, as NAME or zk/NAME. Default: the only one in the namespace.
+    #[arg(value_parser = cluster_name)]
     cluster: Option<String>,
     #[command(flatten)]
     kubectl: KubectlOptions,
@@ -93,7 +95,7 @@ impl ClusterOptions {
         let mut kubectl = self.kubectl.resolve().await;
         let resource = match &self.cluster {
             Some(name) => kubectl.get(&[CLUSTERS, name.trim_start_matches("zk/")]).await?,
-            None => only_cluster(&kubectl.get(&[CLUSTERS]).await?)?,
+            None => only_cluster(&kubectl, &kubectl.get(&[CLUSTERS]).await?)?,
         };
         if self.kubectl.namespace.is_none() {
             kubectl.set("namespace", resource["metadata"]["namespace"].as_str());
@@ -118,15 +120,26 @@ impl ClusterOptions {
     }
 }
 
-fn only_cluster(list: &Value) -> Result<Value, TargetError> {
-    Err(TargetError::Kubernetes(match elements(&list["items"]) {
+fn cluster_name(text: &str) -> Result<String, &'static str> {
+    if text.starts_with('/') {
+        return Err("this is a path, but the cluster's name comes first");
+    }
+    Ok(text.to_owned())
+}
+
+fn only_cluster(kubectl: &Kubectl, list: &Value) -> Result<Value, TargetError> {
+    let (exit, text) = match elements(&list["items"]) {
         [cluster] => return Ok(cluster.clone()),
-        [] => "the namespace has no ZooKeeperCluster; choose another with --namespace".to_owned(),
-        clusters => {
-            let names: Vec<_> = clusters.iter().map(name).collect();
-            format!("name one of the namespace's ZooKeeperClusters: {}", names.join(", "))
+        [] => {
+            let list = kubectl.advice("zk status -A");
+            (Exit::NotFound, format!("the namespace has no ZooKeeperCluster; to list all: {list}"))
         }
-    }))
+        clusters => {
+            let names = Vec::from_iter(clusters.iter().map(name)).join(", ");
+            (Exit::Usage, format!("name one of the namespace's ZooKeeperClusters: {names}"))
+        }
+    };
+    Err(TargetError::Kubernetes(exit, text))
 }
 
 fn elements(list: &Value) -> &[Value] {
@@ -137,12 +150,15 @@ fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
-pub(super) fn members(cluster: &Value) -> Result<Vec<MemberAddress>, TargetError> {
+pub(super) fn members(
+    from: &Kubernetes,
+    cluster: &Value,
+) -> Result<Vec<MemberAddress>, TargetError> {
     if cluster["spec"]["replicas"] == 0 {
         let name = name(cluster);
-        let text =
-            format!("{name} is stopped; start it with `kubectl scale zk {name} --replicas=N`");
-        return Err(TargetError::Kubernetes(text));
+        let start = from.kubectl.advice(&format!("scale {CLUSTERS}/{name}"));
+        let text = format!("{name} is stopped; to start it with N voters: {start} --replicas=N");
+        return Err(TargetError::Kubernetes(Exit::Unavailable, text));
     }
     let members: Vec<_> = elements(&cluster["status"]["members"])
         .iter()
@@ -154,8 +170,9 @@ pub(super) fn members(cluster: &Value) -> Result<Vec<MemberAddress>, TargetError
         .collect();
     if members.is_empty() {
         let name = name(cluster);
-        let text = format!("{name} has no members yet; see `kubectl describe zk {name}`");
-        return Err(TargetError::Kubernetes(text));
+        let status = from.kubectl.advice(&format!("zk status {name}"));
+        let text = format!("{name} has no members yet; to see why: {status}");
+        return Err(TargetError::Kubernetes(Exit::Unavailable, text));
     }
     Ok(members)
 }
@@ -188,7 +205,7 @@ impl Kubernetes {
     }
 
     pub(super) async fn read_members(&self) -> Result<Vec<MemberAddress>, TargetError> {
-        members(&self.kubectl.get(&[CLUSTERS, self.name()]).await?)
+        members(self, &self.kubectl.get(&[CLUSTERS, self.name()]).await?)
     }
 
     async fn password(&self, user: &str) -> Result<String, TargetError> {
@@ -199,7 +216,7 @@ impl Kubernetes {
             None if user == SUPERUSER => (&auth["superuser"], format!("{cluster}-superuser")),
             None => {
                 let text = format!("{cluster} has no user {user} in spec.auth.users");
-                return Err(TargetError::Kubernetes(text));
+                return Err(TargetError::Kubernetes(Exit::Denied, text));
             }
         };
         let name = spec["passwordSecretRef"]["name"].as_str().unwrap_or(&generated);
@@ -210,7 +227,9 @@ impl Kubernetes {
             .as_str()
             .and_then(|text| BASE64_STANDARD.decode(text).ok())
             .map(|password| String::from_utf8_lossy(&password).trim().to_owned())
-            .ok_or_else(|| TargetError::Kubernetes(format!("the Secret {name} has no key {key}")))
+            .ok_or_else(|| {
+                TargetError::Kubernetes(Exit::Denied, format!("the Secret {name} has no key {key}"))
+            })
     }
 
     /// Connects to a pod's port. Starts a forwarder if none is running.
@@ -264,6 +283,12 @@ impl Kubectl {
         self.options.extend(value.map(|value| format!("--{option}={value}")));
     }
 
+    /// A whole command for a person to paste.
+    fn advice(&self, arguments: &str) -> String {
+        let words = self.options.iter().flat_map(|option| option.splitn(2, '='));
+        words.fold(format!("kubectl {arguments}"), |line, word| line + " " + &shell_quoted(word))
+    }
+
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
         command.args(arguments).args(&self.options).kill_on_drop(true);
@@ -277,15 +302,19 @@ impl Kubectl {
             Ok(output) if output.status.success() => {
                 Ok(String::from_utf8_lossy(&output.stdout).into_owned())
             }
-            Ok(output) => Err(TargetError::Kubernetes(failure(&output).to_string())),
-            Err(error) => Err(TargetError::Kubernetes(format!("can't run kubectl: {error}"))),
+            Ok(output) => Err(kubectl_error(failure(&output).to_string())),
+            Err(error) => Err(TargetError::Kubernetes(
+                Exit::Unavailable,
+                format!("can't run kubectl: {error}"),
+            )),
         }
     }
 
     async fn get(&self, what: &[&str]) -> Result<Value, TargetError> {
         let text = self.run(&[&["get"], what, &["--output=json"]].concat()).await?;
-        serde_json::from_str(&text)
-            .map_err(|error| TargetError::Kubernetes(format!("kubectl printed no JSON: {error}")))
+        serde_json::from_str(&text).map_err(|error| {
+            TargetError::Kubernetes(Exit::Failed, format!("kubectl printed no JSON: {error}"))
+        })
     }
 
     async fn forward(&self, to: &HostPort) -> io::Result<Forwarder> {
@@ -334,6 +363,24 @@ fn failure(output: &std::process::Output) -> io::Error {
         return io::Error::new(io::ErrorKind::PermissionDenied, format!("{text}; {advice}"));
     }
     io::Error::other(text)
+}
+
+/// kubectl exits with 1 for every error, so only its text tells the kind.
+fn kubectl_error(text: String) -> TargetError {
+    let kinds: [(Exit, &[&str]); 4] = [
+        (
+            Exit::Denied,
+            &["(Forbidden)", " is forbidden", "must be logged in", "getting credentials"],
+        ),
+        (Exit::NotFound, &["(NotFound)", "doesn't have a resource type"]),
+        (
+            Exit::Unavailable,
+            &["Unable to connect", "connection to the server", "(ServiceUnavailable)", "(Timeout)"],
+        ),
+        (Exit::Usage, &["context was not found", "does not exist", "no such file"]),
+    ];
+    let kind = kinds.iter().find(|(_, signs)| signs.iter().any(|sign| text.contains(sign)));
+    TargetError::Kubernetes(kind.map_or(Exit::Failed, |kind| kind.0), text)
 }
 
 /// klog begins a line with its level and date, such as `E1229`.

@@ -1,6 +1,7 @@
 //! The ensemble that a tool works on: its members, their AdminServers' pages, and client sessions.
 //! The members are reached by their addresses, or through `kubectl port-forward`.
 
+mod advice;
 mod dev;
 mod items;
 mod kubernetes;
@@ -55,8 +56,8 @@ pub enum TargetError {
     NotSuperuser(String),
     #[error("the password is not sent to {0} without TLS; use --admin https://HOST:PORT")]
     PasswordNeedsTls(String),
-    #[error("{0}")]
-    Kubernetes(String),
+    #[error("{1}")]
+    Kubernetes(Exit, String),
     #[error("can't reach {member}: {}", printable(&.source.to_string()))]
     Unreachable { member: String, source: io::Error },
     #[error("can't read {path} of {member} (HTTP {status}): {text}")]
@@ -67,8 +68,8 @@ pub enum TargetError {
     #[error("{0}: {1}")]
     Stream(String, String),
     /// One reason for each server.
-    #[error("can't open a session: {}", printable(&.0.join("; ")))]
-    NoSession(Vec<String>),
+    #[error("can't open a session: {}", printable(&.1.join("; ")))]
+    NoSession(Exit, Vec<String>),
 }
 
 impl TargetError {
@@ -86,8 +87,9 @@ impl TargetError {
             {
                 Exit::Denied
             }
-            Self::Unreachable { .. } | Self::NoSession(_) => Exit::Unavailable,
-            Self::Kubernetes(_) | Self::Page { .. } | Self::Stream(..) => Exit::Failed,
+            Self::Unreachable { .. } => Exit::Unavailable,
+            Self::Kubernetes(exit, _) | Self::NoSession(exit, _) => *exit,
+            Self::Page { .. } | Self::Stream(..) => Exit::Failed,
         }
     }
 }
@@ -220,7 +222,10 @@ impl Target {
         let Route::Direct { servers, .. } = &mut target.route else {
             return None;
         };
+        let selection = ["--server".to_owned(), others.text.clone()];
         *servers = others;
+        target.deselect(&["--server", "--admin"]);
+        target.selection.extend(selection);
         if target.dev.take().is_some() {
             target.login = None;
         }
@@ -234,7 +239,7 @@ impl Target {
             known => known.map(|known| known.members),
         };
         let members = match (&self.route, known) {
-            (Route::Kubernetes(cluster), None) => kubernetes::members(&cluster.resource)?,
+            (Route::Kubernetes(cluster), None) => kubernetes::members(cluster, &cluster.resource)?,
             (Route::Kubernetes(cluster), Some(known)) => {
                 cluster.read_members().await.unwrap_or(known)
             }

@@ -173,7 +173,7 @@ impl<T: ClientTls + 'static> AddressOptions<T> {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConnectString {
     /// As it was given, without the root.
-    text: String,
+    pub(super) text: String,
     hosts: Vec<(String, Option<u16>)>,
     /// The node that the session sees as `/`; empty for the real root.
     pub(super) root: String,

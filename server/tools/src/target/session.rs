@@ -1,8 +1,9 @@
 //! Opens sessions with a target.
 
-use super::{CLIENT_PORT, Endpoint, MemberAddress, Route, SUPERUSER, Stream, Target, TargetError};
+use super::{CLIENT_PORT, Endpoint, MemberAddress, Route, Stream, Target, TargetError};
+use crate::process::Exit;
 use std::io::ErrorKind;
-use zk_client::{Connector, Handshake, Login, Session, SessionOptions};
+use zk_client::{Connector, Handshake, Session, SessionOptions};
 
 impl Target {
     /// The target adds its login, root and timeouts to `options`.
@@ -18,9 +19,8 @@ impl Target {
         }
         let session =
             Session::open(RoundRobin { target: self.clone(), attempts: 0 }, options).await?;
-        let expects_superuser = matches!(&self.login, Some(Login::Digest(proof)) if proof.split(':').next() == Some(SUPERUSER));
         // The scheme digest accepts every password. Apache's servers before 3.7 list no identities.
-        if expects_superuser
+        if self.is_superuser()
             && let Ok(ids) = session.identities().await
             && !ids.iter().any(|id| id.scheme == "super")
         {
@@ -56,7 +56,7 @@ impl Connector for RoundRobin {
     /// Tries each server once.
     async fn connect(&mut self, handshake: &mut Handshake) -> Result<Stream, TargetError> {
         let servers = self.target.client_endpoints().await?;
-        let (mut reasons, mut is_forbidden) = (Vec::new(), true);
+        let (mut reasons, mut denials) = (Vec::new(), 0);
         for _ in &servers {
             let server = &servers[self.attempts % servers.len()];
             self.attempts += 1;
@@ -65,7 +65,7 @@ impl Connector for RoundRobin {
                 Ok(stream) => return Ok(stream),
                 Err(error) => error,
             };
-            is_forbidden &= error.kind() == ErrorKind::PermissionDenied;
+            denials += usize::from(error.kind() == ErrorKind::PermissionDenied);
             let at = &server.address;
             reasons.push(match error.kind() {
                 ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
@@ -77,9 +77,10 @@ impl Connector for RoundRobin {
                 _ => format!("{at}: {error}"),
             });
         }
-        if is_forbidden {
+        if denials == servers.len() {
             reasons.truncate(1);
         }
-        Err(TargetError::NoSession(reasons))
+        let exit = if denials > 0 { Exit::Denied } else { Exit::Unavailable };
+        Err(TargetError::NoSession(exit, reasons))
     }
 }

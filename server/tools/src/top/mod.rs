@@ -61,6 +61,8 @@ impl<L: Location> Top<L> {
     pub(crate) fn execute(self) -> Result<(), Failure> {
         match block_on(self.run()).map_err(|error| Failure::new(Exit::Failed, error))? {
             Err(TopError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            Err(TopError::Target(error)) => Err(error.into()),
+            Err(error @ TopError::NoAnswer(_)) => Err(Failure::new(Exit::Unavailable, error)),
             result => result.map_err(|error| Failure::new(Exit::Failed, error)),
         }
     }

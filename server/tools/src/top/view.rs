@@ -45,6 +45,7 @@ pub(super) struct View {
 
 /// Rates and mean times are those between the two readings. `None`: not measured.
 #[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct MemberRow {
     pub(super) name: String,
     pub(super) role: String,
@@ -84,8 +85,8 @@ impl Rates {
 
 impl Serialize for Rates {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let names = ["requests", "bytes", "watches", "time_ms", "refused"];
-        let names = names.iter().map(|name| format!("{name}_per_second"));
+        let names = ["requests", "bytes", "watches", "timeMs", "refused"];
+        let names = names.iter().map(|name| format!("{name}PerSecond"));
         serializer.collect_map(names.zip(self.0))
     }
 }

@@ -1,0 +1,126 @@
+//! The command lines of both programs and of the shell, with the habits of kubectl.
+
+mod help;
+mod words;
+
+use crate::process::{Exit, Failure, set_json_errors};
+use crate::shell::with_long_options;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, Command, CommandFactory, Parser};
+use std::ffi::OsString;
+use std::io::{self, Write};
+use words::{SortedLine, common_options, is_common, sort};
+
+/// The commands of a program, with their examples.
+pub fn definition<P: CommandFactory>() -> Command {
+    help::with_help(P::command())
+}
+
+/// Parses the command line of this process. Exits after it has printed the help or a usage error.
+pub fn parse<P: Parser>() -> P {
+    let program = definition::<P>();
+    let line = sort(&program, with_long_options(std::env::args_os().skip(1)));
+    set_json_errors(line.prints_json);
+    parse_sorted(&program, &line).unwrap_or_else(|error| {
+        if !(line.prints_json && error.use_stderr()) {
+            error.exit();
+        }
+        let text = Failure::new(Exit::Usage, usage_message(&error)).line(program.get_name());
+        let _closed = io::stderr().write_all(text.as_bytes());
+        std::process::exit(Exit::Usage as i32)
+    })
+}
+
+/// Parses the words that follow the program's name or the shell's prompt.
+pub(crate) fn parse_words<P: Parser>(program: &Command, words: &[&str]) -> Result<P, clap::Error> {
+    parse_sorted(program, &sort(program, with_long_options(words)))
+}
+
+pub(crate) fn usage_message(error: &clap::Error) -> String {
+    error.to_string().trim_start_matches("error: ").trim_end().to_owned()
+}
+
+fn parse_sorted<P: Parser>(program: &Command, line: &SortedLine<'_>) -> Result<P, clap::Error> {
+    let name = (!program.is_multicall_set()).then(|| OsString::from(program.get_name()));
+    let matches = program.clone().try_get_matches_from(name.iter().chain(&line.words));
+    matches.and_then(|matches| P::from_arg_matches(&matches)).map_err(|mut error| {
+        let mut all = match error.get(ContextKind::Suggested) {
+            Some(ContextValue::StyledStrs(own)) => own.clone(),
+            _ => Vec::new(),
+        };
+        all.extend(tips(&error, line).into_iter().map(Into::into));
+        if !all.is_empty() {
+            error.insert(ContextKind::Suggested, ContextValue::StyledStrs(all));
+        }
+        error
+    })
+}
+
+fn tips(error: &clap::Error, line: &SortedLine<'_>) -> Vec<String> {
+    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let (mut tips, mut command) = (Vec::new(), line.command);
+    if error.kind() == ErrorKind::ValueValidation
+        && context(ContextKind::InvalidArg) == "<PATH>"
+        && !context(ContextKind::InvalidValue).starts_with('/')
+    {
+        tips.push("the node's PATH is missing or misplaced; / is the whole tree".to_owned());
+    }
+    for hidden in line.outer.iter().flat_map(|it| it.get_arguments()) {
+        if let (Some(short), Some(long)) = (hidden.get_short(), hidden.get_long())
+            && command.get_arguments().any(|own| own.get_short() == Some(short))
+            && line
+                .words
+                .iter()
+                .rev()
+                .take_while(|it| *it != command.get_name())
+                .any(|it| *it == *format!("-{short}"))
+        {
+            tips.push(format!("{command} has its own -{short}; for the {long}, write --{long}"));
+        }
+    }
+    let unknown = context(ContextKind::InvalidSubcommand);
+    if let Some(inner) = command.get_subcommands().find_map(|it| it.find_subcommand(&unknown)) {
+        command = inner;
+    }
+    if !command.is_subcommand_required_set() {
+        tips.extend(help::examples_of(command).first().map(|it| format!("for example: {it}")));
+    }
+    tips
+}
+
+/// The subcommands or options that may follow `before` and begin with `prefix`.
+pub(crate) fn candidates(mut program: Command, before: &[&str], prefix: &str) -> Vec<String> {
+    program.build();
+    let SortedLine { outer, command, .. } = sort(&program, with_long_options(before));
+    let inherited = outer.iter().flat_map(|it| it.get_arguments()).filter(|it| is_common(it));
+    let options = command.get_arguments().chain(inherited).chain(common_options(command));
+    let name = |option: &Arg| match option.get_long() {
+        Some(long) => Some(format!("--{long}")),
+        None => option.get_short().map(|short| format!("-{short}")),
+    };
+    let options = options.filter(|_| prefix.starts_with('-')).filter_map(name);
+    let names = command.get_subcommands().map(Command::to_string).chain(options);
+    let mut names = Vec::from_iter(names.filter(|name| name.starts_with(prefix)));
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// Panics unless each command has examples that begin with `prefix` and parse.
+#[cfg(any(test, feature = "testing"))]
+pub fn assert_examples_parse<P: Parser>(prefix: &str) {
+    let program = definition::<P>();
+    let (mut commands, mut problems) = (Vec::from_iter(program.get_subcommands()), Vec::new());
+    while let Some(command) = commands.pop() {
+        commands.extend(command.get_subcommands());
+        let examples = help::examples_of(command);
+        problems.extend(examples.is_empty().then(|| format!("examples.txt lacks {command}")));
+        for example in examples {
+            let words = example.strip_prefix(prefix).expect("the program's name").split(' ');
+            let words = Vec::from_iter(words.map(|word| word.trim_matches('\'')));
+            let error = parse_words::<P>(&program, &words).err();
+            problems.extend(error.map(|error| format!("{example}: {error}")));
+        }
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
