@@ -50,7 +50,7 @@ fn the_man_pages_have_the_options_of_the_plugin() {
 
 #[test]
 fn doctor_offers_no_data_directory() {
-    let help = output(Command::new(PLUGIN).args(["doctor", "--help"]));
+    let help = output(Command::new(PLUGIN).args(["-n", "prod", "help", "doctor"]));
     assert!(help.contains("--manifest"), "{help}");
     assert!(!help.contains("data-dir"), "{help}");
 }

@@ -65,7 +65,7 @@ pub(super) fn sort(program: &Command, words: Vec<OsString>) -> SortedLine<'_> {
         let own = find(&Vec::from_iter(level.command.get_arguments()), &text);
         let Some((option, value)) = own.or_else(|| find(&common, &text)) else {
             level.others.push(word);
-            if text == "--" {
+            if text == "--" || text == "help" && level.command.has_subcommands() {
                 level.others.extend(&mut words);
             } else if let Some(inner) = level.command.find_subcommand(&text) {
                 levels.push(std::mem::replace(&mut level, new_level(inner)));
