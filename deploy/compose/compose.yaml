@@ -18,6 +18,10 @@ x-member: &member
 x-environment: &environment
   # The time zone of log lines.
   TZ: ${TZ:-UTC}
+  # Lets `docker compose exec` find zookeeper-server.
+  PATH: /
+  # The first member that starts writes a random password for the superuser here.
+  ZOO_SUPER_PASSWORD_FILE: /superuser/password
   ZOO_SERVERS: >-
     server.1=zk1:2888:3888;2181
     server.2=zk2:2888:3888;2181
@@ -28,23 +32,24 @@ services:
     <<: *member
     environment: {<<: *environment, ZOO_MY_ID: 1}
     ports: ["127.0.0.1:2181:2181"]
-    volumes: ["zk1:/data"]
+    volumes: ["zk1:/data", "superuser:/superuser"]
   zk2:
     <<: *member
     environment: {<<: *environment, ZOO_MY_ID: 2}
     ports: ["127.0.0.1:2182:2181"]
-    volumes: ["zk2:/data"]
+    volumes: ["zk2:/data", "superuser:/superuser"]
   zk3:
     <<: *member
     environment: {<<: *environment, ZOO_MY_ID: 3}
     ports: ["127.0.0.1:2183:2181"]
-    volumes: ["zk3:/data"]
+    volumes: ["zk3:/data", "superuser:/superuser"]
 
 networks:
   zookeeper:
     name: zookeeper
 
 volumes:
+  superuser:
   zk1:
   zk2:
   zk3:

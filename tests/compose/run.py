@@ -9,6 +9,7 @@ not change containers, networks or ports of the machine, and ends with this prog
 """
 
 import contextlib
+import datetime
 import hashlib
 import json
 import os
@@ -127,6 +128,23 @@ def write_during_crash(ensemble):
     return one, other
 
 
+def undo_without_options(ensemble):
+    """The tools in each container are the superuser of all members."""
+    def tool(member, *arguments):
+        return ensemble.compose("exec", "-T", member, "zookeeper-server", *arguments)
+
+    tool("zk1", "shell", "create", "/undone", "kept")
+    before = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
+    tool("zk2", "shell", "delete", "/undone")
+    history = tool("zk3", "history", "/undone")
+    assert "super" in history and "refuses" not in history, history
+    tool("zk3", "restore", "/undone", "--at", before, "--yes")
+    assert "kept" in tool("zk3", "shell", "get", "/undone")
+    volume = run("docker", "volume", "inspect", "--format", "{{.Mountpoint}}", "zookeeper_superuser")
+    [password] = pathlib.Path(volume).iterdir()
+    assert (password.stat().st_uid, password.stat().st_mode & 0o777) == (10001, 0o600)
+
+
 def add_fourth_member(text):
     """Applies the three edits of docs/start/compose.md to the Compose file."""
     third = "server.3=zk3:2888:3888;2181\n"
@@ -135,7 +153,7 @@ def add_fourth_member(text):
     <<: *member
     environment: {<<: *environment, ZOO_MY_ID: 4}
     ports: ["127.0.0.1:2184:2181"]
-    volumes: ["zk4:/data"]
+    volumes: ["zk4:/data", "superuser:/superuser"]
 """
     return text.replace("\nnetworks:\n", f"{service}\nnetworks:\n") + "  zk4:\n"
 
@@ -149,6 +167,7 @@ def test_project_file(scratch, commands):
     ensemble = Ensemble(file)
     with ensemble.running():
         ensemble.wait_until_healthy(3)
+        undo_without_options(ensemble)
         one, other = write_during_crash(ensemble)
         ensemble.wait_until_healthy(3)
         other.sync("/greeting")

@@ -50,7 +50,32 @@ echo dataDir=/old >etc/zookeeper/conf/zoo.cfg
 for command; do
     yes | chroot . timeout 60 bash -euxo pipefail -c "$command" || { tail log; exit 1; }
 done
+password=etc/zookeeper-server/super-password
+first=$(cat $password)
+test "$(chroot . stat --format=%U:%a $password)" = zookeeper-server:600
+# An upgrade keeps the password, and root can undo without options.
+chroot . dpkg --install ./zookeeper-server_*.deb
+test "$(cat $password)" = "$first"
+chroot . timeout 60 bash -euxo pipefail -c '
+    ready() { until zookeeper-server ready /etc/zookeeper-server/zoo.cfg; do sleep 0.1; done; }
+    systemctl restart zookeeper-server
+    ready
+    zookeeper-server shell create /undone kept
+    before=$(date --utc +%FT%T.%3NZ)
+    zookeeper-server shell delete /undone
+    zookeeper-server restore /undone --at "$before" --yes
+    test "$(zookeeper-server shell get /undone)" = kept
+    nobody="setpriv --reuid=nobody --regid=nogroup --clear-groups"
+    test "$($nobody zookeeper-server shell whoami)" = ip:127.0.0.1
+    # A server of another user on the same ports does not get the password.
+    systemctl stop zookeeper-server
+    install --directory --owner=nobody /other
+    env --chdir=/other $nobody zookeeper-server run &
+    until $nobody zookeeper-server shell ls /; do sleep 0.1; done
+    [[ "$(zookeeper-server shell whoami 2>&1)" = *"owner of dataDir"* ]]
+    kill $! && wait'
 yes | chroot . apt purge zookeeper-server
+test ! -e etc/zookeeper-server
 test -d var/lib/zookeeper-server/version-2
 # Neither an installation nor an upgrade starts a standalone server with the data of a member.
 touch var/lib/zookeeper-server/version-2/currentEpoch
@@ -63,3 +88,4 @@ for _ in installation upgrade; do
     test -z "$(chroot . pidof zookeeper-server)"
     test ! -L $link
 done
+test "$(cat $password)" != "$first"

@@ -7,6 +7,7 @@
 //! | [`users`], [`jaas`] | names and passwords; the configuration files of Java's login modules |
 //! | [`digest_md5`] | the SASL mechanism, for both sides |
 //! | [`password_hash`] | the scheme `digest` |
+//! | [`person`] | the person who uses a login |
 //! | [`serial`] | certificates that are valid only with one password |
 //! | [`x509`] | the names in certificates, as Java writes them |
 //!
@@ -31,6 +32,7 @@
 pub mod digest_md5;
 pub mod jaas;
 pub mod password_hash;
+pub mod person;
 pub mod serial;
 pub mod users;
 pub mod x509;

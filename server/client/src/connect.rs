@@ -4,8 +4,8 @@ use crate::wire::{AUTH_XID, decode, encode, read_frame, with_length, write_frame
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use zk_auth::Credentials;
 use zk_auth::digest_md5::{CLIENT_REALM, Response};
+use zk_auth::{Credentials, person};
 use zk_os::random_nonce;
 use zk_protocol::client::auth::AuthPacket;
 use zk_protocol::client::connect::ConnectRequest;
@@ -42,6 +42,8 @@ pub enum Login {
 pub struct SessionOptions {
     /// The login, which is repeated on each connection.
     pub login: Option<Login>,
+    /// The person who uses the login, for the history and the audit log.
+    pub person: Option<String>,
     /// The node that the session sees as `/`; empty for the real root.
     pub root: String,
     /// The timeout to ask for. A connection counts as lost after two thirds of it without a reply.
@@ -59,6 +61,7 @@ impl Default for SessionOptions {
     fn default() -> Self {
         SessionOptions {
             login: None,
+            person: None,
             root: String::new(),
             session_timeout: Duration::from_secs(30),
             request_timeout: Duration::from_secs(10),
@@ -78,7 +81,7 @@ pub struct Handshake {
 
 impl Handshake {
     pub(crate) fn new(options: &SessionOptions) -> Self {
-        let (sasl, logins) = match options.login.clone() {
+        let (sasl, mut logins) = match options.login.clone() {
             None => (None, Vec::new()),
             Some(Login::Sasl(credentials)) => (Some(credentials), Vec::new()),
             Some(Login::Digest(proof)) => {
@@ -87,6 +90,10 @@ impl Handshake {
                 (None, vec![packet.to_vec()])
             }
         };
+        logins.extend(options.person.as_deref().map(|name| {
+            let (scheme, auth) = (person::SCHEME.to_owned(), person::declare(name));
+            AuthPacket { kind: 0, scheme, auth }.to_vec()
+        }));
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: Zxid::ZERO,

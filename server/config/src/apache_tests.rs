@@ -113,6 +113,7 @@ fn every_key_with_an_odd_value_is_read_as_by_apache() {
                 let (mut theirs, _) = read_setting(&format!("{key}={value}")).unwrap();
                 for config in [&mut ours, &mut theirs] {
                     config.storage.snap_count.get_or_insert(100_000);
+                    config.storage.snapshot_size_factor.get_or_insert(0.33);
                 }
                 if ours != theirs && !warnings.concat().contains(IGNORED_BY_APACHE) {
                     differences.push(format!("{setting}: Apache has {value}; {warnings:?}"));

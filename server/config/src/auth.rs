@@ -7,7 +7,7 @@ use crate::peer_auth;
 use crate::peer_auth::PeerAuthConfig;
 use crate::settings::{RawSettings, Setting, read_file};
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use zk_auth::jaas::Section;
 use zk_auth::password_hash::PasswordHash;
 use zk_auth::{Users, x509};
@@ -24,6 +24,11 @@ section! {
         /// the clients of the old one.
         super_digest_file: Option<PathBuf> =
             path("DigestAuthenticationProvider.superDigestFile").optional().only_here();
+        /// File with the password of the superuser `super`, unless one of the two keys above is set.
+        /// The server reads it every second. Tools on a member's machine or in its container log in
+        /// with it. A container creates a missing file, with a random password.
+        super_password_file: Option<PathBuf> =
+            path("DigestAuthenticationProvider.superPasswordFile").not_empty().optional().only_here();
         /// Offers the scheme `digest`.
         digest_enabled: bool = flag("DigestAuthenticationProvider.enabled", true);
         /// Hash of the passwords of the scheme `digest`. It must be the same on all members.
@@ -105,6 +110,14 @@ const OTHER_PROVIDERS: [&str; 2] = [
     "org.apache.zookeeper.server.auth.IPAuthenticationProvider",
 ];
 
+impl AuthConfig {
+    /// The file with the superuser's digest or password.
+    #[must_use]
+    pub fn superuser_file(&self) -> Option<&Path> {
+        self.super_digest_file.as_deref().or(self.super_password_file.as_deref())
+    }
+}
+
 /// Reads the section, and the one about logins between members, whose users are in the same JAAS
 /// file. `has_tls` says whether clients can use TLS.
 pub(crate) fn read(
@@ -112,6 +125,9 @@ pub(crate) fn read(
     has_tls: bool,
 ) -> Result<(AuthConfig, PeerAuthConfig)> {
     let mut auth = AuthConfig::read(settings)?;
+    if auth.super_digest.is_some() || auth.super_digest_file.is_some() {
+        auth.super_password_file = None;
+    }
     let logins = Logins::read(settings)?;
     let providers = providers(settings);
     let has_provider = |class: &str| providers.iter().any(|provider| provider == class);
@@ -191,7 +207,7 @@ fn enforced_schemes(
             "x509" => auth.x509_enabled,
             "ip" => true,
             // Not in Java: a superuser needs no other identity.
-            "super" => auth.super_digest.is_some() || auth.super_digest_file.is_some(),
+            "super" => auth.super_digest.is_some() || auth.superuser_file().is_some(),
             "ensemble" => auth.ensemble_enabled,
             _ => false,
         };

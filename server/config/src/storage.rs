@@ -46,9 +46,11 @@ section! {
                 .default_text("an eighth of the memory").only_here();
         /// A learner gets missing transactions from the log on disk while they are at most this
         /// share of the tree's size, and otherwise the whole tree. A negative value always sends the
-        /// tree.
-        snapshot_size_factor: f64 =
-            fraction("snapshotSizeFactor", f64::MIN, f64::MAX, SNAPSHOT_SIZE_FACTOR);
+        /// tree. If it is not set, a learner that runs this server gets up to 64 MiB also with a
+        /// small tree, so that a restart leaves no gap in its history.
+        snapshot_size_factor: Option<f64> =
+            fraction("snapshotSizeFactor", f64::MIN, f64::MAX, SNAPSHOT_SIZE_FACTOR)
+                .optional().default_text("0.33");
         /// Syncs the log to disk before a transaction is acknowledged. Without it, a power cut
         /// loses data.
         force_sync: bool = yes_no("forceSync", true);
@@ -114,18 +116,35 @@ const SNAPSHOT_SIZE_FACTOR: f64 = 0.33;
 /// Source: `QuorumPeerConfig.java` MIN_SNAP_RETAIN_COUNT.
 const RETAIN_MIN: usize = 3;
 
+impl StorageConfig {
+    /// The most log that a learner gets instead of a snapshot; `None` if it never gets the log.
+    /// Source: `ZKDatabase.java` getProposalsFromTxnLog, where the factor 0 means no limit.
+    #[must_use]
+    pub fn log_sync_bytes_max(&self, snapshot_bytes: u64, is_learner_ours: bool) -> Option<u64> {
+        /// A snapshot would be smaller, but leaves a gap in the learner's history.
+        const RESTART_BYTES: u64 = 64 << 20;
+        let share = |factor: f64| (snapshot_bytes as f64 * factor) as u64;
+        match self.snapshot_size_factor {
+            None if is_learner_ours => Some(share(SNAPSHOT_SIZE_FACTOR).max(RESTART_BYTES)),
+            // Apache's learner holds all of a DIFF in memory (`Learner.java` syncWithLeader).
+            None => Some(share(SNAPSHOT_SIZE_FACTOR)),
+            Some(0.0) => Some(u64::MAX),
+            Some(factor) => (factor > 0.0).then(|| share(factor)),
+        }
+    }
+}
+
 /// Reads the section of the log and snapshots.
 pub(crate) fn read(settings: &mut RawSettings) -> Result<StorageConfig, ConfigError> {
     let mut storage = StorageConfig::read(settings)?;
     // Java raises smaller ones to 2 without a message (`ZooKeeperServer.java` getSnapCount).
     storage.snap_count = storage.snap_count.map(|count| count.max(2));
     // Source: `ZKDatabase.java`, its constructor.
-    if storage.snapshot_size_factor > 1.0 {
+    if let Some(factor) = storage.snapshot_size_factor.as_mut().filter(|factor| **factor > 1.0) {
         settings.warnings.push(format!(
-            "snapshotSizeFactor: {} is more than 1; {SNAPSHOT_SIZE_FACTOR} is used",
-            storage.snapshot_size_factor
+            "snapshotSizeFactor: {factor} is more than 1; {SNAPSHOT_SIZE_FACTOR} is used"
         ));
-        storage.snapshot_size_factor = SNAPSHOT_SIZE_FACTOR;
+        *factor = SNAPSHOT_SIZE_FACTOR;
     }
     Ok(storage)
 }
@@ -141,4 +160,23 @@ pub(crate) fn read_purge(settings: &mut RawSettings) -> Result<PurgeConfig, Conf
         purge.snap_retain_count = RETAIN_MIN;
     }
     Ok(purge)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_our_learners_get_more_log_than_a_share_of_the_tree_and_only_by_default() {
+        let bytes_max = |snapshot_size_factor, tree_bytes, is_ours| {
+            let config = StorageConfig { snapshot_size_factor, ..StorageConfig::default() };
+            config.log_sync_bytes_max(tree_bytes, is_ours)
+        };
+        assert_eq!(bytes_max(None, 300, true), Some(64 << 20));
+        assert_eq!(bytes_max(None, 300 << 20, true), Some(99 << 20));
+        assert_eq!(bytes_max(None, 300, false), Some(99));
+        assert_eq!(bytes_max(Some(0.33), 300, true), Some(99));
+        assert_eq!(bytes_max(Some(0.0), 300, true), Some(u64::MAX));
+        assert_eq!(bytes_max(Some(-1.0), 300, true), None);
+    }
 }

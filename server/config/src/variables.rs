@@ -19,8 +19,12 @@ const KEYS: [(&str, &str, &str); 8] = [
 ];
 
 /// Variables without a default value. If one is not set, its key is left out of zoo.cfg.
-const OPTIONAL_KEYS: [(&str, &str); 2] =
-    [("ZOO_DATA_LOG_DIR", "dataLogDir"), ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist")];
+const OPTIONAL_KEYS: [(&str, &str); 3] = [
+    ("ZOO_DATA_LOG_DIR", "dataLogDir"),
+    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist"),
+    // Not in the official image.
+    ("ZOO_SUPER_PASSWORD_FILE", "DigestAuthenticationProvider.superPasswordFile"),
+];
 
 /// dataDir when `ZOO_DATA_DIR` is not set.
 const DATA_DIR: &str = "/data";

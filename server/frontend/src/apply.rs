@@ -1,5 +1,6 @@
 //! Applies committed transactions to the tree, and answers and notifies this member's clients.
 
+use crate::audit::Author;
 use crate::connection::{CloseReason, ConnState, Connection, EventPath, Phase, Queued, StateGuard};
 use crate::connections::Registry;
 use crate::consensus::WriteRequest;
@@ -11,7 +12,6 @@ use crate::request::short_name;
 use crate::serve::answer_reads_before_write;
 use crate::serving::Serving;
 use crate::stats::Latency;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use zk_admin_api::usage::Counts;
@@ -56,8 +56,8 @@ impl Frontend {
             rest = &rest[count..];
             self.submit(barriers);
             // Before the replies, after which clients cause the next lines.
-            for FinishedWrite { request, ip, txn } in finished.drain(..) {
-                self.audit.record_write(&request, ip, Some(txn));
+            for FinishedWrite { request, author, txn } in finished.drain(..) {
+                self.audit.record_write(&request, &author, Some(txn));
             }
             // With several pieces, sending here delays the later ones. A learner can afford a few
             // sends, because it prepares no transactions.
@@ -264,7 +264,7 @@ impl Frontend {
         {
             answers.finished.push(FinishedWrite {
                 request,
-                ip: connection.peer.ip(),
+                author: connection.audit_author(state),
                 txn: &entry.txn,
             });
         }
@@ -442,7 +442,7 @@ struct Answers<'a, 'txn> {
 /// A write for the audit log, whose transaction is committed.
 pub(crate) struct FinishedWrite<'a> {
     request: Request,
-    ip: IpAddr,
+    author: Author,
     txn: &'a Txn<'a>,
 }
 

@@ -15,10 +15,10 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The content of a file, or why it is unreadable. `None` if no file is configured.
 type Content = Option<Result<Vec<u8>, String>>;
 
-/// One reading of `superDigestFile` and `sasl.usersFile`.
+/// One reading of the superuser's file and `sasl.usersFile`.
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct CredentialFiles {
-    super_digest: Content,
+    superuser: Content,
     users: Content,
 }
 
@@ -27,7 +27,7 @@ impl CredentialFiles {
         let read =
             |path: &Path| read_file(path).map_err(|error| format!("{}: {error}", path.display()));
         CredentialFiles {
-            super_digest: config.super_digest_file.as_deref().map(read),
+            superuser: config.superuser_file().map(read),
             users: config.sasl_users_file.as_deref().map(read),
         }
     }
@@ -78,8 +78,11 @@ impl Credentials {
 
     /// An unreadable file changes nothing, because clients do not repeat a refused login.
     pub(crate) fn with_files(&self, config: &AuthConfig, files: CredentialFiles) -> Self {
-        let super_digest = match readable(&files.super_digest) {
-            Some(bytes) => Some(String::from_utf8_lossy(bytes).trim().to_owned()),
+        let superuser = readable(&files.superuser).map(String::from_utf8_lossy);
+        let super_digest = match superuser.as_deref().map(str::trim) {
+            Some("") => None,
+            Some(digest) if config.super_digest_file.is_some() => Some(digest.to_owned()),
+            Some(password) => Some(config.digest_algorithm.id_of(&format!("super:{password}"))),
             None => self.super_digest.clone(),
         };
         let (users, users_version) = match readable(&files.users) {

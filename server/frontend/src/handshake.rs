@@ -51,12 +51,13 @@ impl Frontend {
         record_stale(&state.queue);
         let unanswered = state.queue.take_all();
         let (session, timeout_ms) = (state.session.id, state.session.timeout_ms);
+        let author = connection.audit_author(&state);
         drop(state);
         let throttle = &self.admission.request_throttle;
         throttle.remove(connection);
         self.admission.finish(&unanswered);
         for request in unanswered.into_iter().filter_map(Queued::into_audited) {
-            self.audit.record_write(&request, connection.peer.ip(), None);
+            self.audit.record_write(&request, &author, None);
         }
         if throttle.take_wake_up(connection) {
             throttle.wake_next();

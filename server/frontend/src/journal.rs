@@ -88,7 +88,7 @@ impl Journal {
             session: state.session.id.to_string(),
             address: connection.peer.ip().to_canonical().to_string(),
             identities: identity_texts(&ids).into_iter().map(shorten_digest).collect(),
-            person: None,
+            person: state.identities.person().as_deref().map(str::to_owned),
         }));
         state.identities.are_in_journal = true;
     }

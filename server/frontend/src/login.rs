@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use tracing::{info, warn};
 use zk_auth::digest_md5::{CLIENT_REALM, Exchange, LoginError, Reply};
+use zk_auth::person;
 use zk_config::AuthConfig;
 use zk_metrics::METRICS;
 use zk_os::random_nonce;
@@ -235,6 +236,9 @@ fn authenticate(
         state.close(CloseReason::BadPacket);
         return None;
     };
+    if let Some(name) = person::parse(&packet.scheme, &packet.auth) {
+        state.identities.declare_person(&name);
+    }
     let credentials = logins.credentials_for(state);
     let verified = verify(config, &credentials, &packet, peer.ip(), state.identities.all());
     let is_wrong_password = matches!(&verified,

@@ -19,7 +19,7 @@ const SETTLE_TIME: Duration = Duration::from_millis(200);
 /// Applies changes until it is dropped. Returns at once if no file is configured.
 pub async fn watch_credentials(frontend: Arc<Frontend>) {
     let config = &frontend.config.auth;
-    if config.sasl_users_file.is_none() && config.super_digest_file.is_none() {
+    if config.sasl_users_file.is_none() && config.superuser_file().is_none() {
         return;
     }
     loop {

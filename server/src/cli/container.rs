@@ -7,7 +7,7 @@ use super::run::Run;
 use super::{Exit, fail, key_value};
 use clap::Args;
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::{OpenOptionsExt, symlink};
+use std::os::unix::fs::{OpenOptionsExt, fchown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{env, fs, io};
@@ -203,6 +203,9 @@ fn prepare(define: &[(String, String)]) -> Result<PathBuf> {
     create_dir(&config.data_log_dir)?;
     check_log(&config)?;
     write_id(&config, id)?;
+    if let Some(file) = config.auth.super_password_file.as_ref().filter(|file| !file.exists()) {
+        create_password(file).map_err(ContainerError::io("create", file))?;
+    }
     if !rustix::process::geteuid().is_root() {
         return Ok(file);
     }
@@ -220,6 +223,23 @@ fn prepare(define: &[(String, String)]) -> Result<PathBuf> {
         let _ = owner.take(dir);
     }
     Err(ContainerError::User(owner.restart_program()))
+}
+
+/// Members that share the file may start at the same time. The first complete password wins.
+fn create_password(path: &Path) -> io::Result<()> {
+    let new = path.with_extension(format!("{:x}", u64::from_be_bytes(zk_os::random_bytes()?)));
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
+    let mut publish = || {
+        writeln!(file, "{}", zk_os::random_nonce()?)?;
+        if rustix::process::geteuid().is_root() {
+            fchown(&file, Some(USER), Some(USER))?;
+        }
+        file.sync_all()?;
+        fs::hard_link(&new, path)
+    };
+    let published = publish();
+    fs::remove_file(&new)?;
+    if path.exists() { Ok(()) } else { published }
 }
 
 fn create_dir(dir: &Path) -> Result<()> {

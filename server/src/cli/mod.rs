@@ -10,6 +10,7 @@ mod dev;
 mod disk;
 mod doctor;
 mod init;
+mod installation;
 mod leave;
 mod logging;
 mod memory;
@@ -84,7 +85,14 @@ enum Command {
     #[command(subcommand)]
     Txnlog(txnlog::TxnLog),
     #[command(flatten)]
-    Tool(Box<Tool<AddressOptions<tools_tls::ToolsTls>, doctor::DirectoryOptions>>),
+    Tool(
+        Box<
+            Tool<
+                AddressOptions<tools_tls::ToolsTls, installation::Installation>,
+                doctor::DirectoryOptions,
+            >,
+        >,
+    ),
 }
 
 /// Runs the command line of this process.
@@ -134,12 +142,17 @@ fn own_admin_server(config: &ServerConfig) -> Result<(HostPort, AdminSecurity), 
     };
     let tls = admin.uses_tls().then(|| PeerTls::new(&tls)).transpose()?;
     let security = AdminSecurity::new(admin, tls.map(Arc::new));
-    let host = match admin.address.as_str() {
+    Ok((own_address(&admin.address, admin.port), security))
+}
+
+/// Where this host reaches a port that it has bound.
+fn own_address(bound: &str, port: u16) -> HostPort {
+    let host = match bound {
         "0.0.0.0" => "127.0.0.1",
         "::" => "::1",
         host => host,
     };
-    Ok((HostPort::new(host, admin.port), security))
+    HostPort::new(host, port)
 }
 
 /// Parses the `key=value` of a `-D` option.

@@ -69,9 +69,9 @@ impl Engine {
             }
             Output::ConnectToLeader { leader } => self.connect_to_leader(leader),
             Output::SnapshotToLearner { conn, zxid } => self.send_snapshot(conn, zxid)?,
-            Output::SearchLog { conn, end, log_from } => {
+            Output::SearchLog { conn, end, log_from, is_ours } => {
                 let snapshot_bytes = self.frontend.replica.read().freeze().snapshot_bytes();
-                self.disk.search_log(conn, self.log_range(end, log_from), snapshot_bytes);
+                self.disk.search_log(conn, self.log_range(end, log_from), snapshot_bytes, is_ours);
             }
             Output::LogToLearner { conn, role, after, log_from } => {
                 info!(conn = conn.0, %after, "sending transactions from the log to a learner");

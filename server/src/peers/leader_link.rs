@@ -34,25 +34,31 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 const UNKNOWN_ADDRESS_DELAY: Duration = Duration::from_millis(200);
 
 /// KiB of transactions that a link may read before the log has written them. It bounds memory: a
-/// leader that sends faster than our disk writes has to wait.
-const READ_AHEAD_KB: usize = 64 * 1024;
+/// leader that sends faster than our disk writes has to wait. A member with little memory reads
+/// less, because catching up from the log fills all of it.
+const READ_AHEAD_KB: u64 = 64 * 1024;
 
 /// What is left of `READ_AHEAD_KB`. All links of a member share it: a member whose disk hangs keeps
 /// reconnecting, and the transactions of earlier links stay in memory.
 #[derive(Clone)]
-pub struct ReadAhead(Arc<Semaphore>);
+pub struct ReadAhead {
+    free: Arc<Semaphore>,
+    total_kb: usize,
+}
 
 impl Default for ReadAhead {
     fn default() -> Self {
-        ReadAhead(Arc::new(Semaphore::new(READ_AHEAD_KB)))
+        let total_kb = (zk_config::usable_bytes() / 8 / 1024)
+            .clamp(READ_AHEAD_KB / 16, READ_AHEAD_KB) as usize;
+        ReadAhead { free: Arc::new(Semaphore::new(total_kb)), total_kb }
     }
 }
 
 impl ReadAhead {
     /// Waits until `kilobytes` are free.
     async fn acquire(&self, kilobytes: usize) -> io::Result<ReadAheadPermit> {
-        let share = u32::try_from(kilobytes.min(READ_AHEAD_KB)).unwrap_or(u32::MAX);
-        let permit = Arc::clone(&self.0).acquire_many_owned(share).await;
+        let share = u32::try_from(kilobytes.min(self.total_kb)).unwrap_or(u32::MAX);
+        let permit = Arc::clone(&self.free).acquire_many_owned(share).await;
         let _permit = permit.map_err(io::Error::other)?;
         Ok(ReadAheadPermit { _permit })
     }

@@ -270,7 +270,7 @@ impl Simulation {
                 self.send(conn, End::Learner, Packet::Snapshot(zxid, tree, config));
                 self.start_transfer(id, conn, end, zxid);
             }
-            Output::SearchLog { conn, end, log_from } => {
+            Output::SearchLog { conn, end, log_from, .. } => {
                 let found = member.disk.entries_after(end, log_from);
                 let is_stuck = self.stuck_disks.contains(&id);
                 let found = found.map(|(before, _)| before).filter(|_| !is_stuck);

@@ -16,6 +16,7 @@ mod old_files;
 mod passwords;
 mod read_only;
 mod reconfig;
+mod restarts;
 mod tls;
 mod wrong_trees;
 

@@ -86,6 +86,27 @@ fn the_audit_log_has_logins_refused_requests_and_changes_of_access_lists() {
 }
 
 #[test]
+fn a_person_is_declared_once_after_a_verified_login_and_is_one_short_word() {
+    if java().is_some() {
+        return;
+    }
+    let mut server = start(&format!("{USER}audit.enable=true"));
+    let mut client = connect(&server);
+    assert_eq!(client.auth("digest", "super:guess"), 0);
+    assert_eq!(client.auth("ip", "person=jane"), 0);
+    assert_eq!(log_in(&mut client, "alice", "her secret").error, 0);
+    assert_eq!(client.auth("ip", &format!("person=jane as super\n{}", "x".repeat(500))), 0);
+    assert_eq!(client.auth("ip", "person=joe"), 0);
+    assert_eq!(set_acl(&mut client, "/", &[(ALL, "auth", "")]), 0);
+    server.members[0].wait_for_line(&["setAcl"]).unwrap();
+    let lines = stop_and_read(&mut server);
+    let name = format!("jane%20as%20super%0A{}…", "x".repeat(108));
+    let persons = Vec::from_iter(lines.iter().map(|line| line["person"].as_str()));
+    assert_eq!(persons, [[None; 3], [Some(name.as_str()); 3]].concat());
+    assert_eq!(lines[5]["acl"], json!(["digest:super:cdrwa", "sasl:alice:cdrwa"]));
+}
+
+#[test]
 fn a_wrong_password_of_the_superuser_is_a_failed_login() {
     if java().is_some() {
         return;

@@ -1,6 +1,7 @@
 //! `kubectl zk` with real servers and a script in place of kubectl. The commands in
 //! `docs/operate/tools.md` test it on Kubernetes.
 
+use crate::tools::installed::wait_for_persons;
 use crate::tools::shell::{assert_exits, enter};
 use crate::tools::terminal::Terminal;
 use crate::tools::{SUPERUSER_CONFIG, run, start};
@@ -128,6 +129,25 @@ fn the_options_of_kubectl_work_in_any_position() {
         assert!(cluster.read("calls").ends_with("--namespace=top --context=get\n"));
     }
     assert_eq!(run(&mut cluster.zk("shell", "get /a")).1, "-n");
+}
+
+#[test]
+fn the_journal_names_the_kubernetes_user_also_after_a_reconnect() {
+    let mut cluster = Cluster::start();
+    let data = cluster.ensemble.members[0].dir.join("data");
+    run(&mut cluster.zk("history", "/"));
+    assert_eq!(run(&mut cluster.zk("shell", "--anonymous create /a")).0, 0);
+    assert!(!cluster.read("calls").contains("auth whoami"));
+    let mut terminal = Terminal::start(cluster.zk("shell", ""), 100, 24);
+    enter(&mut terminal, "create /b");
+    assert_eq!(wait_for_persons(&data, 2), ["", "jane@example.com"]);
+
+    cluster.write("no-whoami", "");
+    cluster.ensemble.members[0].kill();
+    cluster.ensemble.start_all().unwrap();
+    assert_eq!(run(&mut cluster.zk("shell", "create /c")).0, 0);
+    enter(&mut terminal, "create /d");
+    assert_eq!(wait_for_persons(&data, 4)[2..], ["", "jane@example.com"]);
 }
 
 #[test]

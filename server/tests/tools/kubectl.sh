@@ -2,6 +2,7 @@
 # Stands in for kubectl. Objects and ports are files in the working directory.
 echo "$*" >> calls
 case "$1 $2 $3" in
+"auth whoami"*) [ ! -e no-whoami ] && printf jane@example.com ;;
 config*) echo current ;;
 "get zookeeperclusters.zookeeper.ensemble.dev --output=json") cat clusters ;;
 "get zookeeperclusters.zookeeper.ensemble.dev demo") cat cluster ;;

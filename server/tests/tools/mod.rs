@@ -3,6 +3,7 @@
 mod dev;
 mod doctor;
 mod habits;
+mod installed;
 mod kubectl;
 mod limits;
 mod manuals;
@@ -33,7 +34,7 @@ fn tool(name: &str, ensemble: &Ensemble) -> Command {
     for member in &ensemble.members {
         command.arg(format!("--admin=127.0.0.1:{}", member.admin_port));
     }
-    command.env("XDG_STATE_HOME", ensemble.dir());
+    command.env("XDG_STATE_HOME", ensemble.dir()).env_remove("SUDO_USER").env_remove("USER");
     command
 }
 

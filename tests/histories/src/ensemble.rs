@@ -259,10 +259,11 @@ impl Ensemble {
 /// The `zoo.cfg` of all members; `DIR` stands for a member's directory.
 fn config(environment: &Environment, layout: &str, tick: Duration) -> String {
     // Small log files: a debug build is slow to search their preallocated space.
+    // Without snapshotSizeFactor, no learner with a log would get a snapshot.
     let mut config = format!(
         "tickTime={}\ninitLimit=15\nsyncLimit=5\ndataDir=DIR/data\nsnapCount={}\n\
          preAllocSize=64\nadmin.enableServer=false\nstandaloneEnabled=false\n\
-         maxClientCnxns=0\n4lw.commands.whitelist=*\n",
+         snapshotSizeFactor=0.33\nmaxClientCnxns=0\n4lw.commands.whitelist=*\n",
         tick.as_millis(),
         environment.snap_count(),
     );

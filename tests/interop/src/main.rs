@@ -27,14 +27,15 @@ const CONFIG: &str =
     "standaloneEnabled=false\nadmin.enableServer=false\nextendedTypesEnabled=true\n";
 
 /// Options of both programs. Settings in `zoo.cfg` override them.
-const OPTIONS: [&str; 3] = [
+const OPTIONS: [&str; 4] = [
     // Java reads this setting from its command line only.
     "-Dznode.container.checkIntervalMs=300",
     // A Java leader has to send a DIFF even to a learner that missed much. Under load its snapshots
     // contain later transactions too, which Java's learners then count as digest mismatches.
     "-Dzookeeper.commitLogCount=10000",
-    // Java ignores this key. This project's server uses it, as it comes last, and sends snapshots.
+    // Java ignores these keys. This project's server uses them, as they come last, and sends snapshots.
     "-DcommitLogCount=200",
+    "-DsnapshotSizeFactor=0.33",
 ];
 
 fn main() -> ExitCode {

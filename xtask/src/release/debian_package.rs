@@ -25,6 +25,12 @@ if [ "$1" = configure ]; then
     if [ ! -d /var/lib/zookeeper-server ]; then
         install --directory --owner=zookeeper-server --group=zookeeper-server --mode=0750 /var/lib/zookeeper-server
     fi
+    password=/etc/zookeeper-server/super-password
+    if [ ! -e $password ]; then
+        (umask 077 && head --bytes=30 /dev/urandom | base64 >$password.new)
+        chown zookeeper-server: $password.new
+        mv $password.new $password
+    fi
     if [ -z "$2" ] && [ -e /var/lib/zookeeper-server/version-2/currentEpoch ]; then
         # Makes upgrades leave the service disabled, too.
         deb-systemd-helper update-state zookeeper-server.service >/dev/null || true
@@ -60,6 +66,7 @@ fi
 const POSTRM: &str = r#"#!/bin/sh
 set -e
 if [ "$1" = purge ]; then
+    rm -f /etc/zookeeper-server/super-password
     deb-systemd-helper purge zookeeper-server.service >/dev/null || true
     echo "The data in /var/lib/zookeeper-server stays. Delete it yourself if you no longer need it."
 fi

@@ -1,8 +1,7 @@
 //! Reports this member's clients to the audit log.
 
-use super::event::{Event, Login, Outcome};
+use super::event::{Author, Event, Login, Outcome};
 use super::log::AuditLog;
-use std::net::IpAddr;
 use zk_metrics::METRICS;
 use zk_protocol::client::ErrorCode;
 use zk_protocol::ids::SessionId;
@@ -37,20 +36,20 @@ impl Auditor {
     }
 
     /// `txn` is `None` if the client disconnected before the write was finished.
-    pub(crate) fn record_write(&self, request: &Request, ip: IpAddr, txn: Option<&Txn>) {
+    pub(crate) fn record_write(&self, request: &Request, author: &Author, txn: Option<&Txn>) {
         if self.0.is_enabled() {
-            self.0.record_write(request, ip, txn);
+            self.0.record_write(request, author, txn);
         }
     }
 
     /// Records a write that the ensemble has not processed.
-    pub(crate) fn record_local_write(&self, request: &Request, ip: IpAddr, err: ErrorCode) {
+    pub(crate) fn record_local_write(&self, request: &Request, author: &Author, err: ErrorCode) {
         let txn = match err {
             // Only the end of a local session needs no transaction.
             ErrorCode::OK => Txn::CloseSession { paths_to_delete: None },
             err => Txn::Error { err },
         };
-        self.record_write(request, ip, Some(&txn));
+        self.record_write(request, author, Some(&txn));
     }
 
     /// Records the begin or end of a session, if writes are recorded.

@@ -51,6 +51,12 @@ impl Login {
     }
 }
 
+/// What the audit log records about a write's client, besides the contents of the request.
+pub(crate) struct Author {
+    pub(crate) ip: IpAddr,
+    pub(crate) person: Option<Arc<str>>,
+}
+
 /// One line of the audit log. All texts that clients choose are cut, except those in `user`, which
 /// have a limit of their own (`identityMaxBytes`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,6 +67,8 @@ pub struct Event {
     pub ip: Option<IpAddr>,
     /// The client's identities.
     pub user: Arc<[Id]>,
+    /// The person that the client has declared.
+    pub person: Option<Arc<str>>,
     /// Apache's name of the operation.
     pub operation: &'static str,
     /// Of a login.
@@ -103,7 +111,8 @@ impl Event {
         };
         let texts = [&self.scheme, &self.request, &self.znode].into_iter().flatten();
         let acl = self.acl.iter().flatten().map(|entry| size_of::<String>() + entry.len());
-        size_of::<Self>() + error + texts.map(String::len).chain(acl).sum::<usize>()
+        let person = self.person.as_deref().map_or(0, str::len);
+        size_of::<Self>() + person + error + texts.map(String::len).chain(acl).sum::<usize>()
     }
 
     /// The memory of `user`, which the events of a connection share.
@@ -118,7 +127,7 @@ impl Event {
 /// an access list or the ensemble.
 pub(super) fn write_events(
     request: &Request,
-    ip: IpAddr,
+    author: &Author,
     txn: Option<&Txn>,
     with_changes: bool,
 ) -> Vec<Event> {
@@ -130,7 +139,8 @@ pub(super) fn write_events(
     }
     let client = Event {
         session: request.session,
-        ip: Some(ip),
+        ip: Some(author.ip),
+        person: author.person.clone(),
         user: Arc::clone(&request.auth),
         ..Event::default()
     };
@@ -270,7 +280,8 @@ mod tests {
     }
 
     fn events(request: &Request, txn: Option<&Txn>, with_changes: bool) -> Vec<Event> {
-        write_events(request, Ipv4Addr::LOCALHOST.into(), txn, with_changes)
+        let author = Author { ip: Ipv4Addr::LOCALHOST.into(), person: None };
+        write_events(request, &author, txn, with_changes)
     }
 
     fn multi_of_three_deletes() -> Request {

@@ -16,6 +16,8 @@ struct Line<'a> {
     session: Option<String>,
     user: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    person: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     ip: Option<String>,
     operation: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -50,6 +52,7 @@ pub(super) fn format(event: &Event, time: Timestamp, dropped_lines: u64) -> Stri
         target: "audit",
         session: (event.session != SessionId(0)).then(|| event.session.to_string()),
         user: identity_texts(&event.user),
+        person: event.person.as_deref(),
         ip: event.ip.map(|ip| ip.to_canonical().to_string()),
         operation: event.operation,
         scheme: event.scheme.as_deref(),

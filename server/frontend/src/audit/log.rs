@@ -1,6 +1,6 @@
 //! The queue, and the thread that writes the lines.
 
-use super::event::{Event, write_events};
+use super::event::{Author, Event, write_events};
 use super::line::format;
 use super::repeats::Repeats;
 use jiff::Timestamp;
@@ -162,8 +162,8 @@ impl AuditLog {
     }
 
     /// Queues what [`write_events`] returns.
-    pub(super) fn record_write(&self, request: &Request, ip: IpAddr, txn: Option<&Txn>) {
-        let events = write_events(request, ip, txn, self.includes_writes());
+    pub(super) fn record_write(&self, request: &Request, author: &Author, txn: Option<&Txn>) {
+        let events = write_events(request, author, txn, self.includes_writes());
         if !events.is_empty() {
             self.record(events);
         }

@@ -15,6 +15,6 @@ mod log;
 mod repeats;
 
 pub use auditor::Auditor;
-pub(crate) use event::Login;
+pub(crate) use event::{Author, Login};
 pub use event::{Event, Outcome, path_in_request};
 pub use log::AuditLog;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use zk_auth::digest_md5::Exchange;
 use zk_protocol::client::Id;
+use zk_protocol::tenant::Principal;
 
 /// Anybody can add `digest` identities, so the session journal has only this many of a connection.
 const JOURNAL_DIGESTS_MAX: usize = 3;
@@ -12,6 +13,8 @@ const JOURNAL_DIGESTS_MAX: usize = 3;
 #[derive(Debug)]
 pub(crate) struct Identities {
     all: Arc<[Id]>,
+    /// Is not in `all`, so that no access list, limit or other member sees it.
+    person: Option<Arc<str>>,
     /// Memory that they take; 0 while there is only the client's address.
     pub bytes: usize,
     /// The SASL login in progress.
@@ -31,6 +34,7 @@ impl Identities {
         let all = Arc::from([Id::new("ip", host_address(ip))]);
         Identities {
             all,
+            person: None,
             bytes: 0,
             sasl: None,
             first_generation: None,
@@ -42,6 +46,18 @@ impl Identities {
 
     pub(crate) fn all(&self) -> &Arc<[Id]> {
         &self.all
+    }
+
+    pub(crate) fn person(&self) -> Option<Arc<str>> {
+        self.person.clone()
+    }
+
+    /// Only the first declaration after a verified login counts.
+    pub(crate) fn declare_person(&mut self, name: &str) {
+        if self.person.is_none() && Principal::of(&self.all) != Principal::Anonymous {
+            self.person = Some(name.into());
+            self.are_in_journal = false;
+        }
     }
 
     /// Those that the session journal records.

@@ -19,7 +19,7 @@ pub use state::{CloseReason, Wait};
 pub(crate) use state::{ConnState, Lease, Phase, Standing, WatchRestore};
 pub use summary::{ConnectionStats, ConnectionSummary};
 
-use crate::audit::Event;
+use crate::audit::{Author, Event};
 use crate::load::shorten;
 use atomic_waker::AtomicWaker;
 use parking_lot::Mutex;
@@ -156,12 +156,17 @@ impl Connection {
         }
     }
 
+    pub(crate) fn audit_author(&self, state: &ConnState) -> Author {
+        Author { ip: self.peer.ip(), person: state.identities.person() }
+    }
+
     /// An event of this connection's client.
     pub(crate) fn audit_event(&self, state: &ConnState) -> Event {
         Event {
             session: state.session.id,
             ip: Some(self.peer.ip()),
             user: Arc::clone(state.identities.all()),
+            person: state.identities.person(),
             ..Event::default()
         }
     }

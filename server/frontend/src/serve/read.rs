@@ -164,8 +164,8 @@ impl Turn<'_> {
                         self.state.close(CloseReason::SessionClosed);
                     }
                     if let Some(request) = request.as_ref().filter(|_| op != OpCode::SYNC) {
-                        let ip = self.connection.peer.ip();
-                        self.frontend.audit.record_local_write(request, ip, err);
+                        let author = self.connection.audit_author(self.state);
+                        self.frontend.audit.record_local_write(request, &author, err);
                     }
                 }
             }

@@ -38,8 +38,14 @@ impl Disk {
 
     /// Checks on a new thread whether the log can be sent instead of a snapshot of
     /// `snapshot_bytes`. [`DiskEvent::LogSearched`] follows, even if the disk hangs.
-    pub fn search_log(&self, conn: LearnerConn, range: LogRange, snapshot_bytes: u64) {
-        let bytes_max = log_bytes_max(self.config.storage.snapshot_size_factor, snapshot_bytes);
+    pub fn search_log(
+        &self,
+        conn: LearnerConn,
+        range: LogRange,
+        snapshot_bytes: u64,
+        is_learner_ours: bool,
+    ) {
+        let bytes_max = self.config.storage.log_sync_bytes_max(snapshot_bytes, is_learner_ours);
         let until = Zxid(self.sendable_end.load(Ordering::Acquire));
         let (dir, sink) = (self.directories.logs(), Arc::clone(&self.sink));
         // The learner receives nothing meanwhile, and gives up after initLimit.
@@ -97,13 +103,6 @@ fn run_search(
     }
     warn!("the disk is too slow to read the log for a learner; sending a snapshot instead");
     None
-}
-
-/// The maximum size of the log that is sent instead of a snapshot; `None` if the log is never sent.
-/// Source: `ZKDatabase.java` getProposalsFromTxnLog, where `snapshotSizeFactor` 0 means no limit.
-fn log_bytes_max(factor: f64, snapshot_bytes: u64) -> Option<u64> {
-    let limit = if factor == 0.0 { u64::MAX } else { (snapshot_bytes as f64 * factor) as u64 };
-    (factor >= 0.0).then_some(limit)
 }
 
 /// Writes the transactions after `range.after` up to `sendable_end`, which advances meanwhile.
@@ -177,13 +176,5 @@ mod tests {
         assert_eq!(run_search(|_| Some(Zxid(1)), Duration::MAX), Some(Zxid(1)));
         let (_disk, read) = mpsc::channel();
         assert_eq!(run_search(move |_| read.recv().ok(), Duration::from_millis(1)), None);
-    }
-
-    #[test]
-    fn the_log_is_sent_up_to_a_fraction_of_the_snapshots_size() {
-        let bytes_max = |factor| log_bytes_max(factor, 300);
-        assert_eq!(bytes_max(0.33), Some(99));
-        assert_eq!(bytes_max(0.0), Some(u64::MAX));
-        assert_eq!(bytes_max(-1.0), None);
     }
 }

@@ -65,6 +65,13 @@ fn a_purge_keeps_a_snapshot_from_before_the_retained_hours_and_all_logs_since() 
 }
 
 #[test]
+fn files_before_a_gap_are_kept_as_long_as_others_but_undo_is_promised_only_after_it() {
+    let files = Inventory { gaps: vec![Zxid(2000)], ..hourly(30, 10, 10_000) };
+    assert_eq!(oldest(files.clone(), &DUE), (600, 601));
+    assert_eq!(Plan::new(files, &DUE).remaining.undo_base().unwrap().zxid, Zxid(2000));
+}
+
+#[test]
 fn the_oldest_history_is_deleted_until_a_fifth_is_free_and_quarantined_files_before_it() {
     let mut files = hourly(20, 10, 300);
     assert_eq!(oldest(files.clone(), &POLICY), (1300, 1301));

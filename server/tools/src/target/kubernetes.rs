@@ -208,6 +208,12 @@ impl Kubernetes {
         members(self, &self.kubectl.get(&[CLUSTERS, self.name()]).await?)
     }
 
+    /// The Kubernetes user. `None` if kubectl or the API server can't tell, as before version 1.27.
+    pub(super) async fn read_user(&self) -> Option<String> {
+        let whoami = ["auth", "whoami", "--output=jsonpath={.status.userInfo.username}"];
+        Some(self.kubectl.run(&whoami).await.ok()?.trim().to_owned())
+    }
+
     async fn password(&self, user: &str) -> Result<String, TargetError> {
         let (cluster, auth) = (self.name(), &self.resource["spec"]["auth"]);
         let mut users = elements(&auth["users"]).iter();

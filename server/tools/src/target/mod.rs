@@ -5,6 +5,7 @@ mod advice;
 mod dev;
 mod items;
 mod kubernetes;
+mod local;
 mod options;
 mod session;
 mod tls;
@@ -12,6 +13,7 @@ mod tls;
 pub use dev::{DevEnsemble, DevMember};
 pub use kubernetes::ClusterOptions;
 pub(crate) use kubernetes::{CLUSTERS, KubectlOptions};
+pub use local::{FindMember, LocalMember};
 pub use options::{AddressOptions, Location};
 pub(crate) use options::{ConnectString, TargetOptions};
 pub use tls::{ClientTls, Connection};
@@ -19,6 +21,7 @@ pub use tls::{ClientTls, Connection};
 use crate::process::{Exit, Failure};
 use crate::text::{printable, shell_quoted};
 use kubernetes::Kubernetes;
+use local::Local;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -161,7 +164,7 @@ pub struct Target {
     route: Route,
     login: Option<Login>,
     /// Set if `login` has the password of this ensemble, which no other server may receive.
-    dev: Option<DevEnsemble>,
+    local: Option<Local>,
     timeout: Duration,
     /// The options that select this ensemble and login again.
     selection: Vec<String>,
@@ -173,7 +176,7 @@ impl Target {
         Target {
             route,
             login,
-            dev: None,
+            local: None,
             timeout,
             selection: Vec::new(),
             known_members: Arc::default(),
@@ -186,6 +189,9 @@ impl Target {
         let own_name = own_name.to_string_lossy();
         let mut words = match self.kubernetes() {
             Some(cluster) => vec!["kubectl", "zk", tool, "-n", cluster.namespace(), cluster.name()],
+            None if self.local.is_some() && std::env::var_os("SUDO_USER").is_some() => {
+                vec!["sudo", &own_name, tool]
+            }
             None => vec![&own_name, tool],
         };
         words.extend(self.selection.iter().map(String::as_str));
@@ -216,7 +222,7 @@ impl Target {
     }
 
     /// The same login and certificates for other servers. `None` for a Kubernetes cluster, whose
-    /// credentials must not reach other servers. The login of `dev` is dropped for the same reason.
+    /// credentials must not reach other servers. A local login is dropped for the same reason.
     pub(crate) fn with_servers(&self, others: ConnectString) -> Option<Target> {
         let mut target = self.clone();
         let Route::Direct { servers, .. } = &mut target.route else {
@@ -226,7 +232,7 @@ impl Target {
         *servers = others;
         target.deselect(&["--server", "--admin"]);
         target.selection.extend(selection);
-        if target.dev.take().is_some() {
+        if target.local.take().is_some() {
             target.login = None;
         }
         Some(target)
@@ -356,8 +362,8 @@ impl Target {
             None => TcpStream::connect((host.as_str(), *port)).await?,
         };
         // After the connect, so that the port can't change its owner between the check and its use.
-        if let Some(dev) = &self.dev {
-            dev.ensure_running()?;
+        if let Some(local) = &self.local {
+            local.check_port(&to.address)?;
         }
         stream.set_nodelay(true)?;
         match &self.route {

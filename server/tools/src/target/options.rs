@@ -1,6 +1,7 @@
 //! The options that select an ensemble and a login.
 
 use super::ClientTls;
+use super::local::{FindMember, Local};
 use super::{
     ADMIN_PORT, CLIENT_PORT, DevEnsemble, Endpoint, MemberAddress, Route, SUPERUSER, Target,
     TargetError, login_with, option_words,
@@ -42,13 +43,13 @@ impl<L: Location> TargetOptions<L> {
 
 /// Selects an ensemble by its addresses, and a login.
 #[derive(Args)]
-pub struct AddressOptions<T: ClientTls> {
-    /// The connect string, which may end with a path. Default: the members of a running `dev`;
+pub struct AddressOptions<T: ClientTls, M: FindMember> {
+    /// The connect string, which may end with a path. Default: a running `dev` or the installed member;
     /// otherwise the hosts of --admin or localhost, at port 2181, or 2281 with TLS.
     #[arg(short, long, value_name = "HOST:PORT,...", value_parser = ConnectString::parse)]
     server: Option<ConnectString>,
     /// The AdminServers, with https:// for TLS. One is enough if all use the same port. Default:
-    /// those of a running `dev`; otherwise the hosts of --server, at port 8080.
+    /// those of `dev` or the installed member; otherwise the hosts of --server, at port 8080.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = admin_server)]
     admin: Vec<MemberAddress>,
     /// Connect to --server with TLS. --cacert and --cert imply this, unless --admin has https://.
@@ -73,23 +74,24 @@ pub struct AddressOptions<T: ClientTls> {
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
     #[arg(skip)]
-    connector: PhantomData<T>,
+    program: PhantomData<(T, M)>,
 }
 
-impl<T: ClientTls + 'static> Location for AddressOptions<T> {
+impl<T: ClientTls + 'static, M: FindMember> Location for AddressOptions<T, M> {
     async fn resolve(mut self, timeout: Duration) -> Result<Target, TargetError> {
         let selection = self.selection();
-        let dev = self.default_to_dev().filter(|_| self.user.is_none());
-        let login = dev.as_ref().map(|dev| Login::Digest(format!("{SUPERUSER}:{}", dev.password)));
+        let local = self.default_to_local().filter(|_| self.user.is_none());
+        let login =
+            local.as_ref().map(|it| Login::Digest(format!("{SUPERUSER}:{}", it.password())));
         Ok(Target {
-            dev,
+            local,
             selection,
             ..Target::new(self.route()?, self.login()?.or(login), timeout)
         })
     }
 }
 
-impl<T: ClientTls + 'static> AddressOptions<T> {
+impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
     fn selection(&self) -> Vec<String> {
         let file = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
         let admins = self.admin.iter().map(|MemberAddress { name, endpoint }| {
@@ -109,23 +111,30 @@ impl<T: ClientTls + 'static> AddressOptions<T> {
         words
     }
 
-    /// Takes the addresses of a running `dev`, unless an option describes other servers.
-    fn default_to_dev(&mut self) -> Option<DevEnsemble> {
+    /// Takes the addresses of `dev` or the installed member, unless an option describes other servers.
+    fn default_to_local(&mut self) -> Option<Local> {
         let has_tls = self.tls || self.cacert.is_some() || self.cert.is_some();
         if self.server.is_some() || !self.admin.is_empty() || has_tls {
             return None;
         }
-        let dev = DevEnsemble::find()?;
-        let servers = dev.addresses(|member| member.client_port);
-        // Without `dev`, the same command goes to localhost:2181, which may be another ensemble.
+        let local = DevEnsemble::find().map(Local::Dev).or_else(|| M::find().map(Local::Member))?;
+        let (name, servers, admins) = match &local {
+            Local::Dev(dev) => (
+                "the ensemble of `dev`",
+                dev.addresses(|member| member.client_port),
+                dev.addresses(|member| member.admin_port),
+            ),
+            Local::Member(it) => {
+                ("the installed member", it.client.to_string(), it.admin.to_string())
+            }
+        };
+        // Otherwise the same command goes to localhost:2181, which may be another ensemble.
         if io::stderr().is_terminal() {
-            let _closed = writeln!(io::stderr(), "Using the ensemble of `dev` at {servers}.");
+            let _closed = writeln!(io::stderr(), "Using {name} at {servers}.");
         }
-        self.server = ConnectString::parse(&servers).ok();
-        let admin_ports = dev.members.iter().map(|member| member.admin_port);
-        self.admin
-            .extend(admin_ports.map(|port| MemberAddress::at(DevEnsemble::HOST, port, false)));
-        Some(dev)
+        self.server = Some(ConnectString::parse(&servers).ok()?);
+        self.admin = admins.split(',').map(admin_server).collect::<Result<_, _>>().ok()?;
+        Some(local)
     }
 
     fn route(&self) -> Result<Route, TargetError> {

@@ -2,16 +2,23 @@
 
 use super::{CLIENT_PORT, Endpoint, MemberAddress, Route, Stream, Target, TargetError};
 use crate::process::Exit;
+use std::env;
 use std::io::ErrorKind;
 use zk_client::{Connector, Handshake, Session, SessionOptions};
 
 impl Target {
-    /// The target adds its login, root and timeouts to `options`.
+    /// The target adds its login, person, root and timeouts to `options`.
     pub(crate) async fn open_session(
         &self,
         mut options: SessionOptions,
     ) -> Result<Session, TargetError> {
         options.login.clone_from(&self.login);
+        let expects_superuser = matches!(&self.login, Some(Login::Digest(proof)) if proof.split(':').next() == Some(SUPERUSER));
+        options.person = match self.kubernetes() {
+            Some(cluster) if self.login.is_some() => cluster.read_user().await,
+            None if expects_superuser => unix_user(),
+            _ => None,
+        };
         options.session_timeout = options.session_timeout.max(self.timeout * 3);
         options.request_timeout = self.timeout;
         if let Route::Direct { servers, .. } = &self.route {
@@ -41,6 +48,11 @@ impl Target {
         };
         Ok(self.members().await?.into_iter().map(client_port).collect())
     }
+}
+
+/// `None` for root, which names no person.
+fn unix_user() -> Option<String> {
+    env::var("SUDO_USER").or_else(|_| env::var("USER")).ok().filter(|name| name != "root")
 }
 
 /// Sends each connection attempt to the next server.

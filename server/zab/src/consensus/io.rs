@@ -162,6 +162,8 @@ pub enum Output {
         end: Zxid,
         /// The log is known to be complete after this position.
         log_from: Zxid,
+        /// Whether the learner runs this server, and not Apache's.
+        is_ours: bool,
     },
     /// Send the committed and durable transactions after `after` from the log on disk: PROPOSAL and
     /// COMMIT, or INFORM to an observer. Report progress as [`Input::LearnerActive`] and the last

@@ -132,7 +132,7 @@ impl LearnerSync<'_> {
             Plan::Search(end) => {
                 self.learner.stage = Stage::Searching { end };
                 let log_from = self.core.history.log_from();
-                out.push(Output::SearchLog { conn, end, log_from });
+                out.push(Output::SearchLog { conn, end, log_from, is_ours: self.learner.is_ours });
                 Ok(())
             }
             Plan::Snap => {

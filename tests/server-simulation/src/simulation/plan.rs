@@ -16,7 +16,7 @@ const SETTINGS: &[(&str, u8, &[&str])] = &[
     ("snapCount", 70, &["20", "100", "500"]),
     ("txnLogSizeLimitInKb", 30, &["8", "64"]),
     ("commitLogCount", 60, &["1", "10", "50"]),
-    ("snapshotSizeFactor", 50, &["-1", "0", "5"]),
+    ("snapshotSizeFactor", 85, &["-1", "0", "0.1", "0.33", "5"]),
     ("forceSnapshotSync", 10, &["true"]),
     ("leader.maxConcurrentSnapSyncs", 20, &["1"]),
     ("leader.maxConcurrentDiffSyncs", 20, &["1"]),

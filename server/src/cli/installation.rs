@@ -1,0 +1,39 @@
+//! Finds the member of the Debian package or of this container, for the tools.
+
+use super::container::{config_file, jvm_properties};
+use super::own_address;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::{env, fs, io};
+use zk_config::{IdNeed, read_config};
+use zk_tools::target::{FindMember, LocalMember};
+
+const PACKAGE_CONFIG: &str = "/etc/zookeeper-server/zoo.cfg";
+
+pub(super) struct Installation;
+
+impl FindMember for Installation {
+    fn find() -> Option<LocalMember> {
+        let (file, define) = match Path::new(PACKAGE_CONFIG) {
+            file if file.exists() && env::var_os("ZOO_CONF_DIR").is_none() => {
+                (file.to_owned(), Vec::new())
+            }
+            _ => (config_file().ok()?, jvm_properties()),
+        };
+        let author = file.symlink_metadata().ok()?.uid();
+        let config = read_config(&file, &define, IdNeed::Required).ok()?;
+        let password = fs::File::open(config.auth.super_password_file?).ok()?;
+        // Another user's zoo.cfg must not make root send a file that this user can't read.
+        let is_trusted = author == 0 || author == password.metadata().ok()?.uid();
+        if !is_trusted || !config.auth.digest_enabled || config.admin.uses_tls() {
+            return None;
+        }
+        let client = config.client.address?;
+        Some(LocalMember {
+            client: own_address(&client.host, client.port),
+            admin: own_address(&config.admin.address, config.admin.port),
+            user_id: config.data_dir.metadata().ok()?.uid(),
+            password: io::read_to_string(password).ok()?.trim().to_owned(),
+        })
+    }
+}
