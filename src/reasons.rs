@@ -226,6 +226,8 @@ named_enum! {
         MemberFailed,
         /// A member is near its memory limit.
         MemoryLow,
+        /// The data needs a setting that the members lack.
+        SettingMissing,
         /// A disk will be full within a day.
         DiskFillingUp,
         /// A volume has not grown as its claim requests.

@@ -5,6 +5,7 @@
 
 pub mod admin;
 pub mod cli;
+mod data_needs;
 pub mod engine;
 pub mod peers;
 pub mod status;

@@ -290,7 +290,7 @@ fn txnlog_verify_accepts_a_gap_that_a_leaders_snapshot_has_left() {
     }
     let [data_dir, log_dir] = [&data, &logs].map(|dir| dir.path().to_str().unwrap());
     let output = server(&["txnlog", "verify", log_dir]);
-    assert!(output.status.success() && stdout(&output).contains("note: "), "{output:?}");
+    assert!(output.status.code() == Some(3) && stdout(&output).contains("note: "), "{output:?}");
     let is_whole =
         || server(&["txnlog", "verify", log_dir, "--data-dir", data_dir]).status.success();
     fs::write(data.path().join("snapshot.9"), "").unwrap();

@@ -87,3 +87,13 @@ async fn a_lost_quorum_is_reported_with_kubernetes_reason_for_each_missing_voter
         assert!(!message.contains("connection refused"), "{message}");
     }
 }
+
+#[tokio::test]
+async fn a_setting_that_the_data_needs_is_a_warning() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.state().missing_settings.push("enforceQuota=true".into());
+    cluster.touch();
+    cluster.run(1).await;
+    cluster.assert_ready();
+    assert!(cluster.warning("SettingMissing").unwrap().contains("needs enforceQuota=true"));
+}

@@ -55,4 +55,7 @@ pub struct SettingsReport {
     pub live: BTreeMap<String, String>,
     /// Why it does not apply the current zoo.cfg. The last valid settings stay in effect.
     pub problem: Option<String>,
+    /// The settings that its data needs and that it lacks, each with the consequence.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
 }

@@ -68,6 +68,16 @@ impl Object {
         (object.name() == name).then_some(object)
     }
 
+    pub(crate) fn is_snapshot(&self) -> bool {
+        self.kind != Kind::Segment
+    }
+
+    /// Whether it expires when `base` becomes the oldest snapshot. A segment that ends at the base
+    /// stays: members compare their logs with it.
+    pub(crate) fn precedes(&self, base: &Object) -> bool {
+        self.last < base.last || (self.is_snapshot() && (self.last, self.time) < (base.last, base.time))
+    }
+
     pub(crate) fn end(&self) -> Position {
         Position { zxid: self.last, time: self.time }
     }
@@ -80,7 +90,7 @@ pub struct Catalog {
     pub snapshots: BTreeSet<Object>,
     /// Oldest first.
     pub(crate) segments: BTreeSet<Object>,
-    /// Objects that failed a verification. They count as missing.
+    /// Objects that failed a verification, and lost snapshots. No restore uses them.
     pub damaged: BTreeSet<Object>,
     /// At this time, the ensemble had no later transaction than this one.
     pub(crate) heartbeat: Option<Position>,
@@ -172,13 +182,15 @@ impl Catalog {
         ranges
     }
 
-    /// What can't be restored between the ranges, and after the last one.
+    /// What can't be restored before, between and after the ranges.
     #[must_use]
-    pub(crate) fn gaps(&self) -> Vec<Range> {
+    pub fn gaps(&self) -> Vec<Range> {
         let ranges = self.ranges();
         let ends = ranges.iter().skip(1).map(|next| next.from).chain(self.end());
         let gaps = ranges.iter().zip(ends).map(|(range, to)| Range { from: range.to, to });
-        gaps.filter(|gap| gap.from.zxid < gap.to.zxid).collect()
+        let start = self.damaged.iter().find(|it| it.is_snapshot()).zip(ranges.first());
+        let start = start.map(|(lost, first)| Range { from: lost.end(), to: first.from });
+        start.into_iter().chain(gaps).filter(|gap| gap.from.zxid < gap.to.zxid).collect()
     }
 
     /// What can't be restored after the last range.
@@ -211,9 +223,8 @@ impl Catalog {
         let Some(base) = self.snapshots.iter().take(spare).take_while(is_old).last() else {
             return Vec::new();
         };
-        // A segment that ends at the base stays: members compare their logs with it.
         let others = self.segments.iter().chain(&self.damaged);
-        let others = others.filter(|object| object.last < base.last);
+        let others = others.filter(|object| object.precedes(base));
         self.snapshots.range(..base).chain(others).copied().collect()
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn read_key(path: &Path) -> Result<Vec<u8>> {
         Err(error) => error.to_string(),
     };
     let path = path.display();
-    Err(ArchiveError::InvalidSettings(format!("can't use the encryption key {path}: {problem}")))
+    Err(ArchiveError::InvalidSecret(format!("can't use the encryption key {path}: {problem}")))
 }
 
 pub(crate) fn random<const N: usize>() -> Result<[u8; N]> {

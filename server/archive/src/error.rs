@@ -18,8 +18,16 @@ pub enum ArchiveError {
         url: String,
         /// The cause.
         problem: String,
+        /// The kind of the cause.
+        fault: StorageFault,
     },
-    /// The URL, or a file with credentials or the key, can't be used.
+    /// The URL has no archive.
+    #[error("there is no archive at {0}, or its import is unfinished; check the URL")]
+    NotFound(String),
+    /// A file with credentials or the key can't be used.
+    #[error("{0}")]
+    InvalidSecret(String),
+    /// The URL or another setting can't be used.
     #[error("{0}")]
     InvalidSettings(String),
     /// The archive has another key, or none.
@@ -57,9 +65,28 @@ pub enum ArchiveError {
         /// The evidence.
         problem: String,
     },
+    /// An object that the archive should have can't be used.
+    #[error("the archive's {name} {problem}")]
+    Lost {
+        /// Its name below the archive's URL.
+        name: String,
+        /// What happened, and the consequence.
+        problem: &'static str,
+    },
     /// The member or directory that is archived failed.
     #[error("{0}")]
     Local(String),
+}
+
+/// Why a request to the storage failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StorageFault {
+    /// The credentials are missing or wrong, or lack a permission.
+    Denied,
+    /// The bucket or the object does not exist.
+    NotFound,
+    /// Any other cause.
+    Unavailable,
 }
 
 /// Why a member does not start a backup.
@@ -82,14 +109,22 @@ impl ArchiveError {
         ArchiveError::Damaged { name: name.to_owned(), problem: problem.to_string() }
     }
 
+    /// Adds an object's name to the URL of a failed request.
+    pub(crate) fn naming(mut self, name: &str) -> Self {
+        if let ArchiveError::Storage { url, .. } = &mut self {
+            *url = format!("{url}/{name}");
+        }
+        self
+    }
+
     /// The `reason` in `/member`.
     pub(crate) fn reason(&self) -> &'static str {
         match self {
             ArchiveError::Storage { .. } => "StorageFailed",
-            ArchiveError::InvalidSettings(_) => "InvalidSettings",
+            ArchiveError::InvalidSettings(_) | ArchiveError::InvalidSecret(_) | ArchiveError::NotFound(_) => "InvalidSettings",
             ArchiveError::WrongKey { .. } => "WrongKey",
             ArchiveError::Foreign { .. } => "ForeignArchive",
-            ArchiveError::Changed { .. } | ArchiveError::Damaged { .. } => "Damaged",
+            ArchiveError::Changed { .. } | ArchiveError::Damaged { .. } | ArchiveError::Lost { .. } => "Damaged",
             ArchiveError::Local(_) => "MemberFailed",
         }
     }

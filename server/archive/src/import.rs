@@ -18,15 +18,15 @@ pub fn import(
 ) -> Result<Archive> {
     let connection = Connection::new(location, None)?;
     let check_unused = || match connection.open()? {
-        None => Ok(()),
-        Some(_) => Err(ArchiveError::Foreign {
+        None if connection.find_histories()?.is_empty() => Ok(()),
+ _ => Err(ArchiveError::Foreign {
             url: location.url.clone(),
             problem: "it has an archive already",
         }),
     };
     check_unused()?;
     let objects = connection.create()?;
-    let (mut end, mut bytes) = (None, 0);
+    let (mut end, mut bytes, mut snapshots) = (None::<Position>, 0, Vec::new());
     for snapshot in source.snapshots()? {
         let open = || Ok(source.open_snapshot(&snapshot)?);
         // Apache's server leaves a partial snapshot when it is killed.
@@ -35,30 +35,29 @@ pub fn import(
             continue;
         }
         let at = snapshot.position();
-        bytes += objects.put_snapshot(at, open)?.bytes;
+        let uploaded = objects.put_snapshot(at, open)?;
+snapshots.push(uploaded);
+bytes += uploaded.bytes;
         progress(bytes);
-        if end >= Some(at.zxid) {
+        if end.is_some_and(|end| end.zxid >= at.zxid) {
             continue;
         }
-        let last = end.insert(at.zxid);
+        let last = end.insert(at);
         let log = match source.transactions(at.zxid) {
             Err(error) if error.is_loss() => continue,
             log => log?.take_while(|next| !next.as_ref().is_err_and(HistoryError::is_loss)),
         };
         let mut log = log.map(|next| Ok(next?)).fuse();
-        while let Some(segment) = objects.put_segment(*last, &mut log)? {
-            *last = segment.last;
+        while let Some(segment) = objects.put_segment(last.zxid, &mut log)? {
+            *last = segment.end();
             bytes += segment.bytes;
             progress(bytes);
         }
     }
-    let zxid = end.ok_or_else(|| ArchiveError::local("there is no intact snapshot to archive"))?;
+    let Position { zxid, time } = end.ok_or_else(|| ArchiveError::local("there is no intact snapshot to archive"))?;
     // A loss at the end must not look like the end of the history.
     source.transactions(zxid)?.next().transpose()?;
-    if let Some(time) = source.complete_until() {
-        objects.put_heartbeat(Position { zxid, time })?;
-    }
     check_unused()?;
-    objects.put_manifest()?;
+    objects.publish(&snapshots, Position { zxid, time: source.complete_until().unwrap_or(time) })?;
     Archive::list(objects)
 }

@@ -4,9 +4,9 @@
 //!
 //! | module | content |
 //! | --- | --- |
-//! | `catalog` | the names of objects, and what a listing proves |
+//! | `catalog`, `inventory` | the names of objects, what a listing proves, and what it must contain |
 //! | `store`, `encryption`, `objects` | the storage at a [`Location`]; uploads and downloads with checksums |
-//! | `read`, `import` | [`Archive`] reads and verifies; [`import()`] archives a data directory once |
+//! | `read`, `discovery`, `verify`, `import` | [`Archive`] reads and verifies; [`import()`] archives a data directory once |
 //! | `status`, `archiver` | the state of a member's [`Archiver`] |
 //! | `local_log`, `shipping` | proves that the archive has the member's history, and ships the log. A new history begins with a snapshot, which is deleted if another archiver was first |
 //! | `upkeep` | uploads snapshots, verifies, and deletes expired objects |
@@ -24,8 +24,8 @@
 //! let location = Location { url: format!("file://{bucket}"), ..Location::default() };
 //! zk_archive::import(&DataDir::new(data.into(), data.into(), None), &location, &mut |_| {})?;
 //!
-//! let archive = Archive::open(&location)?;
-//! archive.verify(Scope::All, &mut |_, _| {})?;
+//! let mut archive = Archive::open(&location)?;
+//! assert_eq!(archive.verify(Scope::All, &mut |_, _| {}), []);
 //! assert_eq!(archive.catalog().ranges().len(), 1);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
@@ -33,6 +33,9 @@
 mod archiver;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod catalog;
+mod discovery;
+mod inventory;
+mod verify;
 mod encryption;
 mod error;
 mod import;
@@ -47,9 +50,10 @@ mod upkeep;
 
 pub use archiver::{ArchivedMember, Archiver, Committed};
 pub use catalog::{Catalog, Object};
-pub use error::{ArchiveError, BackupRefused};
+pub use error::{ArchiveError, BackupRefused, StorageFault};
 pub use import::import;
-pub use read::{Archive, Scope, Secret};
+pub use read::{Archive, Secret};
+pub use verify::Scope;
 pub use store::Location;
 
 use error::Result;

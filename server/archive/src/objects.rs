@@ -3,19 +3,20 @@
 use crate::catalog::{Catalog, DAMAGED_SUFFIX, Kind, Object};
 use crate::encryption::{CHUNK_BYTES, Cipher, SALT_BYTES, TAG_BYTES, random, read_key};
 use crate::store::{Body, Credentials, Location, Store};
-use crate::{ArchiveError, Result};
+use crate::{ArchiveError, Result, StorageFault};
+use crate::inventory::{INVENTORY, Inventory, Journal};
 use bytes::{Buf, BytesMut};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use zk_protocol::ids::{WallMs, Zxid};
 use zk_protocol::moment::Position;
 use zk_storage::log::format::{file_header, write_record};
 use zk_storage::timeline::{HistoryError, Transaction};
 
-const MANIFEST: &str = "manifest.json";
-const HEARTBEAT: &str = "heartbeat.json";
+pub(crate) const MANIFEST: &str = "manifest.json";
+pub(crate) const HEARTBEAT: &str = "heartbeat.json";
 const FORMAT: u32 = 1;
 /// A segment ends with the transaction that makes it larger.
 const SEGMENT_BYTES: usize = 4 << 20;
@@ -64,24 +65,24 @@ impl Connection {
         let Some(download) = Download::start(&self.store, MANIFEST.into(), None)? else {
             return Ok(None);
         };
-        let manifest = serde_json::from_slice::<Manifest>(&download.into_vec()?).ok();
-        let manifest = manifest.filter(|manifest| {
+        let json: serde_json::Value = serde_json::from_slice(&download.into_vec()?).unwrap_or_default();
+        if let Some(format) = json["format"].as_u64().filter(|it| *it > u64::from(FORMAT)) {
+            let problem = format!("has the format {format}; use a later release");
+            return Err(ArchiveError::Changed { url: self.store.url.clone(), problem });
+        }
+        let manifest = Manifest::deserialize(json).ok().filter(|manifest| {
             manifest.format == FORMAT && u64::from_str_radix(&manifest.history, 16).is_ok()
         });
-        let unknown = || ArchiveError::damaged(MANIFEST, "this release does not know its format");
-        let Manifest { history, key_check, .. } = manifest.ok_or_else(unknown)?;
+        let invalid = || ArchiveError::damaged(MANIFEST, "delete it, and the archiver writes it again");
+        let Manifest { history, key_check, .. } = manifest.ok_or_else(invalid)?;
         let objects = self.objects(history);
-        let problem = match (key_check, objects.key_check()) {
-            (stored, given) if stored == given => return Ok(Some(objects)),
-            (None, _) => "is not encrypted; remove the key, or use another URL",
-            (_, None) => "is encrypted; add its encryption key",
-            _ => "is encrypted with another key; use that key, or another URL",
-        };
-        let url = self.store.url.clone();
-        Err(ArchiveError::WrongKey { url, problem })
+        if key_check != objects.key_check() {
+            return Err(objects.key_error(key_check.is_some()));
+        }
+        Ok(Some(objects))
     }
 
-    /// A new history, which readers see after [`Objects::put_manifest`]. Two ensembles that start
+    /// A new history, which readers see after [`Objects::publish`]. Two ensembles that start
     /// at the same time write to different directories, and the later manifest wins.
     pub(crate) fn create(&self) -> Result<Objects> {
         Ok(self.objects(format!("{:016x}", u64::from_be_bytes(random()?))))
@@ -97,7 +98,7 @@ impl Connection {
 pub(crate) struct Objects {
     pub(crate) store: Store,
     pub(crate) history: String,
-    key: Option<Vec<u8>>,
+    pub(crate) key: Option<Vec<u8>>,
 }
 
 impl Objects {
@@ -113,6 +114,37 @@ impl Objects {
     fn key_check(&self) -> Option<String> {
         let sum = checksum(self.hasher().chain_update(&self.history));
         self.key.is_some().then(|| format!("{sum:016x}"))
+    }
+
+    pub(crate) fn key_error(&self, is_encrypted: bool) -> ArchiveError {
+        let problem = match (is_encrypted, &self.key) {
+            (false, _) => "is not encrypted; remove the key, or use another URL",
+            (true, None) => "is encrypted; add its encryption key",
+            (true, Some(_)) => "is encrypted with another key; use that key, or another URL",
+        };
+        ArchiveError::WrongKey { url: self.store.url.clone(), problem }
+    }
+
+    /// Makes a new history the archive of its URL.
+    pub(crate) fn publish(&self, snapshots: &[Object], end: Position) -> Result<()> {
+        self.put_inventory(&Inventory::of(snapshots))?;
+        self.put_heartbeat(end)?;
+        self.put_manifest()
+    }
+
+    pub(crate) fn put_inventory(&self, inventory: &Inventory) -> Result<()> {
+        let text = serde_json::to_vec(inventory).map_err(ArchiveError::local)?;
+        self.put(INVENTORY, &text[..]).map(drop)
+    }
+
+    pub(crate) fn get_inventory(&self) -> Result<Option<Inventory>> {
+        Ok(serde_json::from_slice(&self.get_optional(INVENTORY)?.unwrap_or_default()).ok())
+    }
+
+    pub(crate) fn get_heartbeat(&self) -> Result<Option<Position>> {
+        let text = self.get_optional(HEARTBEAT)?.unwrap_or_default();
+        let heartbeat = serde_json::from_slice::<Heartbeat>(&text).ok();
+        Ok(heartbeat.map(|at| Position { zxid: Zxid(at.zxid), time: WallMs(at.time_ms) }))
     }
 
     pub(crate) fn put_manifest(&self) -> Result<()> {
@@ -214,10 +246,15 @@ impl Objects {
         self.store.delete(names.into_iter().map(|name| self.path(&name)))
     }
 
+    /// `None` if it is missing.
+    pub(crate) fn get_small(&self, name: &str) -> Result<Option<Vec<u8>>> {
+        let download = Download::start(&self.store, self.path(name), self.key.as_deref())?;
+        download.map(Download::into_vec).transpose()
+    }
+
     /// A small object; `None` if it is missing or damaged.
     pub(crate) fn get_optional(&self, name: &str) -> Result<Option<Vec<u8>>> {
-        let download = Download::start(&self.store, self.path(name), self.key.as_deref())?;
-        match download.map(Download::into_vec).transpose() {
+        match self.get_small(name) {
             Err(error @ ArchiveError::Damaged { .. }) => {
                 tracing::warn!(%error, "ignoring an object that a restore does not need");
                 Ok(None)
@@ -228,7 +265,7 @@ impl Objects {
 
     pub(crate) fn get(&self, object: &Object) -> Result<Download> {
         let name = self.path(&object.name());
-        let missing = self.store.error("read", format!("{name} was deleted meanwhile"));
+        let missing = self.store.error("read", format!("{name} was deleted meanwhile"), StorageFault::NotFound);
         let mut download =
             Download::start(&self.store.patient(), name, self.key.as_deref())?.ok_or(missing)?;
         download.expected = Some((self.hasher(), object.checksum));
@@ -269,10 +306,7 @@ impl Objects {
 
     fn list_from(&self, first: Option<Zxid>, mut catalog: Catalog) -> Result<Catalog> {
         // In the opposite order of uploads, so that a concurrent upload does not look like a gap.
-        let heartbeat = self.get_optional(HEARTBEAT)?.unwrap_or_default();
-        let heartbeat = serde_json::from_slice::<Heartbeat>(&heartbeat).ok();
-        catalog.heartbeat =
-            heartbeat.map(|at| Position { zxid: Zxid(at.zxid), time: WallMs(at.time_ms) });
+catalog.heartbeat = self.get_heartbeat()?;
         let offset = first.map(|zxid| format!("{:016x}", zxid.0));
         let mut markers = BTreeSet::new();
         for dir in ["snapshots", "logs"] {
@@ -292,12 +326,12 @@ impl Objects {
         Ok(catalog)
     }
 
-    /// The names of the session journals, with the times of their uploads.
-    pub(crate) fn list_journals(&self) -> Result<BTreeSet<(String, WallMs)>> {
-        let mut journals = BTreeSet::new();
+    /// The session journals, by their names.
+    pub(crate) fn list_journals(&self) -> Result<BTreeMap<String, Journal>> {
+        let mut journals = BTreeMap::new();
         self.store.list(&self.path("sessions"), None, |file, meta| {
             let uploaded = WallMs(meta.last_modified.timestamp_millis());
-            journals.insert((format!("sessions/{file}"), uploaded));
+            journals.insert(format!("sessions/{file}"), Journal { bytes: meta.size, uploaded });
         })?;
         Ok(journals)
     }

@@ -1,10 +1,11 @@
-//! Reads and verifies an archive.
+//! Reads an archive.
 
 use crate::catalog::{Catalog, Object, total_bytes};
+use crate::inventory::Inventory;
 use crate::objects::{Connection, Objects};
 use crate::{ArchiveError, Location, Result};
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::io::Read;
 use std::iter;
@@ -29,118 +30,60 @@ pub type Secret = Option<(Bytes, WallMs)>;
 pub struct Archive {
     pub(crate) objects: Objects,
     pub(crate) catalog: Catalog,
-}
-
-/// What a verification reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// The newest snapshot and the log after it.
-    Newest,
-    /// The newest snapshot and all segments after this transaction.
-    After(Zxid),
-    /// All snapshots and segments that are not marked as damaged.
-    All,
+    pub(crate) has_manifest: bool,
+    /// As it was before the listing.
+    pub(crate) inventory: Option<Inventory>,
+    /// The snapshots of the inventory that do not exist. The catalog has them as damaged.
+    pub(crate) missing: BTreeSet<Object>,
 }
 
 impl Archive {
-    /// Checks the manifest and the key, and lists the objects.
+    /// Checks the key, and lists the objects. Needs no intact manifest.
     ///
     /// # Errors
     /// [`ArchiveError`], also if there is no archive.
     pub fn open(location: &Location) -> Result<Self> {
-        let objects = Connection::new(location, None)?.open()?;
-        Self::list(objects.ok_or_else(|| {
-            let url = &location.url;
-            ArchiveError::InvalidSettings(format!(
-                "there is no archive at {url}: manifest.json is missing; check the URL"
-            ))
-        })?)
+        let connection = Connection::new(location, None)?;
+        let not_found = || ArchiveError::NotFound(location.url.clone());
+        let named = connection.open().and_then(|it| Self::list(it.ok_or_else(not_found)?));
+        // A damaged manifest can be valid JSON that names another history or key.
+        let discovered = match &named {
+            Ok(archive) if archive.catalog.end().is_none() => connection.discover()?,
+            Err(ArchiveError::NotFound(_) | ArchiveError::Damaged { .. }) => connection.discover()?,
+            Err(ArchiveError::WrongKey { .. }) => connection.discover().unwrap_or_default(),
+            _ => None,
+        };
+        discovered.map_or(named, |it| Ok(Archive { has_manifest: false, ..Self::list(it)? }))
     }
 
     /// Whether there is an archive with transactions.
     pub fn is_used(location: &Location) -> Result<bool> {
-        let Some(objects) = Connection::new(location, None)?.open()? else {
-            return Ok(false);
-        };
-        Ok(objects.list_since(now())?.highest_zxid() > Zxid::ZERO)
+        let connection = Connection::new(location, None)?;
+        match connection.open()? {
+            Some(objects) => Ok(objects.list_since(now())?.highest_zxid() > Zxid::ZERO),
+            None => Ok(!connection.find_histories()?.is_empty()),
+        }
     }
 
     pub(crate) fn list(objects: Objects) -> Result<Self> {
-        let catalog = objects.list_all()?;
-        Ok(Archive { objects, catalog })
+        let inventory = objects.get_inventory()?;
+        let mut catalog = objects.list_all()?;
+        let mut missing = BTreeSet::from_iter(inventory.iter().flat_map(Inventory::snapshots));
+        for listed in catalog.snapshots.iter().chain(&catalog.damaged) {
+            missing.remove(&Object { bytes: 0, ..*listed });
+        }
+        // An archiver may have deleted expired ones during the listing.
+        if !missing.is_empty() && let Some(current) = objects.get_inventory()? {
+            missing.retain(|it| !current.has_expired(it));
+        }
+        catalog.damaged.extend(&missing);
+        Ok(Archive { objects, catalog, has_manifest: true, inventory, missing })
     }
 
     /// Its objects.
     #[must_use]
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
-    }
-
-    /// Reports the losses that [`Archive::verify`] skips.
-    ///
-    /// # Errors
-    /// [`ArchiveError::Damaged`] if `latest` can't be restored; for [`Scope::All`], also if an object
-    /// is marked as damaged.
-    pub fn check_listing(&self, scope: Scope) -> Result<()> {
-        let damaged = |name: &str, problem: &str| {
-            Err(ArchiveError::damaged(&self.objects.path(name), problem))
-        };
-        if let Some(gap) = self.lost_end() {
-            let last = gap.from.zxid;
-            return damaged(
-                "logs",
-                &format!(
-                    "transactions are missing after {last}, so restore that zxid instead of `latest`"
-                ),
-            );
-        }
-        match self.catalog.damaged.last() {
-            Some(marked) if scope == Scope::All => damaged(
-                &marked.name(),
-                "an earlier verification marked it; `archive list` shows what can be restored",
-            ),
-            _ => Ok(()),
-        }
-    }
-
-    /// Downloads and decodes objects without building a tree. `progress` gets the bytes that are
-    /// done, and their total.
-    ///
-    /// # Errors
-    /// [`ArchiveError::Damaged`] for the first damaged object. A gap is no error.
-    pub fn verify(&self, scope: Scope, progress: &mut dyn FnMut(u64, u64)) -> Result<()> {
-        let Archive { objects, catalog } = self;
-        let Some(newest) = catalog.snapshots.last() else {
-            return Err(ArchiveError::damaged(
-                &objects.path("snapshots"),
-                "it has no intact snapshot",
-            ));
-        };
-        let (snapshots, segments): (Vec<_>, Vec<_>) = match scope {
-            Scope::Newest => (vec![newest], catalog.chain(newest.last).collect()),
-            Scope::After(zxid) => {
-                (vec![newest], catalog.segments.iter().filter(|it| it.last > zxid).collect())
-            }
-            Scope::All => (catalog.snapshots.iter().collect(), catalog.segments.iter().collect()),
-        };
-        let total = total_bytes(snapshots.iter().chain(&segments).copied());
-        let mut done = 0_u64;
-        let mut advance = |object: &Object| {
-            done = done.saturating_add(object.bytes);
-            progress(done, total);
-        };
-        for snapshot in snapshots {
-            objects.check_snapshot(snapshot)?;
-            advance(snapshot);
-        }
-        for (segment, transactions) in objects.prefetch(segments.into_iter()) {
-            for transaction in transactions? {
-                let damaged = |error| ArchiveError::damaged(&objects.path(&segment.name()), error);
-                transaction.decode().map_err(damaged)?;
-            }
-            advance(segment);
-        }
-        Ok(())
     }
 
     /// The session journals that can name the authors of the transactions between two times. Each
@@ -156,12 +99,12 @@ impl Archive {
         const CLOCK_MARGIN_MS: i64 = 3_600_000;
         let entry_age_max_ms = JOURNAL_RENEWAL_INTERVAL.as_millis() as i64 + CLOCK_MARGIN_MS;
         let mut journals = self.objects.list_journals()?;
-        journals.retain(|(name, uploaded)| {
+        journals.retain(|name, journal| {
             let start = name.split(['/', '-']).nth(1).and_then(|it| it.parse().ok());
             start <= Some(until.0.saturating_add(CLOCK_MARGIN_MS))
-                && uploaded.0 >= since.0.saturating_sub(entry_age_max_ms)
+                && journal.uploaded.0 >= since.0.saturating_sub(entry_age_max_ms)
         });
-        let names = journals.into_iter().map(|(name, _)| name);
+        let names = journals.into_keys();
         Ok(names.map(|name| Ok(self.objects.get_optional(&name)?.unwrap_or_default())))
     }
 }
@@ -205,7 +148,7 @@ impl Objects {
     }
 
     /// Reads segments concurrently, and returns them in order.
-    fn prefetch<'a>(
+    pub(crate) fn prefetch<'a>(
         &self,
         mut segments: impl Iterator<Item = &'a Object>,
     ) -> impl Iterator<Item = (&'a Object, Result<Vec<Transaction>>)> {

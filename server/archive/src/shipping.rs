@@ -194,6 +194,10 @@ impl Shipper<'_> {
             found => found,
         };
         let Some(objects) = found else {
+            // A new manifest would hide that history.
+            if !connection.find_histories()?.is_empty() {
+                return Err(self.foreign("it has a history without a manifest"));
+            }
             return self.create_history(connection);
         };
         let head = self.find_head(&objects)?;
@@ -284,7 +288,7 @@ impl Shipper<'_> {
             return Err(self.foreign("another archiver has started to use it"));
         }
         self.store_proof(&objects)?;
-        objects.put_manifest()?;
+        objects.publish(&[snapshot], snapshot.end())?;
         *self.archiver.catalog.lock() = (objects.history.clone(), Catalog::default());
         self.archiver.update_catalog(&objects, |catalog| catalog.insert(snapshot));
         Ok(Some((objects, snapshot.last)))

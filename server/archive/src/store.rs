@@ -1,6 +1,6 @@
 //! Blocking access to S3, Google Cloud Storage, Azure Blob Storage or a directory.
 
-use crate::{ArchiveError, Result};
+use crate::{ArchiveError, Result, StorageFault};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryStreamExt};
@@ -88,7 +88,7 @@ impl Location {
         };
         read().map_err(|error: io::Error| {
             let dir = dir.display();
-            ArchiveError::InvalidSettings(format!("can't read credentials from {dir}: {error}"))
+            ArchiveError::InvalidSecret(format!("can't read credentials from {dir}: {error}"))
         })
     }
 }
@@ -149,9 +149,9 @@ impl Store {
         name.split('/').fold(self.root.clone(), Path::join)
     }
 
-    pub(crate) fn error(&self, doing: &'static str, problem: String) -> ArchiveError {
+    pub(crate) fn error(&self, doing: &'static str, problem: String, fault: StorageFault) -> ArchiveError {
         let url = self.url.clone();
-        ArchiveError::Storage { doing, url, problem }
+        ArchiveError::Storage { doing, url, problem, fault }
     }
 
     fn wait<T>(
@@ -161,8 +161,11 @@ impl Store {
     ) -> Result<T> {
         // `object_store` panics if a setting does not fit into a URI or a header.
         let result = self.runtime.block_on(AssertUnwindSafe(request).catch_unwind());
-        let result = result.map_err(|_| self.error(doing, "a setting is invalid".into()))?;
-        result.map_err(|error| self.error(doing, summarize(&error)))
+        let result = result.map_err(|_| self.error(doing, "a setting is invalid".into(), StorageFault::Unavailable))?;
+        result.map_err(|error| {
+            let (problem, fault) = classify(&error);
+            self.error(doing, problem, fault)
+        })
     }
 
     /// `None` if there is no such object.
@@ -234,6 +237,12 @@ impl Store {
             }
             Ok(())
         })
+    }
+
+    /// The names of the directories directly below the URL.
+    pub(crate) fn list_directories(&self) -> Result<Vec<String>> {
+        let listed = self.wait("list", self.client.list_with_delimiter(Some(&self.root)))?;
+        Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
     }
 
     /// Another archiver may have deleted some of the objects already.
@@ -329,6 +338,25 @@ fn client_options(credentials: &Credentials) -> object_store::Result<ClientOptio
     Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
 }
 
+/// By the text, because `object_store` has no public type for the status of a listing or a login.
+fn classify(error: &dyn Error) -> (String, StorageFault) {
+    const DENIALS: [&str; 5] =
+        ["code: 401", "code: 403", "ExpiredToken", "InvalidToken", "Permission denied"];
+    /// Without credentials, the clients of all three providers end up asking this address.
+    const METADATA_SERVICE: &str = "//169.254.169.254/";
+    let problem = summarize(error);
+    if error.to_string().contains(METADATA_SERVICE) {
+        let problem = format!("no credentials are set, and the cloud's metadata service gave none: {problem}");
+        (problem, StorageFault::Denied)
+    } else if DENIALS.iter().any(|text| problem.contains(text)) {
+        (problem, StorageFault::Denied)
+    } else if problem.contains("code: 404") {
+        (problem, StorageFault::NotFound)
+    } else {
+        (problem, StorageFault::Unavailable)
+    }
+}
+
 /// The root cause, with only the error code of a response's body: S3 repeats tokens in the rest.
 fn summarize(mut error: &dyn Error) -> String {
     while let Some(source) = error.source() {
@@ -349,6 +377,12 @@ mod tests {
     fn an_error_names_the_servers_code_and_nothing_else_of_its_response() {
         let text = "403: <Error><Code>ExpiredToken</Code><Token-0>secret</Token-0></Error>";
         assert_eq!(summarize(&io::Error::other(text)), "403: ExpiredToken");
+    }
+
+    #[test]
+    fn missing_credentials_are_no_outage() {
+        let text = "Error performing PUT http://169.254.169.254/latest/api/token in 1s";
+        assert_eq!(classify(&io::Error::other(text)).1, StorageFault::Denied);
     }
 
     #[test]

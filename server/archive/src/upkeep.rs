@@ -2,15 +2,16 @@
 
 use crate::archiver::{Archiver, LocalSnapshot};
 use crate::catalog::{Catalog, DAMAGED_SUFFIX, DAY_MS, Object};
+use crate::inventory::Inventory;
 use crate::objects::Objects;
 use crate::status::Task;
 use crate::{Archive, ArchiveError, Result, Scope};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 use tracing::{info, warn};
 use zk_os::now;
 use zk_protocol::ids::WallMs;
-use zk_protocol::moment::format_time;
 
 /// Each new snapshot is verified at once.
 const VERIFICATION_INTERVAL: Duration = Duration::from_secs(6 * 3600);
@@ -68,7 +69,7 @@ pub(crate) fn run_verification(archiver: &Archiver) {
         let result = verify(archiver, shipped.objects, verified).map(|found| {
             let Verified { archive, expired, deletion } = found;
             let expiry =
-                expired.and_then(|expired| expire(archiver, &archive, &expired)).inspect_err(
+                expire(archiver, &archive, expired.as_deref().unwrap_or_default()).and(expired).inspect_err(
                     |error| warn!(%error, "expired objects stay until the next verification"),
                 );
             archiver.status.lock().expiry_error = expiry.err();
@@ -97,10 +98,10 @@ struct Verified {
 /// the snapshot of the previous verification.
 fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Result<Verified> {
     let before = archiver.catalog.lock().1.clone();
-    let archive = Archive::list(objects)?;
-    let Archive { objects, catalog: listed } = &archive;
+    let mut archive = Archive::list(objects)?;
+    let Archive { objects, catalog: listed, .. } = &archive;
     check_no_other_ensemble(archiver, listed)?;
-    let deletion = check_no_early_deletion(archiver, &before, listed)
+    let deletion = check_no_early_deletion(archiver, &before, &archive)
         .inspect_err(|error| warn!(%error, "older moments can't be restored any more"));
     archiver.update_catalog(objects, move |catalog| {
         // Uploads during the listing stay.
@@ -111,18 +112,24 @@ fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Re
     let previous = verified.or(listed.snapshots.iter().nth_back(1).copied());
     let start = previous.min(listed.snapshots.last().copied());
     let scope = start.map_or(Scope::Newest, |start| Scope::After(start.last));
-    let result = archive.verify(scope, &mut |_, _| {}).and_then(|()| {
-        match find_expired(archiver, &archive) {
+    let known = listed.damaged.clone();
+    let errors = archive.verify(scope, &mut |_, _| {});
+    let mut damaged = &archive.catalog.damaged - &known;
+    errors.iter().for_each(|error| warn!(%error, "an object of the archive failed its verification"));
+    let result = match errors.into_iter().next() {
+        Some(first) => Err(first),
+        None => match find_expired(archiver, &archive) {
             // An old snapshot may be in cold storage. Each retry would download the newest one again.
             Err(error @ ArchiveError::Storage { .. }) => Ok(Err(error)),
             expired => expired.map(Ok),
-        }
-    });
-    if let Err(ArchiveError::Damaged { name, .. }) = &result
-        && let Some(object) = listed.objects().find(|object| name.ends_with(&object.name()))
-    {
-        objects.put(&(object.name() + DAMAGED_SUFFIX), io::empty())?;
-        archiver.update_catalog(objects, |catalog| catalog.mark_damaged(*object));
+        },
+    };
+    if let Err(ArchiveError::Damaged { name, .. }) = &result {
+        damaged.extend(archive.catalog.snapshots.iter().find(|base| name.ends_with(&base.name())));
+    }
+    for object in damaged {
+        archive.objects.put(&(object.name() + DAMAGED_SUFFIX), io::empty())?;
+        archiver.update_catalog(&archive.objects, |catalog| catalog.mark_damaged(object));
     }
     Ok(Verified { expired: result?, archive, deletion })
 }
@@ -147,20 +154,25 @@ fn check_no_other_ensemble(archiver: &Archiver, listed: &Catalog) -> Result<()> 
     })
 }
 
-/// A missing start of the archive is no gap, so only a comparison of two listings shows it.
-fn check_no_early_deletion(archiver: &Archiver, before: &Catalog, listed: &Catalog) -> Result<()> {
-    let mut missing = before.snapshots.difference(&listed.snapshots);
-    let oldest = retention_start(archiver);
-    match missing.find(|it| it.time > oldest && !listed.damaged.contains(it)) {
-        None => Ok(()),
-        Some(snapshot) => Err(ArchiveError::Changed {
-            url: archiver.location().url.clone(),
-            problem: format!(
-                "has lost the snapshot of {} before its expiry; check the bucket's lifecycle rules",
-                format_time(snapshot.time)
-            ),
-        }),
-    }
+/// Fails for losses since the previous listing. Earlier ones stay in the status as gaps.
+fn check_no_early_deletion(archiver: &Archiver, before: &Catalog, archive: &Archive) -> Result<()> {
+    let (listed, oldest) = (&archive.catalog, retention_start(archiver));
+    let gone = before.snapshots.difference(&listed.snapshots);
+    let gone = gone.chain(before.segments.difference(&listed.segments));
+    let gone = gone.filter(|it| it.time > oldest && !listed.damaged.contains(it));
+    let lost = gone.chain(archive.missing.difference(&before.damaged));
+    let names = BTreeSet::from_iter(lost.map(Object::name));
+    let Some(first) = names.first() else {
+        return Ok(());
+    };
+    Err(ArchiveError::Changed {
+        url: archiver.location().url.clone(),
+        problem: format!(
+            "has lost objects before their expiry ({} in all, such as {first}); check the \
+             bucket's lifecycle rules",
+            names.len()
+        ),
+    })
 }
 
 fn retention_start(archiver: &Archiver) -> WallMs {
@@ -171,7 +183,7 @@ fn retention_start(archiver: &Archiver) -> WallMs {
 /// Requires that the newest snapshot was verified. Verifies the one that will be the oldest.
 fn find_expired(
     archiver: &Archiver,
-    Archive { objects, catalog }: &Archive,
+    Archive { objects, catalog, .. }: &Archive,
 ) -> Result<Vec<Object>> {
     let Some(verified) = catalog.snapshots.last() else {
         return Ok(Vec::new());
@@ -191,14 +203,27 @@ fn new_base<'a>(catalog: &'a Catalog, expired: &[Object]) -> Option<&'a Object> 
     base.filter(|_| !expired.is_empty())
 }
 
+/// Records what stays in the inventory, and then deletes the rest.
 fn expire(
     archiver: &Archiver,
-    Archive { objects, catalog }: &Archive,
+    Archive { objects, catalog, inventory, .. }: &Archive,
     expired: &[Object],
 ) -> Result<()> {
-    let Some(base) = new_base(catalog, expired) else {
+    let base = new_base(catalog, expired);
+    let mut journals = objects.list_journals()?;
+    for (name, known) in inventory.iter().flat_map(|it| &it.journals) {
+        let journal = journals.entry(name.clone()).or_insert(*known);
+        journal.bytes = journal.bytes.max(known.bytes);
+    }
+    let snapshots = catalog.snapshots.iter().chain(&catalog.damaged);
+    let mut kept = Inventory::of(snapshots.filter(|it| !expired.contains(it)));
+    (journals, kept.journals) = journals.into_iter().partition(|(_, journal)| {
+        base.is_some_and(|base| journal.uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS)
+    });
+    objects.put_inventory(&kept)?;
+    if base.is_none() {
         return Ok(());
-    };
+    }
     // Otherwise, a bucket's rule for old objects would delete the manifest or move it to cold storage.
     objects.put_manifest()?;
     // One call deletes concurrently, in any order.
@@ -211,8 +236,5 @@ fn expire(
         expired.iter().for_each(|object| catalog.remove(object))
     });
     info!(objects = expired.len(), "deleted expired objects from the archive");
-
-    let mut journals = objects.list_journals()?;
-    journals.retain(|(_, uploaded)| uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS);
-    objects.delete(journals.into_iter().map(|(name, _)| name))
+    objects.delete(journals.into_keys())
 }

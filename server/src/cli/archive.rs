@@ -1,31 +1,40 @@
 //! `zookeeper-server archive`: lists, verifies, restores and creates archives.
 
-use super::disk::{PrintError, run_listing, version_dir};
+use super::Exit;
+use super::disk::{PrintError, Verdict, archive_exit, run_listing, version_dir};
+use crate::data_needs::{logins, missing_settings};
 use clap::{Args, Subcommand};
 use serde_json::json;
+use std::cell::RefCell;
+use std::cmp::Reverse;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use zk_archive::{Archive, Location, Scope};
+use zk_config::ServerConfig;
 use zk_os::Progress;
 use zk_protocol::moment::{Moment, Range};
 use zk_storage::timeline;
-use zk_storage::timeline::{DataDir, Source};
+use zk_storage::timeline::{DataDir, RestoreSettings, Restored, Source};
 use zk_storage::{Directories, list_logs, list_snapshots};
 use zk_tools::arguments::{Output, Printing};
-use zk_tools::text::{format_bytes, printable};
+use zk_tools::text::{count, format_bytes, printable};
 
 #[derive(Subcommand)]
 pub(super) enum ArchiveCommand {
     /// Print the moments that can be restored, the gaps between them, and the snapshots.
+    ///
+    /// Exits with 3 if anything is missing. Only `verify` checks the content of snapshots.
     List(List),
-    /// Download an archive and check its checksums. Exits with 1 if anything is damaged, or
-    /// if `latest` can't be restored.
+    /// Download an archive, and list all damage and what can still be restored.
+    ///
+    /// Exits with 1 if anything is damaged or missing, unless it has expired.
     Verify(Verify),
     /// Create the data directory of a new ensemble from a moment of the past.
     ///
     /// This server and Apache ZooKeeper 3.9 can start from the result. For several members, restore
-    /// once and copy the directory version-2 to each of them.
+    /// once and copy the directory version-2 to each of them. Exits with 3 if it has restored the
+    /// data with warnings.
     Restore(Restore),
     /// Create an archive from the data directory of a stopped server, this one or Apache's.
     Import(Import),
@@ -72,11 +81,30 @@ struct Origin {
     access: Access,
 }
 
+/// The warnings that a command has printed.
+#[derive(Default)]
+struct Warnings(RefCell<Vec<String>>);
+
+impl Warnings {
+    fn add(&self, problem: String) {
+        self.0.borrow_mut().push(problem.clone());
+        warn(problem);
+    }
+
+    fn verdict(&self) -> Verdict {
+        Verdict((!self.0.borrow().is_empty()).then_some(Exit::Partial))
+    }
+}
+
 impl Origin {
-    fn open(self) -> Result<Box<dyn Source>, PrintError> {
+    fn open(self, scope: Scope, warnings: &Warnings) -> Result<Box<dyn Source>, PrintError> {
         match (self.from.contains("://"), self.from_log_dir.as_deref()) {
-            (false, logs) => Ok(Box::new(open_data_dir(Path::new(&self.from), logs)?)),
-            (true, None) => Ok(Box::new(Archive::open(&self.access.at(self.from))?)),
+            (false, logs) => Ok(Box::new(open_data_dir(Path::new(&self.from), logs, warnings)?)),
+            (true, None) => {
+                let archive = Archive::open(&self.access.at(self.from))?;
+                archive.listed_damage(scope).iter().for_each(|it| warnings.add(it.to_string()));
+                Ok(Box::new(archive))
+            }
             (true, Some(_)) => Err(PrintError::Usage(
                 "--from-log-dir is for a data directory, not for an archive".to_owned(),
             )),
@@ -84,16 +112,20 @@ impl Origin {
     }
 }
 
-fn open_data_dir(data: &Path, logs: Option<&Path>) -> Result<DataDir, PrintError> {
+fn open_data_dir(
+    data: &Path,
+    logs: Option<&Path>,
+    warnings: &Warnings,
+) -> Result<DataDir, PrintError> {
     let (snapshots, logs) = (version_dir(data), version_dir(logs.unwrap_or(data)));
     if list_snapshots(&snapshots)?.is_empty() {
-        return Err(PrintError::Usage(format!(
+        return Err(PrintError::NotFound(format!(
             "found no snapshot in {}; name a server's dataDir, or an archive by its URL, such as file:///backup",
             data.display()
         )));
     }
     if list_logs(&logs)?.is_empty() {
-        warn(format!(
+        warnings.add(format!(
             "found no transaction log in {}, so later changes than the snapshots are missing; name the dataLogDir with --from-log-dir",
             logs.display()
         ));
@@ -102,7 +134,7 @@ fn open_data_dir(data: &Path, logs: Option<&Path>) -> Result<DataDir, PrintError
 }
 
 pub(super) fn warn(problem: String) {
-    eprintln!("warning: {}", printable(&problem));
+    let _closed = writeln!(std::io::stderr(), "warning: {}", printable(&problem));
 }
 
 #[derive(Args)]
@@ -141,6 +173,11 @@ pub(super) struct Restore {
     /// Only warn if the tree's digest differs from the one that the leader recorded.
     #[arg(long)]
     ignore_digest: bool,
+    /// Give all nodes their versions of the moment. By default, a node that was written later gets a
+    /// higher version than any that it had, so that stale conditional writes fail. Use this option if
+    /// the applications are restored to the same moment.
+    #[arg(long)]
+    keep_versions: bool,
     #[command(flatten)]
     origin: Origin,
     #[command(flatten)]
@@ -164,110 +201,191 @@ pub(super) struct Import {
 
 impl ArchiveCommand {
     pub(super) fn execute(self) -> ExitCode {
+        let warnings = &Warnings::default();
         run_listing(|out| match self {
-            Self::List(list) => write_content(&*list.origin.open()?, list.printing.output, out),
+            Self::List(List { origin, printing }) => {
+                write_content(&*origin.open(Scope::All, warnings)?, warnings, printing.output, out)
+            }
             Self::Verify(verify) => verify.run(out),
-            Self::Restore(restore) => restore.run(out),
-            Self::Import(import) => import.run(out),
+            Self::Restore(restore) => restore.run(warnings, out),
+            Self::Import(import) => import.run(warnings, out),
         })
     }
 }
 
-/// Returns whether anything can be restored.
 fn write_content(
     source: &dyn Source,
+    warnings: &Warnings,
     output: Output,
     out: &mut dyn Write,
-) -> Result<bool, PrintError> {
+) -> Result<Verdict, PrintError> {
     let (ranges, snapshots) = (source.ranges()?, source.snapshots()?);
+    let between = ranges.windows(2).map(|pair| Range { from: pair[0].to, to: pair[1].from });
+    let gaps = Vec::from_iter(between.chain(source.lost_end()));
+    if let Some(last) = ranges.last()
+        && let Some(Err(error)) = source.transactions(last.to.zxid)?.next()
+    {
+        warnings.add(format!("{error}; restore {} instead of `latest`", last.to.zxid));
+    }
     if output == Output::Json {
         let describe = |it: &timeline::Snapshot| json!({"name": it.name, "at": it.position(), "bytes": it.bytes});
         let snapshots: Vec<_> = snapshots.iter().map(describe).collect();
-        writeln!(
-            out,
-            "{}",
-            json!({"restorable": ranges, "lostEnd": source.lost_end(), "snapshots": snapshots})
-        )?;
+        let line = json!({"restorable": ranges, "gaps": gaps, "snapshots": snapshots, "warnings": warnings.0});
+        writeln!(out, "{line}")?;
     } else {
         for snapshot in snapshots {
             writeln!(out, "snapshot    {}, {}", snapshot.position(), format_bytes(snapshot.bytes))?;
         }
-        write_ranges(&ranges, out)?;
-        if let Some(gap) = source.lost_end() {
-            writeln!(out, "gap         {gap}")?;
-        }
+        write_ranges(&ranges, &gaps, out)?;
     }
-    Ok(!ranges.is_empty())
+    Ok(match (&ranges[..], &gaps[..]) {
+        ([], _) => Verdict(Some(Exit::Failed)),
+        (_, []) => warnings.verdict(),
+        _ => Verdict(Some(Exit::Partial)),
+    })
 }
 
-fn write_ranges(ranges: &[Range], out: &mut dyn Write) -> std::io::Result<()> {
+fn write_ranges(ranges: &[Range], gaps: &[Range], out: &mut dyn Write) -> std::io::Result<()> {
     if ranges.is_empty() {
-        writeln!(out, "nothing can be restored: there is no snapshot")?;
+        writeln!(out, "nothing can be restored: there is no intact snapshot")?;
     }
-    for (index, range) in ranges.iter().enumerate() {
-        writeln!(out, "restorable  {range}")?;
-        if let Some(next) = ranges.get(index + 1) {
-            writeln!(out, "gap         {} to {}", range.to, next.from)?;
-        }
-    }
-    Ok(())
+    let mut lines = Vec::from_iter(ranges.iter().map(|range| ("restorable", range)));
+    lines.extend(gaps.iter().map(|gap| ("gap", gap)));
+    lines.sort_by_key(|(_, range)| range.from.zxid);
+    lines.iter().try_for_each(|(label, range)| writeln!(out, "{label:12}{range}"))
 }
 
 impl Verify {
-    fn run(self, out: &mut dyn Write) -> Result<bool, PrintError> {
-        let archive = Archive::open(&self.access.at(self.url))?;
+    fn run(self, out: &mut dyn Write) -> Result<Verdict, PrintError> {
+        let mut archive = Archive::open(&self.access.at(self.url))?;
         let scope = if self.latest { Scope::Newest } else { Scope::All };
+        let mut errors = archive.listed_damage(scope);
         let (mut progress, mut bytes) = (None, 0);
-        let verified = archive.verify(scope, &mut |done, total| {
+        errors.extend(archive.verify(scope, &mut |done, total| {
             let progress = progress.get_or_insert_with(|| Progress::new("verifying", total));
             progress.advance(done.saturating_sub(bytes));
             bytes = done;
-        });
+        }));
         drop(progress);
-        let verified = verified.and_then(|()| archive.check_listing(scope));
-        let ranges = archive.ranges()?;
-        let is_whole = verified.is_ok() && !ranges.is_empty();
+        let (ranges, lost_end) = (archive.ranges()?, archive.lost_end());
+        let gaps = if self.latest { Vec::from_iter(lost_end) } else { archive.catalog().gaps() };
+        let mut problems = Vec::from_iter(errors.iter().map(ToString::to_string));
+        problems.extend(gaps.iter().map(|gap| {
+            let Range { from, to } = gap;
+            match lost_end == Some(*gap) {
+                true => format!(
+                    "transactions are missing after {}; restore that zxid instead of `latest`",
+                    from.zxid
+                ),
+                false => {
+                    format!("the moments between {} and {} can't be restored", from.zxid, to.zxid)
+                }
+            }
+        }));
         if self.printing.output == Output::Json {
-            let problem = verified.err().map(|error| error.to_string());
-            writeln!(
-                out,
-                "{}",
-                json!({"whole": is_whole, "problem": problem, "bytes": bytes, "restorable": ranges})
-            )?;
+            let line = json!({
+                "whole": problems.is_empty(),
+                "problems": problems,
+                "bytes": bytes,
+                "restorable": ranges,
+                "gaps": gaps,
+            });
+            writeln!(out, "{line}")?;
         } else {
-            verified?;
-            write_ranges(&ranges, out)?;
-            writeln!(out, "verified    {}, no damage", format_bytes(bytes))?;
+            for problem in &problems {
+                writeln!(out, "problem     {}", printable(problem))?;
+            }
+            write_ranges(&ranges, &gaps, out)?;
+            let result = match problems.len() {
+                0 if self.latest => "no damage in what `latest` needs".to_owned(),
+                0 => "no damage".to_owned(),
+                found => count(found, "problem"),
+            };
+            writeln!(out, "verified    {}, {result}", format_bytes(bytes))?;
         }
-        Ok(is_whole)
+        // Damage comes before a failed download.
+        let exits = errors.iter().map(archive_exit).chain(gaps.first().map(|_| Exit::Failed));
+        Ok(Verdict(exits.min_by_key(|exit| *exit as u8)))
     }
 }
 
+/// What did not come back as it was, and what to do.
+pub(super) fn describe_changes(restored: &Restored) -> Vec<String> {
+    let mut changes = Vec::new();
+    let mut tops = Vec::from_iter(&restored.ephemerals);
+    tops.sort_by_key(|(_, nodes)| Reverse(**nodes));
+    if !tops.is_empty() {
+        changes.push(format!(
+            "{} did not come back; restart the clients that had them under {}",
+            count(restored.ephemerals.values().sum(), "ephemeral node"),
+            list_first(tops.iter().map(|(top, nodes)| format!("{top} ({nodes})")))
+        ));
+    }
+    if restored.raised_versions > 0 {
+        changes.push(format!(
+            "raised the versions of {} with later writes, so that stale conditional writes fail; \
+             check applications that store versions in their data, such as ClickHouse",
+            count(restored.raised_versions, "node")
+        ));
+    }
+    let logins = logins(&restored.tree);
+    if !logins.is_empty() {
+        changes.push(format!(
+            "passwords and certificates are not restored; check that these users can log in: {}",
+            list_first(logins.into_iter())
+        ));
+    }
+    changes
+}
+
+fn list_first(items: impl ExactSizeIterator<Item = String>) -> String {
+    const SHOWN: usize = 8;
+    let rest = (items.len() > SHOWN).then(|| format!("and {} more", items.len() - SHOWN));
+    printable(&Vec::from_iter(items.take(SHOWN).chain(rest)).join(", "))
+}
+
 impl Restore {
-    fn run(self, out: &mut dyn Write) -> Result<bool, PrintError> {
-        let source = self.origin.open()?;
+    fn run(self, warnings: &Warnings, out: &mut dyn Write) -> Result<Verdict, PrintError> {
+        let defaults = ServerConfig::without_file(&[])
+            .map_err(|error| PrintError::Usage(error.to_string()))?;
+        let source = self.origin.open(Scope::Newest, warnings)?;
         let logs = self.data_log_dir.as_ref().unwrap_or(&self.data_dir);
         let target = Directories::open(&self.data_dir, logs, true)?;
-        let restored = timeline::restore(&*source, self.at, &target, self.ignore_digest, &warn)?;
+        let settings = RestoreSettings {
+            ignores_digest: self.ignore_digest,
+            keeps_versions: self.keep_versions,
+        };
+        let restored =
+            timeline::restore(&*source, self.at, &target, settings, &|it| warnings.add(it))?;
+        let needed = missing_settings(&restored.tree, &defaults);
         match self.printing.output {
-            Output::Text => writeln!(out, "{restored}")?,
+            Output::Text => {
+                writeln!(out, "{restored}")?;
+                describe_changes(&restored).iter().try_for_each(|it| writeln!(out, "{it}"))?;
+                needed.iter().try_for_each(|it| writeln!(out, "the data needs {it}"))?;
+            }
             Output::Json => {
                 let line = json!({
                     "at": restored.position,
                     "startZxid": restored.start.to_string(),
-                    "nodes": restored.nodes,
+                    "nodes": restored.tree.node_count(),
                     "closedSessions": restored.closed_sessions,
+                    "missingEphemerals": restored.ephemerals,
+                    "raisedVersions": restored.raised_versions,
+                    "neededLogins": logins(&restored.tree),
+                    "neededSettings": needed,
+                    "warnings": warnings.0,
                 });
                 writeln!(out, "{line}")?;
             }
         }
-        Ok(true)
+        Ok(warnings.verdict())
     }
 }
 
 impl Import {
-    fn run(self, out: &mut dyn Write) -> Result<bool, PrintError> {
-        let source = open_data_dir(&self.data_dir, self.from_log_dir.as_deref())?;
+    fn run(self, warnings: &Warnings, out: &mut dyn Write) -> Result<Verdict, PrintError> {
+        let source = open_data_dir(&self.data_dir, self.from_log_dir.as_deref(), warnings)?;
         let (progress, mut bytes) = (Progress::new("bytes uploaded", 0), 0);
         let archive = zk_archive::import(&source, &self.access.at(self.url), &mut |done| {
             progress.advance(done.saturating_sub(bytes));
@@ -277,9 +395,9 @@ impl Import {
         let imported = archive.snapshots()?;
         for snapshot in source.snapshots()? {
             if !imported.iter().any(|it| it.zxid == snapshot.zxid) {
-                warn(format!("{} is damaged, and was skipped", snapshot.name));
+                warnings.add(format!("{} is damaged, and was skipped", snapshot.name));
             }
         }
-        write_content(&archive, self.printing.output, out)
+        write_content(&archive, warnings, self.printing.output, out)
     }
 }

@@ -5,8 +5,10 @@ use clap::Args;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use zk_archive::{ArchiveError, StorageFault};
 use zk_config::{IdNeed, PurgeConfig, read_config};
-use zk_storage::{SnapshotFile, VERSION_DIR};
+use zk_storage::timeline::{HistoryError, RestoreError};
+use zk_storage::{SnapshotFile, StorageError, VERSION_DIR};
 
 #[derive(Args)]
 pub(super) struct DataDirs {
@@ -70,38 +72,135 @@ pub(super) fn snapshot_at(path: &Path) -> Result<SnapshotFile, PrintError> {
     })
 }
 
-/// Runs a command that prints to standard output. Exits with 0 if `work` found no problem, with 1
-/// if it found one or failed, and with 2 if its arguments are wrong. A closed pipe (`| head`) is no
-/// failure.
-pub(super) fn run_listing(
-    work: impl FnOnce(&mut dyn Write) -> Result<bool, PrintError>,
+/// The exit code of a command that has finished; `None` if all is well.
+pub(super) struct Verdict(pub(super) Option<Exit>);
+
+impl From<bool> for Verdict {
+    fn from(is_good: bool) -> Self {
+        Verdict((!is_good).then_some(Exit::Failed))
+    }
+}
+
+/// Runs a command that only prints. A closed pipe (`| head`) ends it, and is no failure.
+pub(super) fn run_dump(work: impl FnOnce(&mut dyn Write) -> Result<bool, PrintError>) -> ExitCode {
+    run_printing(io::stdout().lock(), work)
+}
+
+/// Runs a command whose exit code is a result. So it continues after its pipe was closed.
+pub(super) fn run_listing<V: Into<Verdict>>(
+    work: impl FnOnce(&mut dyn Write) -> Result<V, PrintError>,
 ) -> ExitCode {
-    let mut out = io::BufWriter::new(io::stdout().lock());
+    run_printing(ClosableStdout, work)
+}
+
+fn run_printing<V: Into<Verdict>>(
+    out: impl Write,
+    work: impl FnOnce(&mut dyn Write) -> Result<V, PrintError>,
+) -> ExitCode {
+    let mut out = io::BufWriter::new(out);
     let result = work(&mut out);
-    let flushed = out.flush().map_err(PrintError::from);
-    match result.and_then(|good| flushed.map(|()| good)) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => Exit::Failed.into(),
+    let flushed = unless_closed(out.flush(), ()).map_err(PrintError::from);
+    match result.and_then(|verdict| flushed.map(|()| verdict.into())) {
+        Ok(Verdict(exit)) => exit.map_or(ExitCode::SUCCESS, ExitCode::from),
         Err(PrintError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
             ExitCode::SUCCESS
         }
-        Err(error @ PrintError::Usage(_)) => fail(Exit::Usage, error),
-        Err(error) => fail(Exit::Failed, error),
+        Err(error) => fail(error.exit(), error),
+    }
+}
+
+struct ClosableStdout;
+
+impl Write for ClosableStdout {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        unless_closed(io::stdout().write(bytes), bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        unless_closed(io::stdout().flush(), ())
+    }
+}
+
+fn unless_closed<T>(result: io::Result<T>, instead: T) -> io::Result<T> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(instead),
+        result => result,
     }
 }
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PrintError {
     #[error(transparent)]
-    Storage(#[from] zk_storage::StorageError),
+    Storage(#[from] StorageError),
     #[error(transparent)]
-    Archive(#[from] zk_archive::ArchiveError),
+    Archive(#[from] ArchiveError),
     #[error(transparent)]
-    History(#[from] zk_storage::timeline::HistoryError),
+    History(#[from] HistoryError),
     #[error(transparent)]
-    Restore(#[from] zk_storage::timeline::RestoreError),
+    Restore(#[from] RestoreError),
     #[error("can't write to standard output: {0}")]
     Output(#[from] io::Error),
     #[error("{0}")]
     Usage(String),
+    #[error("{0}")]
+    NotFound(String),
+}
+
+impl PrintError {
+    fn exit(&self) -> Exit {
+        match self {
+            PrintError::Storage(error) => storage_exit(error),
+            PrintError::Archive(error) => archive_exit(error),
+            PrintError::History(error) => history_exit(error),
+            PrintError::Restore(error) => restore_exit(error),
+            PrintError::Output(_) => Exit::Failed,
+            PrintError::Usage(_) => Exit::Usage,
+            PrintError::NotFound(_) => Exit::NotFound,
+        }
+    }
+}
+
+fn storage_exit(error: &StorageError) -> Exit {
+    let StorageError::Io { source, .. } = error else {
+        return Exit::Failed;
+    };
+    match source.kind() {
+        io::ErrorKind::NotFound => Exit::NotFound,
+        io::ErrorKind::PermissionDenied => Exit::Denied,
+        _ => Exit::Failed,
+    }
+}
+
+pub(super) fn archive_exit(error: &ArchiveError) -> Exit {
+    match error {
+        ArchiveError::InvalidSettings(_) => Exit::Usage,
+        ArchiveError::NotFound(_) | ArchiveError::Storage { fault: StorageFault::NotFound, .. } => {
+            Exit::NotFound
+        }
+        ArchiveError::WrongKey { .. }
+        | ArchiveError::InvalidSecret(_)
+        | ArchiveError::Storage { fault: StorageFault::Denied, .. } => Exit::Denied,
+        ArchiveError::Storage { .. } => Exit::Unavailable,
+        _ => Exit::Failed,
+    }
+}
+
+fn history_exit(error: &HistoryError) -> Exit {
+    match error {
+        HistoryError::NotCovered { .. } => Exit::NotFound,
+        HistoryError::Storage(error) => storage_exit(error),
+        HistoryError::Unavailable(error) => {
+            error.downcast_ref().map_or(Exit::Unavailable, archive_exit)
+        }
+        HistoryError::Gap { .. } | HistoryError::Damaged { .. } => Exit::Failed,
+    }
+}
+
+pub(super) fn restore_exit(error: &RestoreError) -> Exit {
+    match error {
+        RestoreError::History(error) => history_exit(error),
+        RestoreError::Storage(error) => storage_exit(error),
+        RestoreError::NoTransaction(..) | RestoreError::Fuzzy { .. } => Exit::NotFound,
+        _ => Exit::Failed,
+    }
 }

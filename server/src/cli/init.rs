@@ -1,6 +1,7 @@
 //! `zookeeper-server init`: prepares a member's data directories. Pods run it as an init container.
 
-use super::archive::warn;
+use super::archive::{describe_changes, warn};
+use super::disk::{archive_exit, restore_exit};
 use super::owner::{Owner, OwnerError};
 use super::{Exit, fail, key_value};
 use clap::Args;
@@ -9,11 +10,11 @@ use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use zk_archive::{Archive, ArchiveError, Location};
+use zk_archive::{Archive, ArchiveError, Location, Scope};
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_protocol::ids::ServerId;
 use zk_protocol::moment::{InvalidMoment, format_time};
-use zk_storage::timeline::{RestoreError, Restored, restore};
+use zk_storage::timeline::{RestoreError, RestoreSettings, Restored, restore};
 use zk_storage::{
     Directories, StorageError, accept_any_loss, adopt, check_no_nested_data, is_empty_disk,
     move_log, read_restore_record, remove_initialize_marker, remove_restore_record,
@@ -21,8 +22,8 @@ use zk_storage::{
 };
 
 /// Kubernetes truncates a termination message after 4096 bytes.
-const WARNINGS_MAX: usize = 5;
-const WARNING_CHARS_MAX: usize = 400;
+const WARNINGS_MAX: usize = 4;
+const WARNING_BYTES_MAX: usize = 400;
 
 #[derive(Args)]
 pub(super) struct Init {
@@ -208,7 +209,10 @@ impl Init {
             Ok(())
         };
         match prepared() {
+            // Also after warnings: any other exit code keeps the pod from starting.
             Ok(()) => ExitCode::SUCCESS,
+            Err(ref error @ InitError::Archive(ref cause)) => fail(archive_exit(cause), error),
+            Err(ref error @ InitError::Restore(ref cause)) => fail(restore_exit(cause), error),
             Err(error) => fail(Exit::Failed, error),
         }
     }
@@ -247,13 +251,15 @@ impl Init {
             encryption_key_file: self.restore_encryption_key_file.clone(),
         })?;
         let warnings = RefCell::new(Vec::<String>::new());
+        let shorten = |text: &str| text[..text.floor_char_boundary(WARNING_BYTES_MAX)].to_owned();
         let note = |problem: String| {
             let mut warnings = warnings.borrow_mut();
             if warnings.len() < WARNINGS_MAX {
-                warnings.push(problem.chars().take(WARNING_CHARS_MAX).collect());
+                warnings.push(shorten(&problem));
             }
             warn(problem);
         };
+        archive.listed_damage(Scope::Newest).iter().for_each(|damage| note(damage.to_string()));
         // The configuration of a restored ensemble may be applied again months later.
         if let Some(own) = Location::of(&config.archive) {
             match Archive::is_used(&own) {
@@ -265,7 +271,12 @@ impl Init {
         // First, so that no crash leaves restored data without a record.
         let mut record = Value::from_iter(self.restore_request());
         write_restore_record(target.data_dir(), &record.to_string())?;
-        let restored = restore(&archive, moment, target, false, &note)?;
+        let restored = restore(&archive, moment, target, RestoreSettings::default(), &note)?;
+        // Never dropped. The running member reports missing settings, until they are set.
+        for change in describe_changes(&restored) {
+            warnings.borrow_mut().push(shorten(&change));
+            warn(change);
+        }
         record["zxid"] = json!(restored.position.zxid.to_string());
         record["time"] = json!(format_time(restored.position.time));
         record["warnings"] = json!(Some(warnings.take()).filter(|all| !all.is_empty()));

@@ -1,7 +1,8 @@
 //! `zookeeper-server snapshot`: prints and verifies snapshots.
 
+use super::archive::warn;
 use super::compare::Compare;
-use super::disk::{PrintError, run_listing, snapshot_at, version_dir};
+use super::disk::{PrintError, run_dump, run_listing, snapshot_at, version_dir};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::io::Write;
@@ -44,7 +45,7 @@ pub(super) struct Verify {
 impl Snapshot {
     pub(super) fn execute(self) -> ExitCode {
         match self {
-            Snapshot::Dump(dump) => run_listing(|out| dump.write(out)),
+            Snapshot::Dump(dump) => run_dump(|out| dump.write(out)),
             Snapshot::Verify(verify) => run_listing(|out| verify.write(out)),
             Snapshot::Compare(compare) => run_listing(|out| compare.write(out)),
         }
@@ -161,7 +162,7 @@ impl Verify {
             let dir = version_dir(&self.path);
             let files = list_snapshots(&dir)?;
             if files.is_empty() {
-                return Err(PrintError::Usage(format!(
+                return Err(PrintError::NotFound(format!(
                     "{}: no snapshots in this directory",
                     dir.display()
                 )));
@@ -170,7 +171,7 @@ impl Verify {
         } else {
             vec![snapshot_at(&self.path)?]
         };
-        let mut all_whole = true;
+        let (mut all_whole, mut unreadable) = (true, None);
         for file in files {
             let name = file.path.display();
             let verified = verify_snapshot(&file);
@@ -202,10 +203,14 @@ impl Verify {
                         json!({"file": name.to_string(), "whole": false, "problem": problem});
                     writeln!(out, "{line}")?;
                 }
-                (Err(other), _) => return Err(other.into()),
+                (Err(other), _) => {
+                    if let Some(earlier) = unreadable.replace(other) {
+                        warn(earlier.to_string());
+                    }
+                }
             }
         }
-        Ok(all_whole)
+        unreadable.map_or(Ok(all_whole), |error| Err(error.into()))
     }
 }
 

@@ -1,7 +1,8 @@
 //! `zookeeper-server txnlog`: prints and verifies transaction logs.
 
+use super::Exit;
 use super::compare_logs::CompareLogs;
-use super::disk::{PrintError, run_listing, version_dir};
+use super::disk::{PrintError, Verdict, run_dump, run_listing, version_dir};
 use super::trim::Trim;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -14,7 +15,8 @@ use zk_protocol::jute::Record;
 use zk_protocol::moment::format_time;
 use zk_protocol::txn::{Txn, TxnEntry};
 use zk_storage::{
-    LogReader, StorageError, gaps_marked_from, list_gaps, list_snapshots, read_log, read_log_file,
+    LogReader, StorageError, gaps_marked_from, list_gaps, list_logs, list_snapshots, read_log,
+    read_log_file,
 };
 use zk_tools::arguments::{Output, Printing};
 
@@ -56,7 +58,7 @@ pub(super) struct Verify {
 impl TxnLog {
     pub(super) fn execute(self) -> ExitCode {
         match self {
-            TxnLog::Dump(dump) => run_listing(|out| dump.write(out)),
+            TxnLog::Dump(dump) => run_dump(|out| dump.write(out)),
             TxnLog::Verify(verify) => run_listing(|out| verify.write(out)),
             TxnLog::Compare(compare) => run_listing(|out| compare.write(out)),
             TxnLog::Trim(trim) => run_listing(|out| trim.write(out)),
@@ -72,12 +74,15 @@ impl Dump {
     fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let from = self.from.unwrap_or(Zxid(i64::MIN));
         let mut reader = open_log(&self.path, from)?;
+        let mut is_whole = true;
         for entry in &mut reader {
             let (zxid, payload) = entry?;
             if zxid < from {
                 continue;
             }
-            match TxnEntry::from_slice(&payload) {
+            let decoded = TxnEntry::from_slice(&payload);
+            is_whole &= decoded.is_ok();
+            match decoded {
                 Ok(entry) => self.write_entry(&entry, out)?,
                 Err(error) => match self.printing.output {
                     Output::Text => writeln!(out, "{zxid} can't be read: {error}")?,
@@ -100,7 +105,7 @@ impl Dump {
                 )?,
             }
         }
-        Ok(true)
+        Ok(is_whole)
     }
 
     fn write_entry(&self, entry: &TxnEntry, out: &mut dyn Write) -> std::io::Result<()> {
@@ -224,17 +229,27 @@ fn received_snapshots(dir: &Path) -> Result<Option<Vec<Zxid>>, StorageError> {
 }
 
 impl Verify {
-    /// Returns whether the log is undamaged. A torn record at the end is no damage, because it was
-    /// never acknowledged.
-    fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
+    /// A torn record at the end is no damage, because it was never acknowledged.
+    fn write(&self, out: &mut dyn Write) -> Result<Verdict, PrintError> {
+        let data_dir = version_dir(self.data_dir.as_ref().unwrap_or(&self.path));
+        // A member has no log until the first write after its leader's snapshot.
+        let is_empty = self.path.is_dir()
+            && list_logs(&version_dir(&self.path))?.is_empty()
+            && list_gaps(&data_dir)?.is_empty();
+        if is_empty || matches!(self.path.try_exists(), Ok(false)) {
+            let path = self.path.display();
+            return Err(PrintError::NotFound(format!("{path}: found no transaction log")));
+        }
         let mut reader = open_log(&self.path, Zxid(i64::MIN))?;
         let (mut first, mut last, mut count) = (None, None::<Zxid>, 0_u64);
         let (mut problems, mut notes) = (Vec::new(), Vec::new());
-        let data_dir = version_dir(self.data_dir.as_ref().unwrap_or(&self.path));
         let received = received_snapshots(&data_dir)?;
         while let Some(entry) = reader.next() {
             match entry {
-                Err(error) => problems.push(error.to_string()),
+                Err(error) => {
+                    problems.push(error.to_string());
+                    reader.skip_damaged_file();
+                }
                 Ok((zxid, payload)) => {
                     if let Some(last) = last
                         && reader.previous().is_some_and(|it| it > last && it.counter() > 0)
@@ -288,6 +303,7 @@ impl Verify {
                 writeln!(out, "{line}")?;
             }
         }
-        Ok(problems.is_empty())
+        let doubt = (!notes.is_empty()).then_some(Exit::Partial);
+        Ok(Verdict(if problems.is_empty() { doubt } else { Some(Exit::Failed) }))
     }
 }

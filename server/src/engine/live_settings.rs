@@ -1,11 +1,13 @@
 //! Applies the live keys of a changed zoo.cfg. It reads the file on a thread that may block.
+//! Also reports the settings that the data needs and zoo.cfg lacks.
 
 use crate::admin::{AdminContext, log_level};
+use crate::data_needs::missing_settings;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
@@ -13,6 +15,8 @@ use zk_admin_api::settings::{SettingsReport, live_settings};
 use zk_config::{ConfigError, ConfigSource, Reloaded, ServerConfig};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// While a setting is missing, because clients may delete the nodes that need it.
+const DATA_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, thiserror::Error)]
 enum ReloadError {
@@ -25,7 +29,7 @@ enum ReloadError {
 /// The report of a member that has applied `config`.
 pub(super) fn report_of(config: &ServerConfig) -> SettingsReport {
     let live = live_settings(&String::from_utf8_lossy(&config.source.bytes));
-    SettingsReport { live, problem: None }
+    SettingsReport { live, ..SettingsReport::default() }
 }
 
 pub(super) struct ConfigWatcher {
@@ -35,21 +39,41 @@ pub(super) struct ConfigWatcher {
     context: Arc<AdminContext>,
     last_read: Option<ConfigSource>,
     restart_keys: BTreeSet<String>,
+    data_check_due: Option<Instant>,
 }
 
 impl ConfigWatcher {
     pub(super) fn new(current: watch::Sender<ServerConfig>, context: Arc<AdminContext>) -> Self {
         let started = current.borrow().clone();
-        ConfigWatcher { started, current, context, last_read: None, restart_keys: BTreeSet::new() }
+        ConfigWatcher {
+            started,
+            current,
+            context,
+            last_read: None,
+            restart_keys: BTreeSet::new(),
+            data_check_due: None,
+        }
     }
 
-    /// Watches the file until it is dropped. Returns at once if the server has no zoo.cfg.
+    /// Watches the file until it is dropped. Returns early if the server has no zoo.cfg.
     pub(super) async fn run(mut self) {
+        let first = spawn_blocking(move || {
+            self.check_data();
+            self
+        });
+        let Ok(watcher) = first.await else { return };
+        self = watcher;
         while let Some(file) = self.started.file.clone() {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let check = move || {
                 if let Err(error) = self.check(&file) {
                     self.report_problem(error.to_string());
+                }
+                // A member that does not serve may be replacing its tree.
+                if self.data_check_due.is_some_and(|due| due <= Instant::now())
+                    && self.context.frontend.serving().is_some()
+                {
+                    self.check_data();
                 }
                 self
             };
@@ -73,6 +97,7 @@ impl ConfigWatcher {
         }
         let Reloaded { config, restart_keys } = self.started.reload(file, source)?;
         self.apply(config)?;
+        self.data_check_due = Some(Instant::now());
         if restart_keys != self.restart_keys && !restart_keys.is_empty() {
             warn!(keys = ?restart_keys, "changed keys of zoo.cfg take effect only after a restart");
         }
@@ -98,8 +123,20 @@ impl ConfigWatcher {
             info!(settings = ?report.live, "applied the live keys of zoo.cfg");
             config.warnings.iter().for_each(|warning| warn!("{warning}"));
         }
-        status.write().settings = report;
+        let settings = &mut status.write().settings;
+        (settings.live, settings.problem) = (report.live, None);
         Ok(())
+    }
+
+    fn check_data(&mut self) {
+        let tree = self.context.frontend.replica.read().freeze();
+        let missing = missing_settings(&tree, &self.current.borrow());
+        let known = self.context.status.read().settings.missing.clone();
+        for setting in missing.iter().filter(|it| !known.contains(it)) {
+            warn!("the data needs {setting}");
+        }
+        self.data_check_due = (!missing.is_empty()).then(|| Instant::now() + DATA_CHECK_INTERVAL);
+        self.context.status.write().settings.missing = missing;
     }
 
     fn report_problem(&self, problem: String) {

@@ -57,7 +57,7 @@ fn files(s3: &S3, dir: &str) -> Vec<PathBuf> {
     files
 }
 
-fn post(member: &Server, command: &str) -> u16 {
+pub(crate) fn post(member: &Server, command: &str) -> u16 {
     let path = format!("/commands/{command}");
     member.admin_request("POST", &path).authorization(SUPERUSER).send().unwrap().status
 }
@@ -75,7 +75,7 @@ fn zxid_of(position: &Value) -> Option<Zxid> {
 }
 
 #[track_caller]
-fn wait_for_status(member: &Server, holds: impl Fn(&Value) -> bool) -> Value {
+pub(crate) fn wait_for_status(member: &Server, holds: impl Fn(&Value) -> bool) -> Value {
     let mut status = Value::Null;
     let found = wait_for("the status", PATIENCE, || {
         status = member.admin_page("/member")?.json()["archive"].take();
@@ -95,14 +95,14 @@ fn wait_until_archived(member: &Server, zxid: Zxid) -> Value {
 }
 
 #[track_caller]
-fn create_archived(member: &Server, path: &str) -> Zxid {
+pub(crate) fn create_archived(member: &Server, path: &str) -> Zxid {
     let zxid = create(member, path);
     wait_until_archived(member, zxid);
     zxid
 }
 
 #[track_caller]
-fn wait_for_error(member: &Server, reason: &str, text: &str) -> Value {
+pub(crate) fn wait_for_error(member: &Server, reason: &str, text: &str) -> Value {
     wait_for_status(member, |it| {
         it["error"]["reason"] == reason && it["error"]["message"].to_string().contains(text)
     })
@@ -110,8 +110,8 @@ fn wait_for_error(member: &Server, reason: &str, text: &str) -> Value {
 
 /// The clients' nodes in the archived log after a zxid. Fails at a gap or a damaged object.
 fn archived_paths(s3: &S3, after: Zxid) -> Vec<String> {
-    let archive = open(s3);
-    archive.verify(Scope::All, &mut |_, _| {}).unwrap();
+    let mut archive = open(s3);
+    assert_eq!(archive.verify(Scope::All, &mut |_, _| {}), []);
     let entries = archive
         .transactions(after)
         .unwrap()
@@ -121,7 +121,7 @@ fn archived_paths(s3: &S3, after: Zxid) -> Vec<String> {
 }
 
 #[track_caller]
-fn assert_doctor_finds(member: &Server, text: &str) {
+pub(crate) fn assert_doctor_finds(member: &Server, text: &str) {
     let mut doctor = Command::new(PROGRAM);
     doctor.args([
         "doctor",

@@ -1,6 +1,6 @@
 //! Restores from data directories that are written here, with gaps and damage at known places.
 
-use crate::backup::restore::{PROGRAM, fails, succeeds};
+use crate::backup::restore::{PROGRAM, completes, exits, fails, succeeds};
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -99,17 +99,23 @@ impl Disk {
     /// The directory, and an archive of it.
     fn sources(&self) -> [String; 2] {
         let url = format!("file://{}/archive", self.path().display());
-        succeeds(self.path(), &format!("archive import old {url}"));
+        completes(self.path(), &format!("archive import old {url}"));
         ["old".to_owned(), url]
     }
 
     fn restore(&self, from: &str, at: &str) -> (usize, i32) {
-        succeeds(self.path(), &format!("archive restore {from} --at {at} --data-dir new"));
+        completes(self.path(), &format!("archive restore {from} --at {at} --data-dir new"));
         let new = self.path().join("new/version-2");
         let (database, info) = open_snapshot(&list_snapshots(&new).unwrap()[0]).unwrap();
         assert_eq!(info.digest, Some((info.zxid, database.digest())));
         fs::remove_dir_all(new).unwrap();
         children_and_counter(&database)
+    }
+
+    fn lacks(&self, from: &str, at: &str, reason: &str) {
+        let error =
+            exits(self.path(), &format!("archive restore {from} --at {at} --data-dir new"), 4);
+        assert!(error.contains(reason), "{error}");
     }
 
     fn refuses(&self, from: &str, at: &str, reason: &str) {
@@ -140,16 +146,12 @@ fn a_gap_at_the_end_of_an_epoch_is_found_and_named() {
         for from in disk.sources() {
             assert_eq!(disk.restore(&from, "0x100000003"), (3, 7));
             assert_eq!(disk.restore(&from, "1970-01-01T00:02:01.5Z"), (6, 7));
-            disk.refuses(
-                &from,
-                "0x100000004",
-                "to 1970-01-01T00:01:03.000Z (0x100000003), or from",
-            );
-            disk.refuses(&from, "1970-01-01T00:01:04Z", "in a gap");
-            disk.refuses(&from, "1970-01-01T00:00:01Z", "before the start");
-            disk.refuses(&from, "0x200000003", "after the end");
-            disk.refuses(&from, "1971-01-01T00:00:00Z", "after the end");
-            assert!(succeeds(disk.path(), &format!("archive list {from}")).contains("\ngap "));
+            disk.lacks(&from, "0x100000004", "to 1970-01-01T00:01:03.000Z (0x100000003), or from");
+            disk.lacks(&from, "1970-01-01T00:01:04Z", "in a gap");
+            disk.lacks(&from, "1970-01-01T00:00:01Z", "before the start");
+            disk.lacks(&from, "0x200000003", "after the end");
+            disk.lacks(&from, "1971-01-01T00:00:00Z", "after the end");
+            assert!(exits(disk.path(), &format!("archive list {from}"), 3).contains("\ngap "));
         }
         damage(&snapshot);
         disk.refuses("old", "0x200000001", "is damaged");
@@ -157,7 +159,7 @@ fn a_gap_at_the_end_of_an_epoch_is_found_and_named() {
         disk.refuses("old", "latest", "leader's after 0x100000003");
         let mark = snapshot.with_file_name("gap");
         fs::write(mark.with_extension(snapshot.extension().unwrap()), "").unwrap();
-        assert!(!succeeds(disk.path(), "archive list old").contains("0x200000002"));
+        assert!(!exits(disk.path(), "archive list old", 3).contains("0x200000002"));
     }
 }
 
@@ -169,7 +171,7 @@ fn proposals_that_a_leaders_snapshot_replaced_are_not_history() {
     disk.snapshot(0x2_0000_0002);
     for from in disk.sources() {
         assert_eq!(disk.restore(&from, "0x100000003"), (3, 5));
-        disk.refuses(&from, "0x100000004", "in a gap");
+        disk.lacks(&from, "0x100000004", "in a gap");
     }
 }
 
@@ -204,7 +206,7 @@ fn a_disk_does_not_continue_an_epoch_whose_logs_are_purged() {
 fn a_zxid_above_the_end_of_its_epoch_is_refused() {
     let mut disk = Disk::new();
     disk.write(2, 1..=2, Fate::Logged);
-    disk.refuses("old", "0x100000009", "no transaction 0x100000009");
+    disk.lacks("old", "0x100000009", "no transaction 0x100000009");
     assert_eq!(disk.restore("old", "0x200000000"), (3, 5));
 }
 
@@ -241,7 +243,7 @@ fn a_fuzzy_snapshot_restores_only_moments_after_its_end() {
         assert_eq!(disk.restore(&from, "latest"), (3, 3));
     }
     fs::remove_file(exact.with_extension("0")).unwrap();
-    disk.refuses("old", "0x100000002", "up to 0x100000003");
+    disk.lacks("old", "0x100000002", "up to 0x100000003");
 }
 
 #[test]
@@ -259,6 +261,8 @@ fn an_import_continues_after_a_damaged_log_only_with_a_later_snapshot() {
     fs::remove_file(snapshot).unwrap();
     let import = format!("archive import old file://{}/other", disk.path().display());
     fails(disk.path(), &import, "log.100000001");
+    exits(disk.path(), &import.replace("import old", "list"), 4);
+    assert!(exits(disk.path(), "archive list old", 3).contains("log.100000001"));
 }
 
 #[test]
@@ -275,7 +279,7 @@ fn a_damaged_snapshot_is_reported_and_an_older_one_is_used() {
     let history = files.map(|it| it.path()).find(|it| it.is_dir()).unwrap();
     damage(&history.join(list["snapshots"][1]["name"].as_str().unwrap()));
     damage(&snapshot);
-    fails(disk.path(), &verify, "damaged");
+    assert!(exits(disk.path(), &verify, 1).contains("damaged"));
     for from in [old, url] {
         assert_eq!(disk.restore(&from, "latest"), (5, 5));
     }
@@ -296,10 +300,21 @@ fn an_archive_with_a_marked_object_or_without_its_end_fails_the_verification() {
     let latest = format!("archive verify {url} --latest");
     mark_oldest("snapshots");
     succeeds(disk.path(), &latest);
-    fails(disk.path(), &format!("archive verify {url}"), "is damaged");
+    assert!(exits(disk.path(), &format!("archive verify {url}"), 1).contains("is damaged"));
     mark_oldest("logs");
-    fails(disk.path(), &latest, "after 0x100000003");
-    assert!(succeeds(disk.path(), &format!("archive list {url}")).contains("\ngap "));
+    assert!(exits(disk.path(), &latest, 1).contains("after 0x100000003"));
+    assert!(exits(disk.path(), &format!("archive list {url}"), 3).contains("\ngap "));
+}
+
+#[test]
+fn an_imported_archive_shows_the_loss_of_its_last_segment() {
+    let disk = Disk::new();
+    let [_, url] = disk.sources();
+    let files = fs::read_dir(disk.path().join("archive")).unwrap().flatten();
+    let history = files.map(|it| it.path()).find(|it| it.is_dir()).unwrap();
+    fs::remove_dir_all(history.join("logs")).unwrap();
+    disk.refuses(&url, "latest", "gap after");
+    exits(disk.path(), &format!("archive verify {url}"), 1);
 }
 
 #[test]
@@ -333,7 +348,7 @@ fn init_restores_only_the_empty_disk_of_a_new_ensembles_only_member() {
     fs::write(dir.join("zoo.cfg"), config).unwrap();
     assert!(succeeds(dir, &init(false, "latest")).contains("joins without a vote"));
     succeeds(dir, "init zoo.cfg --id 1 --bootstrap true");
-    fails(dir, &init(true, "0x900000000"), "after the end");
+    assert!(exits(dir, &init(true, "0x900000000"), 4).contains("after the end"));
     assert!(!dir.join("new/initialize").exists());
     assert!(succeeds(dir, &init(true, "latest")).contains("restored 7 nodes"));
     fs::remove_dir_all(dir.join("archive")).unwrap();
@@ -352,7 +367,7 @@ fn init_does_not_restore_again_after_the_ensemble_has_written_its_own_archive() 
     fs::write(dir.join("zoo.cfg"), config).unwrap();
     let init = "init zoo.cfg --id 1 --bootstrap true --restore-at latest --restore-from";
     succeeds(dir, &format!("{init} {source}"));
-    succeeds(dir, &format!("archive import new {own}"));
+    completes(dir, &format!("archive import new {own}"));
     fs::remove_dir_all(dir.join("new")).unwrap();
     fails(dir, &format!("{init} {source}"), "may be newer");
 }

@@ -2,6 +2,8 @@
 //! `ZOOKEEPER_CLASSPATH` has Apache's server.
 
 mod archiver;
+mod damage;
 mod data_dirs;
+mod meaning;
 mod model;
 mod restore;

@@ -28,6 +28,8 @@ pub(crate) struct State {
     pub(crate) zxid: i64,
     /// A time before the next transaction.
     pub(crate) time: String,
+    /// The versions that the transaction gave to paths.
+    writes: Vec<(String, i32)>,
     tree: Tree,
 }
 
@@ -35,6 +37,7 @@ pub(crate) struct Workload {
     pub(crate) client: Client,
     pub(crate) random: Rng,
     pub(crate) states: Vec<State>,
+    writes: Vec<(String, i32)>,
     tree: Tree,
 }
 
@@ -53,6 +56,7 @@ impl Workload {
             client: connect(server, Connect::default()),
             random: Rng::with_seed(seed),
             states: Vec::new(),
+            writes: Vec::new(),
             tree: Tree::new(),
         }
     }
@@ -73,6 +77,7 @@ impl Workload {
             if self.random.chance(25) {
                 multi.multi_header(op::CHECK).string("/missing").int(0);
                 self.tree = before;
+                self.writes.clear();
             }
             multi.multi_end();
             self.send((op::MULTI, multi));
@@ -94,6 +99,7 @@ impl Workload {
         let mut new = Node { data, reader, ..Node::default() };
         if self.tree.is_empty() {
             body.string(ROOT).string(&new.data).acl(&acl).int(0);
+            self.writes.push((ROOT.to_owned(), 0));
             self.tree.insert(ROOT.to_owned(), new);
             return (op::CREATE, body);
         }
@@ -112,6 +118,7 @@ impl Workload {
                     child += &format!("{:010}", node.counter);
                 }
                 node.counter += 1;
+                self.writes.push((child.clone(), 0));
                 self.tree.insert(child, new);
                 op::CREATE
             }
@@ -129,6 +136,7 @@ impl Workload {
                 body.string(path).string(&new.data).int(-1);
                 node.data = new.data;
                 node.version += 1;
+                self.writes.push((path.clone(), node.version));
                 op::SET_DATA
             }
         };
@@ -145,6 +153,7 @@ impl Workload {
         self.states.push(State {
             zxid: reply.zxid,
             time: format_time(time),
+            writes: std::mem::take(&mut self.writes),
             tree: self.tree.clone(),
         });
     }
@@ -160,6 +169,10 @@ impl Workload {
         for (path, node) in &mut tree {
             let later = self.states[index..].iter().filter_map(|it| it.tree.get(path));
             node.counter = later.map(|it| it.counter).max().unwrap();
+            let writes = self.states[index + 1..].iter().flat_map(|it| &it.writes);
+            let above =
+                writes.filter(|(written, _)| written == path).map(|(_, version)| version + 1);
+            node.version = above.fold(node.version, i32::max);
         }
         tree
     }

@@ -29,14 +29,28 @@ pub(crate) fn succeeds(dir: &Path, line: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-pub(crate) fn fails(dir: &Path, line: &str, reason: &str) {
+/// Returns standard output, followed by standard error.
+#[track_caller]
+pub(crate) fn exits(dir: &Path, line: &str, code: i32) -> String {
     let output = run(dir, line);
-    assert_eq!(output.status.code(), Some(1), "{line}: {output:?}");
-    let error = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+pub(crate) fn fails(dir: &Path, line: &str, reason: &str) {
+    let error = exits(dir, line, 1);
     assert!(error.lines().last().unwrap().contains(reason), "{line}: {error}");
 }
 
-fn configure(layout: &str, config: &str) -> Ensemble {
+/// The exit code must be 3 if the command prints a warning or a gap, and otherwise 0.
+pub(crate) fn completes(dir: &Path, line: &str) {
+    let output = run(dir, line);
+    let has_gap = String::from_utf8_lossy(&output.stdout).contains("\ngap ");
+    let code = if has_gap || !output.stderr.is_empty() { 3 } else { 0 };
+    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+}
+
+pub(crate) fn configure(layout: &str, config: &str) -> Ensemble {
     let programs =
         Programs { server: PROGRAM.into(), classpath: std::env::var("ZOOKEEPER_CLASSPATH").ok() };
     Ensemble::configure(&programs, layout, &format!("{CONFIG}{SUPER_DIGEST}{config}")).unwrap()
@@ -233,7 +247,7 @@ fn a_data_directory_of_apaches_server_is_archived_and_restored() {
     workload.delete_everything();
     java.kill();
     let archive = add_archive(java, &s3);
-    succeeds(
+    completes(
         &java.dir,
         &format!("archive import data {} --from-log-dir logs", arguments(&archive, "--")),
     );

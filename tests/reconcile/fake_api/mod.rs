@@ -131,6 +131,8 @@ pub(crate) struct State {
     pub(crate) admission: Option<Admission>,
     /// What members report about their memory, by server id.
     pub(crate) memories: BTreeMap<u8, Value>,
+    /// The settings that all members report as missing.
+    pub(crate) missing_settings: Vec<String>,
     /// Members whose kubelet has not updated the mounted ConfigMap since their start.
     pub(crate) old_config_maps: BTreeSet<u8>,
     /// The version of the users' file of members whose kubelet does not update it. None: no version.

@@ -139,6 +139,11 @@ impl LogReader {
         })
     }
 
+    /// Continues with the next file after an error.
+    pub fn skip_damaged_file(&mut self) {
+        (self.file, self.finished) = (None, false);
+    }
+
     /// Continues in a log that is being written: rereads what was read ahead, and finds new files.
     pub fn refresh(&mut self, dir: &Path) -> Result<(), StorageError> {
         let Some(file) = &mut self.file else {

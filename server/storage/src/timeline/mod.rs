@@ -2,10 +2,11 @@
 //! directory or an archive. All functions block.
 
 mod data_dir;
+mod raise;
 mod restore;
 
 pub use data_dir::DataDir;
-pub use restore::{RestoreError, Restored, restore};
+pub use restore::{RestoreError, RestoreSettings, Restored, restore};
 
 use crate::StorageError;
 use bytes::Bytes;

@@ -1,6 +1,8 @@
 //! Creates the disk of a new ensemble from a moment of an old one's history. The disk gets one
 //! snapshot and no log, so it has either all of the data or none.
 
+use super::raise::Raiser;
+use std::collections::{BTreeMap, HashMap};
 use super::{HistoryError, Snapshot, Source, Transactions, bases, transactions_until};
 use crate::files::epochs::Epochs;
 use crate::snapshot;
@@ -11,18 +13,25 @@ use std::path::PathBuf;
 use std::{fmt, fs};
 use zk_os::Progress;
 use zk_os::now;
-use zk_protocol::client::OpCode;
 use zk_protocol::ids::{Epoch, WallMs, Zxid};
 use zk_protocol::moment::{Moment, Position};
 use zk_protocol::paths;
-use zk_protocol::txn::Txn;
 use zk_tree::sessions::SessionPasswords;
-use zk_tree::{Database, DigestCheck, Watches};
+use zk_tree::{Database, DigestCheck, FrozenDatabase, Watches};
 use zk_zab::FORGOTTEN_EPOCHS_MAX;
 
 /// The old ensemble may have had elections that the source does not know. A server refuses clients
 /// that have seen a higher zxid than its own. Each recovery of its quorum has also skipped epochs.
 const SKIPPED_EPOCHS: i64 = 20 * FORGOTTEN_EPOCHS_MAX;
+
+/// How to restore.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RestoreSettings {
+    /// A digest that differs from the leader's is only a warning.
+    pub ignores_digest: bool,
+    /// Nodes keep their versions of the moment, even if they were written later.
+    pub keeps_versions: bool,
+}
 
 /// The result of a restore.
 #[derive(Debug)]
@@ -31,10 +40,14 @@ pub struct Restored {
     pub position: Position,
     /// Where the new ensemble starts.
     pub start: Zxid,
-    /// The number of nodes on the new disk.
-    pub nodes: usize,
+    /// The nodes on the new disk.
+    pub tree: FrozenDatabase,
     /// The sessions that were open at the moment.
     pub closed_sessions: usize,
+    /// The numbers of their ephemeral nodes, by the first two levels of the parents' paths.
+    pub ephemerals: BTreeMap<String, usize>,
+    /// The number of nodes that have a higher version than at the moment.
+    pub raised_versions: usize,
 }
 
 impl fmt::Display for Restored {
@@ -42,7 +55,7 @@ impl fmt::Display for Restored {
         write!(
             f,
             "restored {} nodes as of {}; sessions closed: {}; the new history starts at {}",
-            self.nodes, self.position, self.closed_sessions, self.start
+            self.tree.node_count(), self.position, self.closed_sessions, self.start
         )
     }
 }
@@ -87,7 +100,7 @@ pub fn restore(
     source: &dyn Source,
     moment: Moment,
     target: &Directories,
-    ignores_digest: bool,
+    settings: RestoreSettings,
     warn: &dyn Fn(String),
 ) -> Result<Restored, RestoreError> {
     let dir = target.snapshots();
@@ -99,7 +112,7 @@ pub fn restore(
         }
     }
     let snapshots = source.snapshots()?;
-    let restore = Restore { source, snapshots, ignores_digest, warn };
+    let restore = Restore { source, snapshots, settings, warn };
     let (mut database, position) = restore.rebuild(moment)?;
     // The counter 0 is the start of an epoch, not a transaction.
     if let Moment::Zxid(zxid) = moment
@@ -108,13 +121,19 @@ pub fn restore(
     {
         return Err(RestoreError::NoTransaction(zxid, position.zxid));
     }
-    let end = restore.raise_counters(&mut database, position)?;
+    let mut raiser = Raiser { database: &mut database, moment: position.zxid, keeps_versions: settings.keeps_versions, raised: HashMap::new() };
+    let end = restore.raise_counters(&mut raiser, position)?;
+    let raised_versions = raiser.raised.len();
     let epoch = i32::try_from(end.epoch().0 + SKIPPED_EPOCHS)
         .map_err(|_| RestoreError::NoEpochLeft(end))?;
     let start = Epoch(epoch.into()).start();
     let closed_sessions = database.sessions().len();
+let mut ephemerals = BTreeMap::new();
     // Readers of the archive know the old key of session passwords. The first leader creates a new one.
-    database.start_new_ensemble(start, SessionPasswords::waiting().encode());
+    database.start_new_ensemble(start, SessionPasswords::waiting().encode(), &mut |path| {
+        let top = path.match_indices('/').nth(2).map_or(paths::parent(path), |(end, _)| &path[..end]);
+        *ephemerals.entry(top.to_owned()).or_default() += 1;
+    });
 
     let frozen = database.freeze();
     let progress = Progress::new("writing the snapshot", frozen.snapshot_bytes());
@@ -125,13 +144,13 @@ pub fn restore(
     // Last, because a high epoch without the data would win elections. After a crash here, a server
     // derives the files from the snapshot's name.
     Epochs::open(&dir, start)?;
-    Ok(Restored { position, start, nodes: frozen.node_count(), closed_sessions })
+    Ok(Restored { position, start, tree: frozen, closed_sessions, ephemerals, raised_versions })
 }
 
 struct Restore<'a> {
     source: &'a dyn Source,
     snapshots: Vec<Snapshot>,
-    ignores_digest: bool,
+    settings: RestoreSettings,
     warn: &'a dyn Fn(String),
 }
 
@@ -207,7 +226,7 @@ impl Restore<'_> {
             last = transaction.position();
         }
         if !matched
-            && !self.ignores_digest
+            && !self.settings.ignores_digest
             && let Some(zxid) = last_match
         {
             return Err(RestoreError::WrongDigest(zxid));
@@ -221,11 +240,10 @@ impl Restore<'_> {
         Ok(last)
     }
 
-    /// Gives each node the highest sequence counter that its path has in the rest of the history.
-    /// Returns the end of the history.
+    /// Passes the rest of the history to `raiser`, and returns its end.
     fn raise_counters(
         &self,
-        database: &mut Database,
+        raiser: &mut Raiser<'_>,
         mut last: Position,
     ) -> Result<Zxid, HistoryError> {
         let tolerate = |error: HistoryError| {
@@ -233,34 +251,34 @@ impl Restore<'_> {
                 return Err(error);
             }
             (self.warn)(format!(
-                "{error}; the restored data is complete, but sequence numbers from that later part may repeat"
+                "{error}; the restored data is complete, but sequence numbers and versions from that later part may repeat"
             ));
             Ok(())
         };
         loop {
-            match self.raise_from_log(database, &mut last) {
+            match self.raise_from_log(raiser, &mut last) {
                 Ok(()) => return Ok(last.zxid),
                 Err(error) => tolerate(error)?,
             }
             let Some(next) = self.snapshots.iter().find(|it| it.zxid > last.zxid) else {
                 return Ok(last.zxid);
             };
-            self.raise_from_snapshot(database, next).or_else(tolerate)?;
+            self.raise_from_snapshot(raiser, next).or_else(tolerate)?;
             last = next.position();
         }
     }
 
     fn raise_from_log(
         &self,
-        database: &mut Database,
+        raiser: &mut Raiser<'_>,
         last: &mut Position,
     ) -> Result<(), HistoryError> {
         let transactions = self.source.transactions(last.zxid)?;
         for transaction in
-            self.show("reading sequence counters", last.time, Moment::Latest, transactions)
+            self.show("reading later versions", last.time, Moment::Latest, transactions)
         {
             let transaction = transaction?;
-            raise_from_transaction(database, &transaction.decode()?.txn);
+            raiser.add_transaction(&transaction.decode()?.txn);
             *last = transaction.position();
         }
         Ok(())
@@ -268,24 +286,20 @@ impl Restore<'_> {
 
     fn raise_from_snapshot(
         &self,
-        database: &mut Database,
+        raiser: &mut Raiser<'_>,
         file: &Snapshot,
     ) -> Result<(), HistoryError> {
         // Collected first, because the checksum is at the end.
         let mut higher = Vec::new();
         self.read(file, |input| {
             snapshot::scan(input, file.zxid, &mut |path, stat| {
-                if stat.cversion > 0
-                    && let Ok(path) = str::from_utf8(path)
-                    && let Some(node) = database.tree.get(path)
-                    && node.stat_persisted().cversion < stat.cversion
-                {
-                    higher.push((path.to_owned(), stat.cversion));
+                if let Ok(path) = str::from_utf8(path) && let Some(later) = raiser.compare(path, stat) {
+ higher.push((path.to_owned(), later));
                 }
             })
         })?;
-        for (path, counter) in higher {
-            database.raise_sequence_counter(&path, counter);
+        for (path, later) in higher {
+            raiser.raise(&path, later);
         }
         Ok(())
     }
@@ -313,20 +327,6 @@ impl Restore<'_> {
                 from = transaction.time;
             }
         }))
-    }
-}
-
-fn raise_from_transaction(database: &mut Database, txn: &Txn) {
-    if let Some((path, cversion)) = txn.created()
-        && let Some((parent, _)) = paths::split(path)
-    {
-        database.raise_sequence_counter(parent, cversion);
-    } else if let Txn::Multi { txns } = txn
-        && txns.iter().all(|(op, _)| *op != OpCode::ERROR)
-    {
-        for (_, txn) in txns {
-            raise_from_transaction(database, txn);
-        }
     }
 }
 

@@ -52,6 +52,7 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
     access(&facts.members, report);
     clocks(&facts.members, report);
     load(&facts.members, report);
+    settings(&facts.members, report);
     if let Some(nodes) = report.require(Check::LargeNodes, &facts.largest_nodes) {
         checks::large_nodes(nodes, report);
     }
@@ -137,6 +138,18 @@ fn has_unasked_voters(facts: &EnsembleFacts) -> bool {
     statuses().any(|status| {
         status.serving && status.voters.iter().filter(is_missing).count() > facts.unreachable.len()
     })
+}
+
+fn settings(members: &[MemberFacts], report: &mut DoctorReport) {
+    for setting in BTreeSet::from_iter(members.iter().flat_map(|it| &it.status.settings.missing)) {
+        report.add(
+            Warning,
+            Check::Settings,
+            format!("The data needs {setting}."),
+            "Set it in the zoo.cfg of all members, or in spec.config, spec.auth or spec.tls. A restore \
+             brings back no settings.",
+        );
+    }
 }
 
 fn split_brain(members: &[MemberFacts], report: &mut DoctorReport) {

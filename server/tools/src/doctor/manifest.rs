@@ -73,7 +73,7 @@ pub(super) fn check_status(cluster: &Value, report: &mut DoctorReport) {
                  spec.pod.affinity and spec.pod.topologySpreadConstraints.",
             ),
             // Other checks find these, also without an operator.
-            "EphemeralStorage" | "EvenVoters" | "DiskFillingUp" => continue,
+            "EphemeralStorage" | "EvenVoters" | "DiskFillingUp" | "SettingMissing" => continue,
             _ => (
                 Check::Operator,
                 "Follow the warning. `kubectl describe zk` shows the whole status.",

@@ -24,6 +24,7 @@ pub(super) enum Check {
     Load,
     Watches,
     LargeNodes,
+    Settings,
     Size,
     Placement,
     Backups,

@@ -6,6 +6,7 @@ use super::read::{NodeRef, NodeSlot, Nodes};
 use super::secret::Secret;
 use super::shared::SessionMap;
 use super::slab::Slab;
+use zk_protocol::client::Id;
 use zk_protocol::ids::{SessionId, Zxid};
 
 /// A database as it was at one moment, readable without a lock. Taken in constant time.
@@ -84,6 +85,17 @@ impl FrozenDatabase {
     /// Nodes with a time to live.
     pub fn ttls(&self) -> impl Iterator<Item = NodeRef<'_>> {
         self.nodes().owned(self.ttls)
+    }
+
+    /// The identities in all access lists, with repetitions.
+    pub fn acl_identities(&self) -> impl Iterator<Item = &Id> {
+        self.lists.iter().filter(|it| !it.missing).flat_map(|it| it.list.iter().map(|acl| &acl.id))
+    }
+
+    /// The length of the longest data. Visits every node.
+    #[must_use]
+    pub fn largest_data_bytes(&self) -> usize {
+        self.root().subtree().filter_map(|node| node.data()).map(<[u8]>::len).max().unwrap_or(0)
     }
 
     /// The estimated size of [`FrozenDatabase::write_snapshot`], without the access lists.

@@ -193,9 +193,24 @@ impl Database {
         }
     }
 
+    /// Sets the versions of a node's data and access list, if the node exists.
+    pub fn set_versions(&mut self, path: &str, version: i32, aversion: i32) {
+        let Some(slot) = self.tree.slot(path) else {
+            return;
+        };
+        self.tree.update_stat(slot, |node| {
+            node.version = version;
+            // Most nodes have no memory allocated for it.
+            if node.extra().aversion != aversion {
+                node.extra_mut().aversion = aversion;
+            }
+        });
+    }
+
     /// Makes this the state of a new ensemble at `zxid`: without sessions, ephemeral nodes and members.
     /// If it has a secret, `secret` replaces the data, and counts as unchanged since 1970.
-    pub fn start_new_ensemble(&mut self, zxid: Zxid, secret: Vec<u8>) {
+    /// `deleted` gets the path of each ephemeral node.
+    pub fn start_new_ensemble(&mut self, zxid: Zxid, secret: Vec<u8>, deleted: &mut dyn FnMut(&str)) {
         if let Some(old) = &mut self.tree.secret {
             (old.data, old.stat.mtime) = (secret.into(), WallMs(0));
         }
@@ -205,7 +220,7 @@ impl Database {
             // Without extended types, the owners include the markers of TTL nodes.
             if sessions.contains_key(&owner) || EphemeralKind::of(owner, true).is_session() {
                 for path in self.tree.ephemerals(owner) {
-                    let _ = self.tree.delete(&path, zxid);
+                    let _ = self.tree.delete(&path, zxid);deleted(&path);
                 }
             }
         }

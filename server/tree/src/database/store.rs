@@ -261,7 +261,7 @@ impl Tree {
     }
 
     /// Changes a node's stat, and the digests with it.
-    fn update_stat(&mut self, slot: Slot, change: impl FnOnce(&mut Node)) {
+    pub(super) fn update_stat(&mut self, slot: Slot, change: impl FnOnce(&mut Node)) {
         let node = self.slab.get_mut(slot);
         let before = node.stat();
         change(node);

@@ -1,0 +1,65 @@
+//! Finds the history of an archive whose manifest is missing or damaged. No writer continues it.
+
+use crate::catalog::Catalog;
+use crate::inventory::INVENTORY;
+use crate::objects::{Connection, HEARTBEAT, Objects};
+use crate::{ArchiveError, Result};
+use zk_os::now;
+use zk_protocol::ids::Zxid;
+
+impl Connection {
+    /// The histories with transactions, each with its newest objects. Works with any key.
+    pub(crate) fn find_histories(&self) -> Result<Vec<(Objects, Catalog)>> {
+        let mut found = Vec::new();
+        let is_history = |name: &String| name.len() == 16 && u64::from_str_radix(name, 16).is_ok();
+        for history in self.store.list_directories()?.into_iter().filter(is_history) {
+            let objects = self.objects(history);
+            let exists = |name| self.store.get(&objects.path(name)).map(|it| it.is_some());
+            // An unfinished import has neither.
+            if exists(INVENTORY)? || exists(HEARTBEAT)? {
+                let newest = objects.list_since(now())?;
+                if newest.head().is_some_and(|head| head.last > Zxid::ZERO) {
+                    found.push((objects, newest));
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// The only history, if the key fits its objects.
+    pub(crate) fn discover(&self) -> Result<Option<Objects>> {
+        let (found, url) = (self.find_histories()?, self.store.url.clone());
+        let (objects, newest) = match &found[..] {
+            [] => return Ok(None),
+            [only] => only,
+            several => {
+                let ends = several.iter().filter_map(|(objects, newest)| {
+                    Some(format!("{} ends at {}", objects.history, newest.end()?))
+                });
+                let problem = format!(
+                    "has no intact manifest, and several histories: {}; copy the right directory, \
+                     with its name, to another URL",
+                    Vec::from_iter(ends).join(", ")
+                );
+                return Err(ArchiveError::Changed { url, problem });
+            }
+        };
+        if can_read(objects, newest)? {
+            return Ok(Some(objects.clone()));
+        }
+        let is_plain = can_read(&Objects { key: None, ..objects.clone() }, newest)?;
+        Err(objects.key_error(!is_plain))
+    }
+}
+
+/// Tries several objects, because damage of one looks like a wrong key.
+fn can_read(objects: &Objects, newest: &Catalog) -> Result<bool> {
+    if objects.get_heartbeat()?.is_some() || objects.get_inventory()?.is_some() {
+        return Ok(true);
+    }
+    let segment = newest.segments.last().into_iter().map(|it| objects.read_segment(it).map(drop));
+    let snapshots = newest.snapshots.iter().map(|it| objects.check_snapshot(it).map(drop));
+    let mut results = segment.chain(snapshots);
+    let decisive = results.find(|it| !matches!(it, Err(ArchiveError::Damaged { .. })));
+    Ok(decisive.transpose()?.is_some())
+}

@@ -1,0 +1,39 @@
+//! The list of the snapshots and session journals that an archive must have. An expiry removes
+//! objects from the list before it deletes them, so any other deletion is a loss. Segments need no
+//! list, because each names its predecessor.
+
+use crate::catalog::Object;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use zk_protocol::ids::WallMs;
+
+pub(crate) const INVENTORY: &str = "inventory.json";
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Inventory {
+    snapshots: Vec<String>,
+    pub(crate) journals: BTreeMap<String, Journal>,
+}
+
+/// A session journal. It only grows.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Journal {
+    pub(crate) bytes: u64,
+    pub(crate) uploaded: WallMs,
+}
+
+impl Inventory {
+    pub(crate) fn of<'a>(objects: impl IntoIterator<Item = &'a Object>) -> Self {
+        let snapshots = objects.into_iter().filter(|it| it.is_snapshot());
+        Inventory { snapshots: snapshots.map(Object::name).collect(), journals: BTreeMap::new() }
+    }
+
+    /// Their sizes are 0.
+    pub(crate) fn snapshots(&self) -> impl Iterator<Item = Object> {
+        self.snapshots.iter().filter_map(|name| Object::parse(name, 0))
+    }
+
+    pub(crate) fn has_expired(&self, object: &Object) -> bool {
+        self.snapshots().min().is_some_and(|base| object.precedes(&base))
+    }
+}

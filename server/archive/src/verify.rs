@@ -1,0 +1,146 @@
+//! Finds all damage of an archive.
+
+use crate::catalog::{Object, total_bytes};
+use crate::inventory::INVENTORY;
+use crate::objects::{HEARTBEAT, MANIFEST};
+use crate::{Archive, ArchiveError, Result};
+use zk_admin_api::history::JournalEntry;
+use zk_protocol::ids::Zxid;
+
+/// What a verification reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// The newest snapshot and the log after it.
+    Newest,
+    /// The newest snapshot and all segments after this transaction.
+    After(Zxid),
+    /// All objects that are not marked as damaged.
+    All,
+}
+
+impl Archive {
+    fn lost(&self, name: &str, problem: &'static str) -> ArchiveError {
+        ArchiveError::Lost { name: self.objects.path(name), problem }
+    }
+
+    /// The damage that shows without downloads, except gaps. Unless the scope is [`Scope::All`], only
+    /// the damage that concerns every restore.
+    #[must_use]
+    pub fn listed_damage(&self, scope: Scope) -> Vec<ArchiveError> {
+        let mut all = Vec::new();
+        if !self.has_manifest {
+            let problem = "is missing or damaged; the archive can be read without it";
+            all.push(ArchiveError::Lost { name: MANIFEST.into(), problem });
+        }
+        if self.catalog.heartbeat.is_none() {
+            let problem = "is missing or damaged, so a loss of the last segments would not show";
+            all.push(self.lost(HEARTBEAT, problem));
+        }
+        if scope != Scope::All {
+            return all;
+        }
+        if self.inventory.is_none() {
+            let problem = "is missing or damaged, so a loss of snapshots would not show";
+            all.push(self.lost(INVENTORY, problem));
+        }
+        for object in &self.catalog.damaged {
+            let problem = match self.missing.contains(object) {
+                true => "was deleted before its expiry; check the bucket's lifecycle rules",
+                false => "is damaged, as an earlier verification has found",
+            };
+            all.push(self.lost(&object.name(), problem));
+        }
+        all
+    }
+
+    /// Downloads and decodes objects without building a tree, and returns the error of each bad one.
+    /// Damaged objects then count as missing in the catalog. Ends early only if the storage stops
+    /// answering. `progress` gets the bytes that are done, and their total.
+    #[must_use]
+    pub fn verify(&mut self, scope: Scope, progress: &mut dyn FnMut(u64, u64)) -> Vec<ArchiveError> {
+        let mut errors = Vec::new();
+        let mut result = self.verify_history(scope, progress, &mut errors);
+        if scope == Scope::All {
+            result = result.and_then(|()| self.verify_journals(&mut errors));
+        }
+        errors.extend(result.err());
+        if self.catalog.snapshots.is_empty() {
+            errors.push(self.lost("snapshots", "has no intact snapshot"));
+        }
+        errors
+    }
+
+    fn verify_history(
+        &mut self,
+        scope: Scope,
+        progress: &mut dyn FnMut(u64, u64),
+        errors: &mut Vec<ArchiveError>,
+    ) -> Result<()> {
+        let Archive { objects, catalog, .. } = self;
+        let snapshots: Vec<Object> = match scope {
+            Scope::All => catalog.snapshots.iter().copied().collect(),
+            _ => catalog.snapshots.last().into_iter().copied().collect(),
+        };
+        let segments = catalog.segments.iter().copied();
+        let segments: Vec<Object> = match scope {
+            Scope::Newest => snapshots.iter().flat_map(|it| catalog.chain(it.last)).copied().collect(),
+            Scope::After(zxid) => segments.filter(|it| it.last > zxid).collect(),
+            Scope::All => segments.collect(),
+        };
+        let (mut done, total) = (0_u64, total_bytes(snapshots.iter().chain(&segments)));
+        let snapshots = snapshots.iter().map(|it| (it, objects.check_snapshot(it).map(drop)));
+        let segments = objects.prefetch(segments.iter()).map(|(segment, transactions)| {
+            let damaged = |error| ArchiveError::damaged(&objects.path(&segment.name()), error);
+            let decoded = transactions.and_then(|all| {
+                all.iter().try_for_each(|it| it.decode().map(drop)).map_err(damaged)
+            });
+            (segment, decoded)
+        });
+        for (object, result) in snapshots.chain(segments) {
+            match result {
+                Ok(()) => {}
+                Err(error @ ArchiveError::Damaged { .. }) => {
+                    catalog.mark_damaged(*object);
+                    errors.push(error);
+                }
+                Err(error) => match objects.get_inventory()? {
+                    Some(current) if current.has_expired(object) => {
+                        catalog.snapshots.retain(|it| !current.has_expired(it));
+                    }
+                    _ => errors.push(error.naming(&objects.path(&object.name()))),
+                },
+            }
+            done = done.saturating_add(object.bytes);
+            progress(done, total);
+        }
+        Ok(())
+    }
+
+    fn verify_journals(&self, errors: &mut Vec<ArchiveError>) -> Result<()> {
+        let listed = self.objects.list_journals()?;
+        let current = self.objects.get_inventory()?.unwrap_or_default();
+        for (name, expected) in self.inventory.iter().flat_map(|it| &it.journals) {
+            if current.journals.contains_key(name)
+                && listed.get(name).is_none_or(|it| it.bytes < expected.bytes)
+            {
+                let problem = "was deleted or truncated, so `history` can't name some clients";
+                errors.push(self.lost(name, problem));
+            }
+        }
+        for name in listed.keys() {
+            let content = match self.objects.get_small(name) {
+                Err(error @ ArchiveError::Damaged { .. }) => {
+                    errors.push(error);
+                    continue;
+                }
+                content => content?.unwrap_or_default(),
+            };
+            // The member may have been writing the last line.
+            let mut lines = content.rsplit(|byte| *byte == b'\n').skip(1);
+            if lines.any(|line| serde_json::from_slice::<JournalEntry>(line).is_err()) {
+                errors.push(ArchiveError::damaged(&self.objects.path(name), "a line is invalid"));
+            }
+        }
+        Ok(())
+    }
+}

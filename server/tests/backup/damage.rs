@@ -1,0 +1,205 @@
+//! What the commands say about damage of an archive that a server has written to a directory.
+
+use crate::backup::archiver::{create_archived, post, wait_for_error, wait_for_status};
+use crate::backup::restore::{PROGRAM, configure, exits, succeeds};
+use harness::{Ensemble, PATIENCE, S3, wait_until};
+use serde_json::Value;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// A stopped server, and its archive with three snapshots and several segments after each.
+struct Archived {
+    ensemble: Ensemble,
+    dir: PathBuf,
+    url: String,
+}
+
+impl Archived {
+    fn new(config: &str) -> Self {
+        let mut ensemble = configure("S", config);
+        let dir = ensemble.members[0].dir.clone();
+        let url = format!("file://{}/archive", dir.display());
+        fs::write(dir.join("key"), [b'k'; 32]).unwrap();
+        let lines = format!("archive.url={url}\narchive.intervalMs=100\n");
+        ensemble.members[0].edit_config(|text| text + &lines).unwrap();
+        ensemble.start_all().unwrap();
+        let mut archived = Archived { ensemble, dir, url };
+        let member = &archived.ensemble.members[0];
+        create_archived(member, "/start");
+        for round in 0..3 {
+            if round > 0 {
+                assert_eq!(post(member, &format!("backup?name={round}")), 200);
+                wait_for_status(member, |it| it["backups"][round - 1]["state"] == "completed");
+            }
+            for name in ["a", "b"] {
+                create_archived(member, &format!("/{name}{round}"));
+            }
+        }
+        archived.ensemble.members[0].kill();
+        assert_eq!(archived.verify_by_member()["verification"]["error"], Value::Null);
+        archived
+    }
+
+    /// Runs the server until it has verified the archive and written a heartbeat.
+    fn verify_by_member(&mut self) -> Value {
+        let heartbeat = self.history().join("heartbeat.json");
+        let before = fs::read(&heartbeat).ok();
+        self.ensemble.start_all().unwrap();
+        let status =
+            wait_for_status(&self.ensemble.members[0], |it| it["verification"].is_object());
+        wait_until("a heartbeat", PATIENCE, || fs::read(&heartbeat).ok() != before).unwrap();
+        self.ensemble.members[0].kill();
+        status
+    }
+
+    fn history(&self) -> PathBuf {
+        sorted(&self.dir.join("archive")).remove(0)
+    }
+
+    fn files(&self, dir: &str) -> Vec<PathBuf> {
+        sorted(&self.history().join(dir))
+    }
+
+    #[track_caller]
+    fn run(&self, command: &str, code: i32) -> String {
+        exits(&self.dir, &format!("archive {command} {}", self.url), code)
+    }
+}
+
+fn sorted(dir: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::from_iter(fs::read_dir(dir).unwrap().map(|it| it.unwrap().path()));
+    files.retain(|it| !name(it).contains('#'));
+    files.sort();
+    files
+}
+
+fn name(file: &Path) -> &str {
+    file.file_name().unwrap().to_str().unwrap()
+}
+
+#[test]
+fn the_deletion_or_truncation_of_any_object_fails_the_verification() {
+    let archive = Archived::new("");
+    let mut files =
+        ["logs", "snapshots", "sessions", "", ".."].map(|it| archive.files(it)).concat();
+    files.retain(|it| it.is_file());
+    for file in files {
+        assert!(archive.run("verify", 0).contains("no damage"));
+        let content = fs::read(&file).unwrap();
+        fs::remove_file(&file).unwrap();
+        assert!(archive.run("verify", 1).contains("\nrestorable "), "{file:?}");
+        archive.run("list", if name(&file).ends_with(".jsonl") { 0 } else { 3 });
+        fs::write(&file, &content[..content.len() / 2]).unwrap();
+        assert!(archive.run("verify", 1).contains(name(&file)), "{file:?}");
+        fs::write(&file, content).unwrap();
+    }
+}
+
+#[test]
+fn verify_lists_all_damage_and_the_moments_that_remain() {
+    let archive = Archived::new("");
+    let [logs, snapshots, sessions] = ["logs", "snapshots", "sessions"].map(|it| archive.files(it));
+    let damaged = [&snapshots[0], &snapshots[1], &logs[0], logs.last().unwrap(), &sessions[0]];
+    for file in damaged {
+        fs::write(file, "damage\n".repeat(1000)).unwrap();
+    }
+    let report: Value = archive.run("verify -o json", 1).parse().unwrap();
+    assert!(damaged.iter().all(|it| report["problems"].to_string().contains(name(it))), "{report}");
+    assert_eq!(report["gaps"].as_array().unwrap().len(), 2, "{report}");
+    for end in ["from", "to"] {
+        let zxid = report["restorable"][0][end]["zxid"].as_str().unwrap();
+        archive.run(&format!("restore --at {zxid} --data-dir {end}"), 3);
+    }
+}
+
+#[test]
+fn a_restarted_member_reports_a_lost_start_until_it_would_have_expired() {
+    let mut archive = Archived::new("");
+    fs::remove_file(&archive.files("snapshots")[0]).unwrap();
+    let status = archive.verify_by_member();
+    assert!(status["verification"]["error"].to_string().contains("lifecycle"), "{status}");
+    assert_eq!(status["gaps"][0]["until"], status["restorable"]["from"]);
+    archive.run("verify", 1);
+    archive.run("verify --latest", 0);
+    let expiry = "archive.retainDays=0\narchive.retainCount=1\n";
+    archive.ensemble.members[0].edit_config(|text| text + expiry).unwrap();
+    archive.verify_by_member();
+    assert_eq!(archive.files("snapshots").len(), 1);
+    archive.run("verify", 0);
+}
+
+#[test]
+fn an_encrypted_archive_is_read_without_an_intact_manifest() {
+    let archive = Archived::new("archive.encryptionKeyFile=DIR/key\n");
+    let (dir, manifest) = (&archive.dir, archive.dir.join("archive/manifest.json"));
+    fs::write(dir.join("wrong"), [b'w'; 32]).unwrap();
+    fs::write(dir.join("new.cfg"), "dataDir=new\nclientPort=1\n").unwrap();
+    let intact = fs::read_to_string(&manifest).unwrap();
+    let other_history = intact.replace(name(&archive.history()), "0123456789abcdef");
+    for content in [None, Some("{"), Some(&*other_history)] {
+        content.map_or_else(|| fs::remove_file(&manifest), |it| fs::write(&manifest, it)).unwrap();
+        assert!(archive.run("list --encryption-key-file key", 3).contains("\nrestorable "));
+        assert!(archive.run("verify --encryption-key-file key", 1).contains("manifest.json"));
+        for key in ["", " --encryption-key-file wrong", " --encryption-key-file missing"] {
+            archive.run(&format!("list{key}"), 5);
+        }
+        let restore = "restore --encryption-key-file key --at latest --data-dir new";
+        assert!(archive.run(restore, 3).contains("restored 11 nodes"));
+        fs::remove_dir_all(dir.join("new")).unwrap();
+        let init =
+            "init new.cfg --id 1 --bootstrap true --restore-report report --restore-at latest";
+        succeeds(
+            dir,
+            &format!("{init} --restore-encryption-key-file key --restore-from {}", archive.url),
+        );
+        assert!(fs::read_to_string(dir.join("report")).unwrap().contains("manifest.json"));
+        fs::remove_dir_all(dir.join("new")).unwrap();
+    }
+}
+
+#[test]
+fn a_history_without_a_manifest_is_neither_replaced_nor_guessed() {
+    let archive = Archived::new("");
+    fs::remove_file(archive.dir.join("archive/manifest.json")).unwrap();
+    assert!(archive.run("import data", 1).contains("has an archive already"));
+    let mut other = configure("S", &format!("archive.url={}\n", archive.url));
+    other.start_all().unwrap();
+    wait_for_error(&other.members[0], "ForeignArchive", "without a manifest");
+    let copy = archive.dir.join("archive/0123456789abcdef");
+    assert!(
+        Command::new("cp").arg("-r").args([archive.history(), copy]).status().unwrap().success()
+    );
+    assert!(archive.run("list", 1).contains("several histories"));
+}
+
+#[test]
+fn a_closed_pipe_does_not_hide_damage() {
+    let dir = harness::scratch().unwrap();
+    for (command, file) in [("snapshot", "snapshot"), ("txnlog", "log")] {
+        // More lines than the output's buffer holds.
+        for zxid in 1..200 {
+            fs::write(dir.path().join(format!("{file}.{zxid:x}")), [b'x'; 99]).unwrap();
+        }
+        let (_, closed) = std::io::pipe().unwrap();
+        let mut verify = Command::new(PROGRAM);
+        verify.args([command, "verify"]).arg(dir.path()).stdout(closed);
+        assert_eq!(verify.status().unwrap().code(), Some(1));
+        let printed = exits(dir.path(), &format!("{command} verify ."), 1);
+        assert_eq!(printed.matches("damaged: ").count(), 199);
+    }
+}
+
+#[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
+fn exit_codes_tell_a_missing_archive_from_wrong_credentials_and_an_outage() {
+    let mut s3 = S3::start().unwrap();
+    let (dir, list) = (Path::new("/"), format!("archive list {}", s3.arguments("demo").join(" ")));
+    exits(dir, &list, 4);
+    exits(dir, &list.replace("//bucket", "//other"), 4);
+    s3.secret = "a-wrong-secret".into();
+    s3.write_credentials().unwrap();
+    exits(dir, &list, 5);
+    s3.kill();
+    exits(dir, &list, 6);
+}
