@@ -131,7 +131,8 @@ fn setting_warnings(
     }
     let missing = observed.reports.values().flatten().flat_map(|it| &it.settings.missing);
     for setting in BTreeSet::from_iter(missing) {
-        let message = format!("the data needs {setting}. Set it in spec.config, spec.auth or spec.tls");
+        let message =
+            format!("the data needs {setting}. Set it in spec.config, spec.auth or spec.tls");
         all.push((WarningReason::SettingMissing, message));
     }
     if let Some(problem) = &observed.shared_nodes_problem {

@@ -17,6 +17,7 @@ const KUBERNETES: &[&str] = &[
     "use/clients.md",
     // Installs `kubectl zk`, which later pages may use.
     "operate/tools.md",
+    "operate/on-call.md",
     "operate/undo.md",
     "operate/status.md",
     "operate/recover.md",

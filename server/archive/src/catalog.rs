@@ -75,7 +75,8 @@ impl Object {
     /// Whether it expires when `base` becomes the oldest snapshot. A segment that ends at the base
     /// stays: members compare their logs with it.
     pub(crate) fn precedes(&self, base: &Object) -> bool {
-        self.last < base.last || (self.is_snapshot() && (self.last, self.time) < (base.last, base.time))
+        self.last < base.last
+            || (self.is_snapshot() && (self.last, self.time) < (base.last, base.time))
     }
 
     pub(crate) fn end(&self) -> Position {

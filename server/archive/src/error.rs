@@ -121,10 +121,14 @@ impl ArchiveError {
     pub(crate) fn reason(&self) -> &'static str {
         match self {
             ArchiveError::Storage { .. } => "StorageFailed",
-            ArchiveError::InvalidSettings(_) | ArchiveError::InvalidSecret(_) | ArchiveError::NotFound(_) => "InvalidSettings",
+            ArchiveError::InvalidSettings(_)
+            | ArchiveError::InvalidSecret(_)
+            | ArchiveError::NotFound(_) => "InvalidSettings",
             ArchiveError::WrongKey { .. } => "WrongKey",
             ArchiveError::Foreign { .. } => "ForeignArchive",
-            ArchiveError::Changed { .. } | ArchiveError::Damaged { .. } | ArchiveError::Lost { .. } => "Damaged",
+            ArchiveError::Changed { .. }
+            | ArchiveError::Damaged { .. }
+            | ArchiveError::Lost { .. } => "Damaged",
             ArchiveError::Local(_) => "MemberFailed",
         }
     }

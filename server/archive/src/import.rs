@@ -19,7 +19,7 @@ pub fn import(
     let connection = Connection::new(location, None)?;
     let check_unused = || match connection.open()? {
         None if connection.find_histories()?.is_empty() => Ok(()),
- _ => Err(ArchiveError::Foreign {
+        _ => Err(ArchiveError::Foreign {
             url: location.url.clone(),
             problem: "it has an archive already",
         }),
@@ -36,8 +36,8 @@ pub fn import(
         }
         let at = snapshot.position();
         let uploaded = objects.put_snapshot(at, open)?;
-snapshots.push(uploaded);
-bytes += uploaded.bytes;
+        snapshots.push(uploaded);
+        bytes += uploaded.bytes;
         progress(bytes);
         if end.is_some_and(|end| end.zxid >= at.zxid) {
             continue;
@@ -54,10 +54,12 @@ bytes += uploaded.bytes;
             progress(bytes);
         }
     }
-    let Position { zxid, time } = end.ok_or_else(|| ArchiveError::local("there is no intact snapshot to archive"))?;
+    let Position { zxid, time } =
+        end.ok_or_else(|| ArchiveError::local("there is no intact snapshot to archive"))?;
     // A loss at the end must not look like the end of the history.
     source.transactions(zxid)?.next().transpose()?;
     check_unused()?;
-    objects.publish(&snapshots, Position { zxid, time: source.complete_until().unwrap_or(time) })?;
+    objects
+        .publish(&snapshots, Position { zxid, time: source.complete_until().unwrap_or(time) })?;
     Archive::list(objects)
 }

@@ -34,11 +34,10 @@ mod archiver;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod catalog;
 mod discovery;
-mod inventory;
-mod verify;
 mod encryption;
 mod error;
 mod import;
+mod inventory;
 mod local_log;
 mod objects;
 mod read;
@@ -47,13 +46,14 @@ mod status;
 mod store;
 mod threads;
 mod upkeep;
+mod verify;
 
 pub use archiver::{ArchivedMember, Archiver, Committed};
 pub use catalog::{Catalog, Object};
 pub use error::{ArchiveError, BackupRefused, StorageFault};
 pub use import::import;
 pub use read::{Archive, Secret};
-pub use verify::Scope;
 pub use store::Location;
+pub use verify::Scope;
 
 use error::Result;

@@ -2,9 +2,9 @@
 
 use crate::catalog::{Catalog, DAMAGED_SUFFIX, Kind, Object};
 use crate::encryption::{CHUNK_BYTES, Cipher, SALT_BYTES, TAG_BYTES, random, read_key};
+use crate::inventory::{INVENTORY, Inventory, Journal};
 use crate::store::{Body, Credentials, Location, Store};
 use crate::{ArchiveError, Result, StorageFault};
-use crate::inventory::{INVENTORY, Inventory, Journal};
 use bytes::{Buf, BytesMut};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -65,7 +65,8 @@ impl Connection {
         let Some(download) = Download::start(&self.store, MANIFEST.into(), None)? else {
             return Ok(None);
         };
-        let json: serde_json::Value = serde_json::from_slice(&download.into_vec()?).unwrap_or_default();
+        let json: serde_json::Value =
+            serde_json::from_slice(&download.into_vec()?).unwrap_or_default();
         if let Some(format) = json["format"].as_u64().filter(|it| *it > u64::from(FORMAT)) {
             let problem = format!("has the format {format}; use a later release");
             return Err(ArchiveError::Changed { url: self.store.url.clone(), problem });
@@ -73,7 +74,8 @@ impl Connection {
         let manifest = Manifest::deserialize(json).ok().filter(|manifest| {
             manifest.format == FORMAT && u64::from_str_radix(&manifest.history, 16).is_ok()
         });
-        let invalid = || ArchiveError::damaged(MANIFEST, "delete it, and the archiver writes it again");
+        let invalid =
+            || ArchiveError::damaged(MANIFEST, "delete it, and the archiver writes it again");
         let Manifest { history, key_check, .. } = manifest.ok_or_else(invalid)?;
         let objects = self.objects(history);
         if key_check != objects.key_check() {
@@ -265,7 +267,11 @@ impl Objects {
 
     pub(crate) fn get(&self, object: &Object) -> Result<Download> {
         let name = self.path(&object.name());
-        let missing = self.store.error("read", format!("{name} was deleted meanwhile"), StorageFault::NotFound);
+        let missing = self.store.error(
+            "read",
+            format!("{name} was deleted meanwhile"),
+            StorageFault::NotFound,
+        );
         let mut download =
             Download::start(&self.store.patient(), name, self.key.as_deref())?.ok_or(missing)?;
         download.expected = Some((self.hasher(), object.checksum));
@@ -306,7 +312,7 @@ impl Objects {
 
     fn list_from(&self, first: Option<Zxid>, mut catalog: Catalog) -> Result<Catalog> {
         // In the opposite order of uploads, so that a concurrent upload does not look like a gap.
-catalog.heartbeat = self.get_heartbeat()?;
+        catalog.heartbeat = self.get_heartbeat()?;
         let offset = first.map(|zxid| format!("{:016x}", zxid.0));
         let mut markers = BTreeSet::new();
         for dir in ["snapshots", "logs"] {

@@ -49,7 +49,9 @@ impl Archive {
         // A damaged manifest can be valid JSON that names another history or key.
         let discovered = match &named {
             Ok(archive) if archive.catalog.end().is_none() => connection.discover()?,
-            Err(ArchiveError::NotFound(_) | ArchiveError::Damaged { .. }) => connection.discover()?,
+            Err(ArchiveError::NotFound(_) | ArchiveError::Damaged { .. }) => {
+                connection.discover()?
+            }
             Err(ArchiveError::WrongKey { .. }) => connection.discover().unwrap_or_default(),
             _ => None,
         };
@@ -73,7 +75,9 @@ impl Archive {
             missing.remove(&Object { bytes: 0, ..*listed });
         }
         // An archiver may have deleted expired ones during the listing.
-        if !missing.is_empty() && let Some(current) = objects.get_inventory()? {
+        if !missing.is_empty()
+            && let Some(current) = objects.get_inventory()?
+        {
             missing.retain(|it| !current.has_expired(it));
         }
         catalog.damaged.extend(&missing);

@@ -149,7 +149,12 @@ impl Store {
         name.split('/').fold(self.root.clone(), Path::join)
     }
 
-    pub(crate) fn error(&self, doing: &'static str, problem: String, fault: StorageFault) -> ArchiveError {
+    pub(crate) fn error(
+        &self,
+        doing: &'static str,
+        problem: String,
+        fault: StorageFault,
+    ) -> ArchiveError {
         let url = self.url.clone();
         ArchiveError::Storage { doing, url, problem, fault }
     }
@@ -161,7 +166,9 @@ impl Store {
     ) -> Result<T> {
         // `object_store` panics if a setting does not fit into a URI or a header.
         let result = self.runtime.block_on(AssertUnwindSafe(request).catch_unwind());
-        let result = result.map_err(|_| self.error(doing, "a setting is invalid".into(), StorageFault::Unavailable))?;
+        let result = result.map_err(|_| {
+            self.error(doing, "a setting is invalid".into(), StorageFault::Unavailable)
+        })?;
         result.map_err(|error| {
             let (problem, fault) = classify(&error);
             self.error(doing, problem, fault)
@@ -346,7 +353,9 @@ fn classify(error: &dyn Error) -> (String, StorageFault) {
     const METADATA_SERVICE: &str = "//169.254.169.254/";
     let problem = summarize(error);
     if error.to_string().contains(METADATA_SERVICE) {
-        let problem = format!("no credentials are set, and the cloud's metadata service gave none: {problem}");
+        let problem = format!(
+            "no credentials are set, and the cloud's metadata service gave none: {problem}"
+        );
         (problem, StorageFault::Denied)
     } else if DENIALS.iter().any(|text| problem.contains(text)) {
         (problem, StorageFault::Denied)

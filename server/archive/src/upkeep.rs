@@ -68,8 +68,9 @@ pub(crate) fn run_verification(archiver: &Archiver) {
         }
         let result = verify(archiver, shipped.objects, verified).map(|found| {
             let Verified { archive, expired, deletion } = found;
-            let expiry =
-                expire(archiver, &archive, expired.as_deref().unwrap_or_default()).and(expired).inspect_err(
+            let expiry = expire(archiver, &archive, expired.as_deref().unwrap_or_default())
+                .and(expired)
+                .inspect_err(
                     |error| warn!(%error, "expired objects stay until the next verification"),
                 );
             archiver.status.lock().expiry_error = expiry.err();
@@ -115,7 +116,9 @@ fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Re
     let known = listed.damaged.clone();
     let errors = archive.verify(scope, &mut |_, _| {});
     let mut damaged = &archive.catalog.damaged - &known;
-    errors.iter().for_each(|error| warn!(%error, "an object of the archive failed its verification"));
+    errors
+        .iter()
+        .for_each(|error| warn!(%error, "an object of the archive failed its verification"));
     let result = match errors.into_iter().next() {
         Some(first) => Err(first),
         None => match find_expired(archiver, &archive) {

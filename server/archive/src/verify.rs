@@ -57,7 +57,11 @@ impl Archive {
     /// Damaged objects then count as missing in the catalog. Ends early only if the storage stops
     /// answering. `progress` gets the bytes that are done, and their total.
     #[must_use]
-    pub fn verify(&mut self, scope: Scope, progress: &mut dyn FnMut(u64, u64)) -> Vec<ArchiveError> {
+    pub fn verify(
+        &mut self,
+        scope: Scope,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Vec<ArchiveError> {
         let mut errors = Vec::new();
         let mut result = self.verify_history(scope, progress, &mut errors);
         if scope == Scope::All {
@@ -83,7 +87,9 @@ impl Archive {
         };
         let segments = catalog.segments.iter().copied();
         let segments: Vec<Object> = match scope {
-            Scope::Newest => snapshots.iter().flat_map(|it| catalog.chain(it.last)).copied().collect(),
+            Scope::Newest => {
+                snapshots.iter().flat_map(|it| catalog.chain(it.last)).copied().collect()
+            }
             Scope::After(zxid) => segments.filter(|it| it.last > zxid).collect(),
             Scope::All => segments.collect(),
         };

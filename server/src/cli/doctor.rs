@@ -2,12 +2,12 @@
 
 use crate::admin::diagnostics::find_largest_nodes;
 use clap::Args;
-use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 use zk_config::ClientConfig;
 use zk_storage::{StorageError, VERSION_DIR, list_snapshots, verify_snapshot};
-use zk_tools::doctor::{DataDirectory, DirectoryFacts, Disk};
+use zk_tools::doctor::{DataDirectory, DirectoryFacts, Disk, exit_of};
+use zk_tools::process::{Exit, Failure};
 
 #[derive(Args)]
 pub(super) struct DirectoryOptions {
@@ -30,9 +30,16 @@ enum DirectoryError {
 }
 
 impl DataDirectory for DirectoryOptions {
-    fn read(&self) -> Option<Result<DirectoryFacts, Box<dyn Error>>> {
+    fn read(&self) -> Option<Result<DirectoryFacts, Failure>> {
         let data = self.data_dir.as_ref()?;
-        Some(gather(data, self.data_log_dir.as_ref().unwrap_or(data)).map_err(Box::from))
+        Some(gather(data, self.data_log_dir.as_ref().unwrap_or(data)).map_err(|error| {
+            let exit = match &error {
+                DirectoryError::Read(_, error) => exit_of(error),
+                DirectoryError::NoData(_) => Exit::NotFound,
+                _ => Exit::Failed,
+            };
+            Failure { exit, message: error.to_string() }
+        }))
     }
 }
 

@@ -368,7 +368,7 @@ fn a_data_directory_is_examined_while_it_is_in_use_and_damage_is_found() {
 
     let empty = server.dir.join("version-2");
     fs::create_dir(&empty).unwrap();
-    assert_eq!(run(&mut doctor_of("--data-dir", &server.dir)).0, 2);
+    assert_eq!(run(&mut doctor_of("--data-dir", &server.dir)).0, 4);
     assert_eq!(fs::read_dir(empty).unwrap().count(), 0);
 }
 
@@ -409,5 +409,5 @@ fn risky_manifests_are_reported_and_the_examples_are_not() {
     examine(r#"{kind: ZooKeeperCluster, metadata: {name: "\x9b"}, spec: {replicas: 1}}"#);
     let (_, out, _) = run(doctor_of("--manifest", &file).arg("--output=json"));
     assert!(out.contains(r"\u009b"), "{out}");
-    assert_eq!([examine("kind: Secret").0, examine("a: [").0], [2, 2]);
+    assert_eq!([examine("kind: Secret").0, examine("a: [").0], [4, 2]);
 }

@@ -16,13 +16,13 @@ use tempfile::TempDir;
 const PLUGIN: &str = env!("CARGO_BIN_EXE_kubectl-zk-for-tests");
 
 /// The cluster `shop/demo`. Its pod `demo-0` is not running, and `demo-observer-0` is a real server.
-struct Cluster {
+pub(super) struct Cluster {
     dir: TempDir,
     ensemble: Ensemble,
 }
 
 impl Cluster {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let dir = scratch().unwrap();
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/kubectl.sh");
         symlink(script, dir.path().join("kubectl")).unwrap();
@@ -54,22 +54,26 @@ impl Cluster {
         cluster
     }
 
-    fn write(&self, file: &str, content: impl ToString) {
+    pub(super) fn write(&self, file: &str, content: impl ToString) {
         // The script must never read half a file.
         let new = self.dir.path().join("new");
         fs::write(&new, content.to_string()).unwrap();
         fs::rename(new, self.dir.path().join(file)).unwrap();
     }
 
-    fn read(&self, file: &str) -> String {
+    pub(super) fn read(&self, file: &str) -> String {
         fs::read_to_string(self.dir.path().join(file)).unwrap()
     }
 
-    fn zk(&self, tool: &str, arguments: &str) -> Command {
+    pub(super) fn zk(&self, tool: &str, arguments: &str) -> Command {
+        let mut command = self.plugin();
+        command.args([tool, "--timeout=60"]).args(arguments.split_whitespace());
+        command
+    }
+
+    pub(super) fn plugin(&self) -> Command {
         let (mut command, dir) = (Command::new(PLUGIN), self.dir.path());
         command
-            .args([tool, "--timeout=60"])
-            .args(arguments.split_whitespace())
             .current_dir(dir)
             .env("XDG_STATE_HOME", dir)
             .env("PATH", format!("{}:/usr/bin:/bin", dir.display()));

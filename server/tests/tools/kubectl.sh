@@ -4,9 +4,12 @@ echo "$*" >> calls
 case "$1 $2 $3" in
 "auth whoami"*) [ ! -e no-whoami ] && printf jane@example.com ;;
 config*) echo current ;;
-"get zookeeperclusters.zookeeper.ensemble.dev --output=json") cat clusters ;;
+"get zookeeperclusters.zookeeper.ensemble.dev --"*) cat clusters ;;
 "get zookeeperclusters.zookeeper.ensemble.dev demo") cat cluster ;;
-"get pods"*) echo '{"items": []}' ;;
+"get pods"*=operator) cat operators ;;
+"get pods"*) cat pods 2>/dev/null || echo '{"items": []}' ;;
+"get lease/"* | "get events"*) cat "${2%/*}" ;;
+logs*) cat "$2.${3#--container=}.log" ;;
 "get secret/"*) cat "${2#secret/}" ;;
 port-forward*)
     [ -e forbidden ] &&

@@ -7,6 +7,7 @@ mod installed;
 mod kubectl;
 mod limits;
 mod manuals;
+mod on_call;
 mod shell;
 mod terminal;
 mod top;

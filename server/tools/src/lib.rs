@@ -14,6 +14,7 @@
 //! | [`doctor`] | finds problems |
 //! | `undo` | `history` and `restore` |
 //! | `adopt` | only in the plugin: the manifest that takes over a StatefulSet |
+//! | `cluster` | only in the plugin: `status`, `logs` and `report` |
 //! | `manuals` | completions and man pages |
 //! | [`arguments`], [`process`], [`state_dir`], [`text`] | what the server's own commands use, too |
 //!
@@ -34,6 +35,7 @@
 
 mod adopt;
 pub mod arguments;
+mod cluster;
 pub mod command_line;
 pub mod doctor;
 mod manuals;

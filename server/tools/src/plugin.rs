@@ -1,6 +1,7 @@
 //! The program `kubectl-zk`, which kubectl runs for `kubectl zk`.
 
 use crate::adopt::Adopt;
+use crate::cluster::Inspection;
 use crate::command_line::{candidates, definition, parse};
 use crate::doctor::NoDataDirectory;
 use crate::process::{Failure, print};
@@ -25,6 +26,8 @@ Here, bank is the ZooKeeperCluster. Omit the name if the namespace has only one.
 #[derive(Parser)]
 #[command(name = "kubectl-zk", bin_name = "kubectl zk", version = VERSION, after_help = USAGE_NOTES)]
 enum Plugin {
+    #[command(flatten)]
+    Inspection(Inspection),
     /// Print the ZooKeeperCluster that takes over a running ensemble of Apache ZooKeeper.
     ///
     /// Changes nothing. Apply the manifest, and approve the plan in its status.
@@ -41,6 +44,7 @@ pub fn main() -> ExitCode {
         complete().map(|()| ExitCode::SUCCESS)
     } else {
         match parse() {
+            Plugin::Inspection(inspection) => inspection.execute(),
             Plugin::Adopt(adopt) => adopt.execute().map(|()| ExitCode::SUCCESS),
             Plugin::Tool(tool) => tool.execute(definition::<Plugin>),
         }

@@ -17,7 +17,7 @@ use std::process::ExitCode;
 pub enum Tool<L: Location, D: DataDirectory> {
     /// Examine an ensemble or its files, and say what is wrong and what to do.
     ///
-    /// Exits with 0 if it finds nothing, 1 for errors, 3 for warnings only, and 2 if it can't start.
+    /// Exits with 0 if it finds nothing, 1 for errors, and 3 for warnings only.
     Doctor(Box<Doctor<L, D>>),
     /// Read and change nodes, with the commands of zkCli.sh and more.
     ///

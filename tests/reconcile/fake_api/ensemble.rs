@@ -594,7 +594,11 @@ impl State {
         let config = current.unwrap_or(&self.ensemble.initial_config[&id]);
         let problem = config.contains("=invalid").then(|| "a value is invalid".to_owned());
         let config = if problem.is_some() { &self.ensemble.initial_config[&id] } else { config };
-        SettingsReport { live: live_settings(config), problem, missing: self.missing_settings.clone() }
+        SettingsReport {
+            live: live_settings(config),
+            problem,
+            missing: self.missing_settings.clone(),
+        }
     }
 
     fn command_archiver(

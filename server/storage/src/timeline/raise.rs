@@ -70,7 +70,8 @@ impl Raiser<'_> {
         };
         let is_restored = path != paths::CONFIG_NODE
             && !EphemeralKind::of(own.ephemeral_owner, true).is_session();
-        let above = |own: i32, later: Option<i32>| later.map_or(own, |it| own.max(it.saturating_add(1)));
+        let above =
+            |own: i32, later: Option<i32>| later.map_or(own, |it| own.max(it.saturating_add(1)));
         let new = (above(own.version, later.version), above(own.aversion, later.aversion));
         if is_restored && !self.keeps_versions && new != (own.version, own.aversion) {
             self.database.set_versions(path, new.0, new.1);

@@ -2,12 +2,12 @@
 //! snapshot and no log, so it has either all of the data or none.
 
 use super::raise::Raiser;
-use std::collections::{BTreeMap, HashMap};
 use super::{HistoryError, Snapshot, Source, Transactions, bases, transactions_until};
 use crate::files::epochs::Epochs;
 use crate::snapshot;
 use crate::snapshot::LoadedSnapshot;
 use crate::{Directories, SnapshotOptions, SnapshotWriter, StorageError};
+use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Read};
 use std::path::PathBuf;
 use std::{fmt, fs};
@@ -55,7 +55,10 @@ impl fmt::Display for Restored {
         write!(
             f,
             "restored {} nodes as of {}; sessions closed: {}; the new history starts at {}",
-            self.tree.node_count(), self.position, self.closed_sessions, self.start
+            self.tree.node_count(),
+            self.position,
+            self.closed_sessions,
+            self.start
         )
     }
 }
@@ -121,17 +124,23 @@ pub fn restore(
     {
         return Err(RestoreError::NoTransaction(zxid, position.zxid));
     }
-    let mut raiser = Raiser { database: &mut database, moment: position.zxid, keeps_versions: settings.keeps_versions, raised: HashMap::new() };
+    let mut raiser = Raiser {
+        database: &mut database,
+        moment: position.zxid,
+        keeps_versions: settings.keeps_versions,
+        raised: HashMap::new(),
+    };
     let end = restore.raise_counters(&mut raiser, position)?;
     let raised_versions = raiser.raised.len();
     let epoch = i32::try_from(end.epoch().0 + SKIPPED_EPOCHS)
         .map_err(|_| RestoreError::NoEpochLeft(end))?;
     let start = Epoch(epoch.into()).start();
     let closed_sessions = database.sessions().len();
-let mut ephemerals = BTreeMap::new();
+    let mut ephemerals = BTreeMap::new();
     // Readers of the archive know the old key of session passwords. The first leader creates a new one.
     database.start_new_ensemble(start, SessionPasswords::waiting().encode(), &mut |path| {
-        let top = path.match_indices('/').nth(2).map_or(paths::parent(path), |(end, _)| &path[..end]);
+        let top =
+            path.match_indices('/').nth(2).map_or(paths::parent(path), |(end, _)| &path[..end]);
         *ephemerals.entry(top.to_owned()).or_default() += 1;
     });
 
@@ -293,8 +302,10 @@ impl Restore<'_> {
         let mut higher = Vec::new();
         self.read(file, |input| {
             snapshot::scan(input, file.zxid, &mut |path, stat| {
-                if let Ok(path) = str::from_utf8(path) && let Some(later) = raiser.compare(path, stat) {
- higher.push((path.to_owned(), later));
+                if let Ok(path) = str::from_utf8(path)
+                    && let Some(later) = raiser.compare(path, stat)
+                {
+                    higher.push((path.to_owned(), later));
                 }
             })
         })?;

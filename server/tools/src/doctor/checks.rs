@@ -7,6 +7,8 @@ use crate::text::format_bytes;
 use zk_admin_api::commands::LargestNodes;
 
 const FREE_PERCENT_MIN: u64 = 15;
+pub(super) const PROTECT_ROOT: &str = "Require a login (spec.auth.requireAuthentication, or \
+    enforce.auth.enabled). Or remove the permission `a` from /, which has no effect with skipACL.";
 
 pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut DoctorReport) {
     match &facts.tree {
@@ -101,8 +103,7 @@ pub(super) fn unprotected_root(name: &str, report: &mut DoctorReport) {
         format!(
             "Anybody who reaches {name} may replace the access list of /, and lock others out."
         ),
-        "Require a login (spec.auth.requireAuthentication, or enforce.auth.enabled). Or run \
-         `setAcl / world:anyone:cdrw` in the shell, which has no effect with skipACL.",
+        PROTECT_ROOT,
     );
 }
 

@@ -1,9 +1,9 @@
 //! Checks of a running ensemble.
 
+use super::checks;
 use super::facts::{Disk, EnsembleFacts, MemberFacts};
 use super::report::Severity::{self, Error, Warning};
 use super::report::{Check, DoctorReport};
-use super::{checks, manifest};
 use crate::text::format_bytes;
 use jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +12,10 @@ use zk_admin_api::usage::{Client, Counts};
 use zk_protocol::ids::ServerId;
 use zk_protocol::moment::format_time;
 
-const LAG_MS_MAX: u64 = 2000;
+pub(crate) const LAG_MS_MAX: u64 = 2000;
 const CLOCK_SKEW_MS_MAX: i64 = 1000;
 /// Less than the 30 days at which cert-manager and ACME clients usually renew.
-const CERTIFICATE_DAYS_MIN: i64 = 14;
+pub(crate) const CERTIFICATE_DAYS_MIN: i64 = 14;
 const WATCH_PERCENT_MAX: u64 = 80;
 /// With fewer connections or less load, it is normal that one client causes most of it.
 const DOMINATED_CONNECTIONS_MIN: usize = 5;
@@ -28,11 +28,15 @@ const NEEDS_ALL_MEMBERS: &str = "This check needs the other members: list all of
 #[derive(clap::Args)]
 pub(super) struct Thresholds {
     /// Warn if the slowest 5 % of a member's recent fsyncs took longer.
-    #[arg(long, value_name = "MS", default_value_t = 50)]
+    #[arg(long, value_name = "MS", default_value_t = Thresholds::DEFAULT.max_fsync_ms)]
     max_fsync_ms: u32,
     /// Warn if no backup was downloaded for this long.
-    #[arg(long, value_name = "HOURS", default_value_t = 48)]
+    #[arg(long, value_name = "HOURS", default_value_t = Thresholds::DEFAULT.max_backup_age_hours)]
     max_backup_age_hours: u64,
+}
+
+impl Thresholds {
+    pub(super) const DEFAULT: Self = Self { max_fsync_ms: 50, max_backup_age_hours: 48 };
 }
 
 pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut DoctorReport) {
@@ -63,10 +67,6 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
         placement(&facts.members, voters, report);
     }
     backups(facts, thresholds, report);
-    if let Some(cluster) = &facts.resource {
-        manifest::check_settings(cluster, report);
-        manifest::check_status(cluster, report);
-    }
 }
 
 fn availability(facts: &EnsembleFacts, report: &mut DoctorReport) {
@@ -303,7 +303,7 @@ fn certificates(member: &MemberFacts, now: Timestamp, report: &mut DoctorReport)
                 Severity::error_if(end < now),
                 Check::Certificates,
                 format!("{name} {verb} on {}.", end.strftime("%F at %R UTC")),
-                "Renew the certificate. On Kubernetes, `kubectl describe zk` says who should have \
+                "Renew the certificate. On Kubernetes, the status says who should have \
                  renewed it.",
             );
         }
@@ -343,9 +343,14 @@ fn watches(member: &MemberFacts, report: &mut DoctorReport) {
         && used > limit / 100 * WATCH_PERCENT_MAX
     {
         let (used, limit) = (format_bytes(used), format_bytes(limit));
-        report.add(Warning, Check::Watches,
-            format!("{} has {} watches, which take {used}. It refuses new ones at {limit}.", member.name, monitor["watch_count"]),
-            "`top` shows which clients set watches. Replace many watches by one recursive watch, or \
+        report.add(
+            Warning,
+            Check::Watches,
+            format!(
+                "{} has {} watches, which take {used}. It refuses new ones at {limit}.",
+                member.name, monitor["watch_count"]
+            ),
+            "Find the clients that set them. Replace many watches by one recursive watch, or \
              raise watchMaxBytes.",
         );
     }
@@ -406,7 +411,7 @@ fn load(members: &[MemberFacts], report: &mut DoctorReport) {
                 let (percent, rate) = (own.saturating_mul(100) / all.max(own), own / seconds);
                 report.add(Warning, Check::Load,
                     format!("{name} causes {percent} % of all {unit}, {rate} per second."),
-                    "`top` shows the busiest paths. If the load is not intended, fix the client, or limit \
+                    "Look at the busiest paths. If the load is not intended, fix the client, or limit \
                      it with limit.NAME.requestsPerSecond or limit.NAME.bytesPerSecond.",
                 );
             }
@@ -619,11 +624,9 @@ mod tests {
             (member.status.serving, member.status.voters) =
                 (true, voters.iter().copied().map(ServerId).collect());
             let facts = EnsembleFacts {
-                name: "demo".into(),
                 members: vec![member],
                 unreachable: Vec::new(),
                 largest_nodes: Err(SkipReason(String::new())),
-                resource: None,
                 now: Timestamp::UNIX_EPOCH,
             };
             let thresholds = Thresholds { max_fsync_ms: 50, max_backup_age_hours: 0 };

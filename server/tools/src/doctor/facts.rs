@@ -10,13 +10,10 @@ use zk_admin_api::usage::UsageReport;
 pub(super) struct SkipReason(pub(super) String);
 
 pub(super) struct EnsembleFacts {
-    pub(super) name: String,
     pub(super) members: Vec<MemberFacts>,
     /// The error of each member that did not answer.
     pub(super) unreachable: Vec<String>,
     pub(super) largest_nodes: Result<LargestNodes, SkipReason>,
-    /// The ZooKeeperCluster, on Kubernetes.
-    pub(super) resource: Option<Value>,
     pub(super) now: jiff::Timestamp,
 }
 

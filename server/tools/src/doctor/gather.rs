@@ -1,40 +1,33 @@
 //! Gathers facts from members and files, and changes nothing.
 
 use super::facts::{EnsembleFacts, MemberFacts, SkipReason};
-use crate::target::{Location, MemberAddress, Target, TargetError, TargetOptions};
+use crate::process::{Exit, Failure};
+use crate::target::{Kubernetes, MemberAddress, Target, TargetError};
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
 
-#[derive(Debug, thiserror::Error)]
-pub(super) enum GatherError {
-    #[error(transparent)]
-    Target(#[from] TargetError),
-    #[error(transparent)]
-    Directory(Box<dyn std::error::Error>),
-    #[error("can't start the runtime for network requests: {0}")]
-    Runtime(io::Error),
-    #[error("can't read {0}: {1}")]
-    Read(PathBuf, io::Error),
-    #[error("{0} is not valid YAML: {1}")]
-    Yaml(PathBuf, serde_norway::Error),
-    #[error("{0} contains no ZooKeeperCluster")]
-    NoCluster(PathBuf),
+/// The Lease of the cluster's operator. Null if the status names no operator.
+pub(crate) async fn operator_lease(
+    cluster: &Kubernetes,
+    resource: &Value,
+) -> Result<Value, TargetError> {
+    let Some(namespace) = resource["status"]["operator"].as_str() else {
+        return Ok(Value::Null);
+    };
+    cluster.kubectl.in_namespace(namespace).get(&["lease/zookeeper-operator"]).await
 }
 
-pub(super) async fn ensemble(
-    options: TargetOptions<impl Location>,
-) -> Result<EnsembleFacts, GatherError> {
-    let target = options.resolve().await?;
+pub(super) async fn ensemble(target: &Target) -> Result<EnsembleFacts, TargetError> {
     let all = target.members().await?;
     let pods = match target.kubernetes() {
         Some(kubernetes) => kubernetes.pods().await?,
         None => Vec::new(),
     };
-    let answers = join_all(all.iter().map(|at| member(&target, at, &pods))).await;
+    let answers = join_all(all.iter().map(|at| member(target, at, &pods))).await;
     let (mut members, mut unreachable, mut serving) = (Vec::new(), Vec::new(), None);
     for (at, answer) in all.iter().zip(answers) {
         match answer {
@@ -47,7 +40,7 @@ pub(super) async fn ensemble(
                 if source.kind() == io::ErrorKind::PermissionDenied
                     && target.kubernetes().is_some() =>
             {
-                return Err(TargetError::Unreachable { member, source }.into());
+                return Err(TargetError::Unreachable { member, source });
             }
             Err(error) => unreachable.push(error.to_string()),
         }
@@ -58,14 +51,7 @@ pub(super) async fn ensemble(
             Err(SkipReason("This check needs a member that answers and serves clients.".to_owned()))
         }
     };
-    Ok(EnsembleFacts {
-        name: target.name(),
-        members,
-        unreachable,
-        largest_nodes,
-        resource: target.kubernetes().map(|kubernetes| kubernetes.resource.clone()),
-        now: Timestamp::now(),
-    })
+    Ok(EnsembleFacts { members, unreachable, largest_nodes, now: Timestamp::now() })
 }
 
 async fn member(
@@ -102,18 +88,30 @@ fn skip_reason(error: TargetError) -> SkipReason {
     })
 }
 
+/// The exit code for a file that can't be read.
+pub fn exit_of(error: &io::Error) -> Exit {
+    match error.kind() {
+        io::ErrorKind::NotFound => Exit::NotFound,
+        io::ErrorKind::PermissionDenied => Exit::Denied,
+        _ => Exit::Failed,
+    }
+}
+
 /// The ZooKeeperClusters in a file with several documents or a `List`.
-pub(super) fn manifest(file: &Path) -> Result<Vec<Value>, GatherError> {
+pub(super) fn manifest(file: &Path) -> Result<Vec<Value>, Failure> {
     let text = if file == Path::new("-") {
         io::read_to_string(io::stdin())
     } else {
         fs::read_to_string(file)
     };
-    let text = text.map_err(|error| GatherError::Read(file.into(), error))?;
+    let file = file.display();
+    let text =
+        text.map_err(|error| Failure::new(exit_of(&error), format!("can't read {file}: {error}")))?;
     let mut objects = Vec::new();
     for document in serde_norway::Deserializer::from_str(&text) {
-        let object =
-            Value::deserialize(document).map_err(|error| GatherError::Yaml(file.into(), error))?;
+        let object = Value::deserialize(document).map_err(|error| {
+            Failure::new(Exit::Usage, format!("{file} is not valid YAML: {error}"))
+        })?;
         match object["items"].as_array() {
             Some(items) => objects.extend_from_slice(items),
             None => objects.push(object),
@@ -121,7 +119,7 @@ pub(super) fn manifest(file: &Path) -> Result<Vec<Value>, GatherError> {
     }
     objects.retain(|object| object["kind"] == "ZooKeeperCluster");
     if objects.is_empty() {
-        return Err(GatherError::NoCluster(file.into()));
+        return Err(Failure::new(Exit::NotFound, format!("{file} contains no ZooKeeperCluster")));
     }
     Ok(objects)
 }

@@ -74,10 +74,7 @@ pub(super) fn check_status(cluster: &Value, report: &mut DoctorReport) {
             ),
             // Other checks find these, also without an operator.
             "EphemeralStorage" | "EvenVoters" | "DiskFillingUp" | "SettingMissing" => continue,
-            _ => (
-                Check::Operator,
-                "Follow the warning. `kubectl describe zk` shows the whole status.",
-            ),
+            _ => (Check::Operator, "Follow the warning."),
         };
         report.add(Warning, check, format!("The operator warns ({reason}): {message}."), advice);
     }

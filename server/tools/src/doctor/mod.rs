@@ -1,10 +1,12 @@
 //! `doctor`: says what is wrong, risky or slow, and what to do.
 //!
 //! `gather` does the I/O and returns `facts`; those of a data directory come from the program
-//! ([`DataDirectory`]). `checks`, `ensemble` and `manifest` are pure: they turn facts into a `report`.
+//! ([`DataDirectory`]). The other modules are pure: they turn facts into a `report`.
 
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod checks;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod conditions;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod ensemble;
 mod facts;
@@ -13,17 +15,23 @@ mod gather;
 mod manifest;
 mod report;
 
+pub(crate) use conditions::{Condition, staleness};
+pub(crate) use ensemble::{CERTIFICATE_DAYS_MIN, LAG_MS_MAX};
 pub use facts::{DirectoryFacts, Disk};
+pub use gather::exit_of;
+pub(crate) use gather::operator_lease;
+pub(crate) use report::Severity;
 
 use crate::arguments::{Output, Printing};
-use crate::process::{Exit, Failure, block_on, print};
-use crate::target::{Location, TargetOptions};
+use crate::process::{Exit, Failure, print, run};
+use crate::target::{CLUSTERS, Location, Target, TargetOptions};
 use crate::terminal::has_colour;
 use crate::text::printable_json;
 use clap::Args;
-use gather::GatherError;
-use report::{Check, DoctorReport, Severity};
-use std::error::Error;
+use ensemble::Thresholds;
+use jiff::Timestamp;
+use report::{Check, DoctorReport, Finding};
+use serde_json::{Value, json};
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -34,7 +42,7 @@ const COLUMNS_MAX: u16 = 100;
 /// The options that name a data directory. Only the server's program can read one.
 pub trait DataDirectory: Args {
     /// Reads the directory without changing it. `None` if the options name none.
-    fn read(&self) -> Option<Result<DirectoryFacts, Box<dyn Error>>>;
+    fn read(&self) -> Option<Result<DirectoryFacts, Failure>>;
 }
 
 /// For a program that can't read a data directory.
@@ -42,7 +50,7 @@ pub trait DataDirectory: Args {
 pub struct NoDataDirectory;
 
 impl DataDirectory for NoDataDirectory {
-    fn read(&self) -> Option<Result<DirectoryFacts, Box<dyn Error>>> {
+    fn read(&self) -> Option<Result<DirectoryFacts, Failure>> {
         None
     }
 }
@@ -60,7 +68,7 @@ pub struct Doctor<L: Location, D: DataDirectory> {
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     skip: Vec<Check>,
     #[command(flatten)]
-    thresholds: ensemble::Thresholds,
+    thresholds: Thresholds,
     #[command(flatten)]
     printing: Printing,
     #[command(flatten)]
@@ -68,14 +76,15 @@ pub struct Doctor<L: Location, D: DataDirectory> {
 }
 
 impl<L: Location, D: DataDirectory> Doctor<L, D> {
-    pub(crate) fn execute(self) -> Result<ExitCode, Failure> {
+    pub(crate) fn execute(mut self) -> Result<ExitCode, Failure> {
         let output = self.printing.output;
-        let report = self.examine().map_err(|error| match error {
-            GatherError::Target(error) => error.into(),
-            error => Failure::new(Exit::Usage, error),
-        })?;
+        let (skip, mut report) = (std::mem::take(&mut self.skip), DoctorReport::default());
+        let examined = self.examine(&mut report);
+        report.findings.retain(|finding| !skip.contains(&finding.check));
+        report.not_checked.retain(|check, _| !skip.contains(check));
+        report.findings.sort_by_key(|it| (it.check != Check::Conditions, it.severity, it.check));
         let text = match output {
-            Output::Json => printable_json(&serde_json::json!(report).to_string()) + "\n",
+            Output::Json => printable_json(&json!(report).to_string()) + "\n",
             Output::Text if io::stdout().is_terminal() => {
                 let columns = crossterm::terminal::size().map_or(COLUMNS_MAX, |size| size.0);
 
@@ -83,34 +92,86 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
             }
             Output::Text => report.text(usize::MAX, false),
         };
-        print(&text)?;
-        Ok(match report.findings.first().map(|finding| finding.severity) {
-            None => ExitCode::SUCCESS,
-            Some(Severity::Error) => Exit::Failed.into(),
-            Some(Severity::Warning) => Exit::Partial.into(),
-        })
+        let exit = report.findings.iter().map(|it| it.severity).min().map(Severity::exit);
+        if examined.is_ok() || exit.is_some() {
+            print(&text)?;
+        }
+        match examined {
+            Ok(()) => Ok(exit.map_or(ExitCode::SUCCESS, ExitCode::from)),
+            Err(failure) if exit == Some(Exit::Failed) => {
+                Err(Failure { exit: Exit::Failed, ..failure })
+            }
+            Err(failure) => Err(failure),
+        }
     }
 
-    fn examine(self) -> Result<DoctorReport, GatherError> {
-        let mut report = DoctorReport::default();
+    /// After a failure, the report has what was found until then.
+    fn examine(self, report: &mut DoctorReport) -> Result<(), Failure> {
         if let Some(file) = &self.manifest {
             report.subject = file.display().to_string();
             for cluster in gather::manifest(file)? {
-                manifest::check_plan(&cluster, &mut report);
-                manifest::check_settings(&cluster, &mut report);
+                conditions::check(&cluster, &Value::Null, Timestamp::now(), report);
+                manifest::check_plan(&cluster, report);
+                manifest::check_settings(&cluster, report);
             }
-        } else if let Some(facts) = self.directory.read() {
-            let facts = facts.map_err(GatherError::Directory)?;
+        } else if let Some(facts) = self.directory.read().transpose()? {
             report.subject.clone_from(&facts.name);
-            checks::data_directory(&facts, &mut report);
+            checks::data_directory(&facts, report);
         } else {
-            let facts = block_on(gather::ensemble(self.target)).map_err(GatherError::Runtime)??;
-            report.subject.clone_from(&facts.name);
-            ensemble::check(&facts, &self.thresholds, &mut report);
+            run(async {
+                examine_ensemble(&self.target.resolve().await?, &self.thresholds, report).await
+            })?;
         }
-        report.findings.retain(|finding| !self.skip.contains(&finding.check));
-        report.not_checked.retain(|check, _| !self.skip.contains(check));
-        report.findings.sort_by_key(|finding| (finding.severity, finding.check));
-        Ok(report)
+        Ok(())
     }
+}
+
+async fn examine_ensemble(
+    target: &Target,
+    thresholds: &Thresholds,
+    report: &mut DoctorReport,
+) -> Result<(), Failure> {
+    report.subject = target.name();
+    if let Some(cluster) = target.kubernetes() {
+        // Few users may read the operator's namespace.
+        let lease = operator_lease(cluster, &cluster.resource).await.unwrap_or_default();
+        conditions::check(&cluster.resource, &lease, Timestamp::now(), report);
+        manifest::check_settings(&cluster.resource, report);
+        manifest::check_status(&cluster.resource, report);
+    }
+    let facts = gather::ensemble(target).await;
+    match &facts {
+        Ok(facts) => ensemble::check(facts, thresholds, report),
+        Err(_) => report.skip(Check::Members, "No member was examined."),
+    }
+    for finding in &mut report.findings {
+        finding.command = next_command(finding, target);
+    }
+    Ok(facts.map(drop)?)
+}
+
+fn next_command(finding: &Finding, target: &Target) -> Option<String> {
+    use Check::*;
+    Some(match (finding.check, target.kubernetes()) {
+        _ if finding.advice == checks::PROTECT_ROOT => {
+            target.command("shell", &["setAcl", "/", "world:anyone:cdrw"])
+        }
+        (Load | Watches, _) => target.command("top", &[]),
+        (_, None) | (Clocks | LargeNodes, _) => return None,
+        (Conditions | Quorum | Members | Certificates | Backups | Operator, _) => {
+            target.command("status", &[])
+        }
+        (Damage | Dns | Lag | Fsync, _) => target.command("logs", &["--level", "warn"]),
+        (DiskSpace | Access | Size | Placement | Storage | CpuLimit, Some(cluster)) => {
+            target.kubectl_command(cluster.namespace(), &["edit", CLUSTERS, cluster.name()])
+        }
+    })
+}
+
+/// The findings for a bug report: without those that name nodes or clients.
+pub(crate) async fn findings(target: &Target) -> Value {
+    let mut report = DoctorReport::default();
+    let _listed_as_skipped = examine_ensemble(target, &Thresholds::DEFAULT, &mut report).await;
+    report.findings.retain(|it| !matches!(it.check, Check::LargeNodes | Check::Load));
+    json!(report)
 }

@@ -1,7 +1,8 @@
 //! Findings, and their text.
 
 use super::facts::SkipReason;
-use crate::text::printable;
+use crate::process::Exit;
+use crate::text::{count, printable};
 use clap::ValueEnum;
 use crossterm::style::{Color, Stylize};
 use serde::Serialize;
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Check {
+    Conditions,
     Quorum,
     Members,
     Damage,
@@ -41,7 +43,7 @@ impl Check {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Severity {
+pub(crate) enum Severity {
     /// Something fails now.
     Error,
     /// Something is slow, or a risk.
@@ -49,6 +51,14 @@ pub(super) enum Severity {
 }
 
 impl Severity {
+    pub(crate) fn exit(self) -> Exit {
+        if self == Self::Error { Exit::Failed } else { Exit::Partial }
+    }
+
+    pub(crate) fn colour(self) -> Color {
+        if self == Self::Error { Color::Red } else { Color::Yellow }
+    }
+
     pub(super) fn error_if(fails_now: bool) -> Self {
         if fails_now { Self::Error } else { Self::Warning }
     }
@@ -59,7 +69,9 @@ pub(super) struct Finding {
     pub(super) severity: Severity,
     pub(super) check: Check,
     pub(super) problem: String,
-    advice: &'static str,
+    pub(super) advice: &'static str,
+    /// What to run next.
+    pub(super) command: Option<String>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -88,7 +100,7 @@ impl DoctorReport {
         problem: String,
         advice: &'static str,
     ) {
-        self.findings.push(Finding { severity, check, problem, advice });
+        self.findings.push(Finding { severity, check, problem, advice, command: None });
     }
 
     pub(super) fn skip(&mut self, check: Check, reason: &str) {
@@ -126,6 +138,8 @@ impl DoctorReport {
                 };
             }
             out += &paragraph("  to do", Color::Cyan, group[0].advice);
+            // A wrapped command could not be pasted.
+            out.extend(group[0].command.iter().map(|it| format!("{:INDENT$}{it}\n", "")));
             out.push('\n');
         }
         for (check, reason) in &self.not_checked {
@@ -145,10 +159,6 @@ impl DoctorReport {
         }
         format!("{out}{}: {summary}\n", printable(&self.subject))
     }
-}
-
-fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// Breaks text that follows a label into lines, between words.

@@ -2,8 +2,7 @@
 //! the plugin needs no Kubernetes client.
 
 use super::{
-    ADMIN_PORT, Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with,
-    option_words,
+    Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with, option_words,
 };
 use crate::process::Exit;
 use crate::text::{printable, shell_quoted};
@@ -27,7 +26,7 @@ use zk_protocol::server_list::HostPort;
 pub(crate) const CLUSTERS: &str = "zookeeperclusters.zookeeper.ensemble.dev";
 
 /// Selects a Kubernetes and a namespace.
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub(crate) struct KubectlOptions {
     /// The cluster's namespace. Default: that of the context.
     #[arg(short, long)]
@@ -41,7 +40,7 @@ pub(crate) struct KubectlOptions {
 }
 
 impl KubectlOptions {
-    async fn resolve(&self) -> Kubectl {
+    pub(crate) async fn resolve(&self) -> Kubectl {
         let mut kubectl = Kubectl::default();
         kubectl.set("kubeconfig", self.kubeconfig.as_deref());
         kubectl.set("namespace", self.namespace.as_deref());
@@ -53,6 +52,17 @@ impl KubectlOptions {
         };
         kubectl.set("context", context.as_deref().map(str::trim));
         kubectl
+    }
+
+    /// A cluster that `kubectl` has listed, without a login.
+    pub(crate) fn target(&self, kubectl: &Kubectl, resource: &Value, timeout: Duration) -> Target {
+        let namespace = resource["metadata"]["namespace"].as_str().unwrap_or_default();
+        let kubectl = Kubectl { timeout: Some(timeout), ..kubectl.in_namespace(namespace) };
+        let cluster =
+            Kubernetes { resource: resource.clone(), kubectl, forwarders: Mutex::default() };
+        let KubectlOptions { context, kubeconfig, .. } = self.clone();
+        let selection = option_words([("--context", context), ("--kubeconfig", kubeconfig)]);
+        Target { selection, ..Target::new(Route::Kubernetes(Arc::new(cluster)), None, timeout) }
     }
 
     /// Reads the object `KIND/NAME`.
@@ -104,6 +114,10 @@ impl ClusterOptions {
         Ok(Kubernetes { resource, kubectl, forwarders: Mutex::default() })
     }
 
+    pub(crate) fn without_login(cluster: Option<String>, kubectl: KubectlOptions) -> Self {
+        ClusterOptions { cluster, kubectl, user: None, anonymous: true }
+    }
+
     async fn login(&self, cluster: &Kubernetes) -> Result<Option<Login>, TargetError> {
         if self.anonymous {
             return Ok(None);
@@ -142,11 +156,11 @@ fn only_cluster(kubectl: &Kubectl, list: &Value) -> Result<Value, TargetError> {
     Err(TargetError::Kubernetes(exit, text))
 }
 
-fn elements(list: &Value) -> &[Value] {
+pub(crate) fn elements(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn name(object: &Value) -> &str {
+pub(crate) fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
@@ -163,10 +177,7 @@ pub(super) fn members(
     let members: Vec<_> = elements(&cluster["status"]["members"])
         .iter()
         .filter_map(|member| member["pod"].as_str())
-        .map(|pod| MemberAddress {
-            name: pod.to_owned(),
-            ..MemberAddress::at(pod, ADMIN_PORT, false)
-        })
+        .map(MemberAddress::of_pod)
         .collect();
     if members.is_empty() {
         let name = name(cluster);
@@ -183,17 +194,17 @@ type ForwarderSlot = Arc<tokio::sync::Mutex<Option<Forwarder>>>;
 pub(crate) struct Kubernetes {
     /// The ZooKeeperCluster at the start of the program.
     pub(crate) resource: Value,
-    kubectl: Kubectl,
+    pub(crate) kubectl: Kubectl,
     /// By pod and port.
     forwarders: Mutex<HashMap<HostPort, ForwarderSlot>>,
 }
 
 impl Kubernetes {
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         name(&self.resource)
     }
 
-    pub(super) fn namespace(&self) -> &str {
+    pub(crate) fn namespace(&self) -> &str {
         let namespace = &self.resource["metadata"]["namespace"];
         namespace.as_str().unwrap_or_default()
     }
@@ -277,11 +288,11 @@ fn start_watchdog() -> io::Result<(Child, i32)> {
     Ok((watchdog, group.cast_signed()))
 }
 
-#[derive(Default)]
-struct Kubectl {
+#[derive(Clone, Default)]
+pub(crate) struct Kubectl {
     options: Vec<String>,
     /// None for the first request, during which a person may have to log in to Kubernetes.
-    timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
 }
 
 impl Kubectl {
@@ -295,14 +306,14 @@ impl Kubectl {
         words.fold(format!("kubectl {arguments}"), |line, word| line + " " + &shell_quoted(word))
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
         command.args(arguments).args(&self.options).kill_on_drop(true);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 
-    async fn run(&self, arguments: &[&str]) -> Result<String, TargetError> {
+    pub(crate) async fn run(&self, arguments: &[&str]) -> Result<String, TargetError> {
         let output = self.command(arguments).output();
         match within(self.timeout.unwrap_or(Duration::MAX), output).await {
             Ok(output) if output.status.success() => {
@@ -316,11 +327,18 @@ impl Kubectl {
         }
     }
 
-    async fn get(&self, what: &[&str]) -> Result<Value, TargetError> {
+    pub(crate) async fn get(&self, what: &[&str]) -> Result<Value, TargetError> {
         let text = self.run(&[&["get"], what, &["--output=json"]].concat()).await?;
         serde_json::from_str(&text).map_err(|error| {
             TargetError::Kubernetes(Exit::Failed, format!("kubectl printed no JSON: {error}"))
         })
+    }
+
+    pub(crate) fn in_namespace(&self, namespace: &str) -> Self {
+        let mut other = self.clone();
+        // The last option counts.
+        other.set("namespace", Some(namespace));
+        other
     }
 
     async fn forward(&self, to: &HostPort) -> io::Result<Forwarder> {
@@ -349,7 +367,7 @@ fn discard(mut output: impl AsyncRead + Send + Unpin + 'static) {
 
 /// kubectl's error, and any explanation from its credential plugin. Its kind is `PermissionDenied`
 /// if the API server has refused the user.
-fn failure(output: &std::process::Output) -> io::Error {
+pub(crate) fn failure(output: &std::process::Output) -> io::Error {
     let text = String::from_utf8_lossy(&output.stderr);
     let mut lines: Vec<String> = Vec::new();
     for line in text.lines().filter(|line| !is_log_line(line)) {

@@ -12,7 +12,9 @@ mod tls;
 
 pub use dev::{DevEnsemble, DevMember};
 pub use kubernetes::ClusterOptions;
-pub(crate) use kubernetes::{CLUSTERS, KubectlOptions};
+pub(crate) use kubernetes::{
+    CLUSTERS, Kubectl, KubectlOptions, Kubernetes, elements, failure as kubectl_failure, name,
+};
 pub use local::{FindMember, LocalMember};
 pub use options::{AddressOptions, Location};
 pub(crate) use options::{ConnectString, TargetOptions};
@@ -20,7 +22,6 @@ pub use tls::{ClientTls, Connection};
 
 use crate::process::{Exit, Failure};
 use crate::text::{printable, shell_quoted};
-use kubernetes::Kubernetes;
 use local::Local;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -119,6 +120,10 @@ pub(crate) struct MemberAddress {
 }
 
 impl MemberAddress {
+    pub(crate) fn of_pod(pod: &str) -> Self {
+        MemberAddress { name: pod.to_owned(), ..MemberAddress::at(pod, ADMIN_PORT, false) }
+    }
+
     fn at(host: &str, port: u16, uses_tls: bool) -> Self {
         let address = HostPort::new(host, port);
         MemberAddress { name: address.to_string(), endpoint: Endpoint { address, uses_tls } }
@@ -196,6 +201,13 @@ impl Target {
         };
         words.extend(self.selection.iter().map(String::as_str));
         words.extend(arguments);
+        Vec::from_iter(words.into_iter().map(shell_quoted)).join(" ")
+    }
+
+    /// A whole command line of kubectl itself, for the cluster's Kubernetes.
+    pub(crate) fn kubectl_command(&self, namespace: &str, arguments: &[&str]) -> String {
+        let mut words = [&["kubectl"], arguments, &["-n", namespace]].concat();
+        words.extend(self.selection.iter().map(String::as_str));
         Vec::from_iter(words.into_iter().map(shell_quoted)).join(" ")
     }
 

@@ -210,7 +210,12 @@ impl Database {
     /// Makes this the state of a new ensemble at `zxid`: without sessions, ephemeral nodes and members.
     /// If it has a secret, `secret` replaces the data, and counts as unchanged since 1970.
     /// `deleted` gets the path of each ephemeral node.
-    pub fn start_new_ensemble(&mut self, zxid: Zxid, secret: Vec<u8>, deleted: &mut dyn FnMut(&str)) {
+    pub fn start_new_ensemble(
+        &mut self,
+        zxid: Zxid,
+        secret: Vec<u8>,
+        deleted: &mut dyn FnMut(&str),
+    ) {
         if let Some(old) = &mut self.tree.secret {
             (old.data, old.stat.mtime) = (secret.into(), WallMs(0));
         }
@@ -220,7 +225,8 @@ impl Database {
             // Without extended types, the owners include the markers of TTL nodes.
             if sessions.contains_key(&owner) || EphemeralKind::of(owner, true).is_session() {
                 for path in self.tree.ephemerals(owner) {
-                    let _ = self.tree.delete(&path, zxid);deleted(&path);
+                    let _ = self.tree.delete(&path, zxid);
+                    deleted(&path);
                 }
             }
         }

@@ -1,0 +1,85 @@
+//! The plugin's commands that read a ZooKeeperCluster: `status`, `logs` and `report`. They read no
+//! Secret and change nothing. `overview` and `redact` are pure.
+
+mod logs;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod overview;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod redact;
+mod report;
+mod status;
+
+use crate::process::{Exit, Failure, run};
+use crate::target::{ClusterOptions, KubectlOptions, Kubernetes, Location, Target};
+use clap::{Args, Subcommand, value_parser};
+use serde_json::Value;
+use std::io::{self, Write};
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// The pause between the requests of `status --watch` and `logs --follow`.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Subcommand)]
+pub(crate) enum Inspection {
+    /// Show whether a cluster is healthy, and why not: conditions, members, archive, certificates.
+    ///
+    /// Exits with 0 if all is well, 1 if something fails, and 3 for warnings or a change in progress.
+    Status(status::Status),
+    /// Print the logs of all members, merged by time.
+    Logs(logs::Logs),
+    /// Write one file for a bug report, without secrets or the data of nodes.
+    Report(report::Report),
+}
+
+impl Inspection {
+    pub(crate) fn execute(self) -> Result<ExitCode, Failure> {
+        let exit = match self {
+            Self::Status(status) => run(status.execute()),
+            Self::Logs(logs) => run(logs.execute()),
+            Self::Report(report) => run(report.execute()),
+        };
+        Ok(exit?.map_or(ExitCode::SUCCESS, ExitCode::from))
+    }
+}
+
+/// Selects a ZooKeeperCluster, without a login.
+#[derive(Args)]
+struct Selection {
+    /// The ZooKeeperCluster, as NAME or zk/NAME. Default: the only one in the namespace.
+    cluster: Option<String>,
+    #[command(flatten)]
+    kubectl: KubectlOptions,
+    /// How long to wait for a connection or a reply.
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = value_parser!(u16).range(1..))]
+    timeout: u16,
+}
+
+impl Selection {
+    fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout.into())
+    }
+
+    async fn resolve(&self) -> Result<Target, Failure> {
+        let options = ClusterOptions::without_login(self.cluster.clone(), self.kubectl.clone());
+        Ok(options.resolve(self.timeout()).await?)
+    }
+}
+
+fn kubernetes(target: &Target) -> &Kubernetes {
+    target.kubernetes().expect("the plugin's targets are on Kubernetes")
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Prints a part of an endless output. Returns whether the pipe is still open.
+fn print_part(text: &str) -> Result<bool, Failure> {
+    match io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(Failure::new(Exit::Failed, format!("can't write to standard output: {error}")))
+        }
+        written => Ok(written.is_ok()),
+    }
+}

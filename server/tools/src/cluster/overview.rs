@@ -1,0 +1,367 @@
+//! Derives what `status` shows, and its text.
+
+use super::text;
+use crate::doctor::{CERTIFICATE_DAYS_MIN, Condition, LAG_MS_MAX, Severity, staleness};
+use crate::target::{CLUSTERS, Target, elements, name};
+use crate::terminal::paint;
+use crate::text::{format_bytes, printable, table};
+use crossterm::style::Color;
+use jiff::Timestamp;
+use serde::Serialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use zk_admin_api::member::MemberReport;
+
+#[derive(Default)]
+pub(super) struct Facts {
+    pub(super) resource: Value,
+    pub(super) pods: Option<Vec<Value>>,
+    pub(super) lease: Value,
+    /// By pod.
+    pub(super) reports: BTreeMap<String, MemberReport>,
+    /// The errors of members, by pod.
+    pub(super) unreachable: BTreeMap<String, String>,
+    /// The metrics of the members that have learners.
+    pub(super) monitors: Vec<Value>,
+    /// The errors of other requests.
+    pub(super) not_read: BTreeMap<String, String>,
+    pub(super) now: Timestamp,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Overview {
+    pub(super) namespace: String,
+    pub(super) name: String,
+    /// `None` if all is well.
+    pub(super) severity: Option<Severity>,
+    pub(super) stale: Option<String>,
+    pub(super) conditions: Vec<Condition>,
+    pub(super) members: Vec<Member>,
+    pub(super) undo_from: Option<String>,
+    /// The first expiry of the certificates for `clients` and for `members`.
+    pub(super) certificates_expire: BTreeMap<&'static str, String>,
+    pub(super) not_read: BTreeMap<String, String>,
+    /// Commands to run next.
+    pub(super) next: Vec<String>,
+    /// The fields `COPIED` of the resource's status.
+    #[serde(flatten)]
+    pub(super) status: Value,
+}
+
+const COPIED: [&str; 9] = [
+    "replicas",
+    "readyReplicas",
+    "version",
+    "clientEndpoint",
+    "blockedBy",
+    "update",
+    "backup",
+    "diskFullAt",
+    "warnings",
+];
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Member {
+    pod: String,
+    role: String,
+    state: String,
+    node: Option<String>,
+    zone: Option<String>,
+    lag_ms: Option<u64>,
+    connections: Option<usize>,
+    disk_free_bytes: Option<u64>,
+    restarts: Option<u64>,
+    problem: Option<String>,
+}
+
+impl Member {
+    /// The member's own report takes precedence over `known`, its entry in the status.
+    fn new(known: &Value, facts: &Facts) -> Self {
+        let member = text(&known["pod"]);
+        let pod = facts.pods.iter().flatten().find(|pod| name(pod) == member);
+        let report = facts.reports.get(member);
+        let unreachable = facts.unreachable.get(member).cloned();
+        let state = match report {
+            Some(report) => report.state.to_string(),
+            None if unreachable.is_some() => "unknown".to_owned(),
+            None => text(&known["mode"]).to_lowercase(),
+        };
+        let is_missing = facts.pods.is_some() && pod.is_none() && report.is_none();
+        let idle = report.filter(|it| !it.serving);
+        let problem = (pod.and_then(pod_problem))
+            .or(is_missing.then(|| "the pod does not exist".to_owned()))
+            .or(idle.map(|it| it.fault.clone().unwrap_or("does not serve clients".to_owned())))
+            .or(unreachable);
+        let lag = format!("{}_learner_lag_ms", known["id"]);
+        let restarts = |pod| containers(pod).filter_map(|it| it["restartCount"].as_u64()).max();
+        Member {
+            pod: member.to_owned(),
+            role: text(&known["role"]).to_lowercase(),
+            state,
+            node: pod.map_or(&known["node"], |it| &it["spec"]["nodeName"]).as_str().map(Into::into),
+            zone: known["zone"].as_str().map(Into::into),
+            lag_ms: facts.monitors.iter().find_map(|it| it[&lag].as_f64()).map(|ms| ms as u64),
+            connections: report.map(|it| it.connections),
+            disk_free_bytes: report.and_then(|it| it.disk.as_ref()).map(|it| it.free_bytes),
+            restarts: pod.and_then(restarts),
+            problem,
+        }
+    }
+
+    fn row(&self) -> [String; 9] {
+        [
+            self.pod.clone(),
+            self.role.clone(),
+            self.state.clone(),
+            cell(self.lag_ms.map(|ms| format!("{:.1} s", ms as f64 / 1000.0))),
+            cell(self.connections),
+            cell(self.disk_free_bytes.map(format_bytes)),
+            cell(self.restarts),
+            cell(self.node.as_ref()),
+            cell(self.zone.as_ref()),
+        ]
+    }
+}
+
+/// The members that should run, as the status lists them.
+pub(super) fn expected_members(cluster: &Value) -> &[Value] {
+    if cluster["spec"]["replicas"] == 0 { &[] } else { elements(&cluster["status"]["members"]) }
+}
+
+/// The statuses of a pod's containers.
+pub(super) fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
+    ["initContainerStatuses", "containerStatuses"]
+        .into_iter()
+        .flat_map(|it| elements(&pod["status"][it]))
+}
+
+/// Why a pod does not run, according to Kubernetes.
+pub(super) fn pod_problem(pod: &Value) -> Option<String> {
+    if !pod["metadata"]["deletionTimestamp"].is_null() {
+        return Some("the pod is being deleted".to_owned());
+    }
+    let mut conditions = elements(&pod["status"]["conditions"]).iter();
+    if let Some(it) = conditions.find(|it| it["type"] == "PodScheduled" && it["status"] == "False")
+    {
+        return Some(format!("the pod can't be scheduled: {}", text(&it["message"])));
+    }
+    let container = containers(pod).find(|it| it["state"]["waiting"].is_object())?;
+    let (waiting, last) = (&container["state"]["waiting"], &container["lastState"]["terminated"]);
+    let why = [&waiting["reason"], &last["reason"], &waiting["message"]];
+    let why = Vec::from_iter(why.into_iter().filter_map(Value::as_str)).join(", ");
+    Some(format!("the container {} waits: {why}", text(&container["name"])))
+}
+
+/// The earliest moment that any member or the archive has.
+fn undo_from(facts: &Facts) -> Option<Timestamp> {
+    let status = &facts.resource["status"];
+    let recorded = |time: &Value| text(time).parse::<Timestamp>().ok();
+    // Rounded up, so that the printed second can be restored.
+    let on_disks = facts.reports.values().filter_map(|it| {
+        Timestamp::from_millisecond(it.disk.as_ref()?.undo_from?.time.0.saturating_add(999)).ok()
+    });
+    let on_disks = on_disks.min().or(recorded(&status["undoFrom"]));
+    on_disks.into_iter().chain(recorded(&status["backup"]["restorableFrom"])).min()
+}
+
+impl Overview {
+    pub(super) fn new(facts: &Facts, target: &Target) -> Self {
+        let (resource, status) = (&facts.resource, &facts.resource["status"]);
+        let conditions = Condition::all_of(resource);
+        let stale = staleness(resource, &facts.lease, facts.now);
+        let members =
+            Vec::from_iter(expected_members(resource).iter().map(|it| Member::new(it, facts)));
+        let certificates = || facts.reports.values().map(|it| &it.certificates);
+        let expiries = [
+            ("clients", certificates().flat_map(|it| &it.clients).map(|it| it.expires).min()),
+            ("members", certificates().flat_map(|it| &it.members).map(|it| it.expires).min()),
+        ];
+        let soon = facts.now.as_second() + CERTIFICATE_DAYS_MIN * 86_400;
+        let has_warning = stale.is_some()
+            || !elements(&status["warnings"]).is_empty()
+            || expiries.iter().filter_map(|it| it.1).any(|end| end < soon)
+            || members.iter().any(|it| it.problem.is_some() || it.lag_ms > Some(LAG_MS_MAX));
+        let severity = conditions
+            .first()
+            .and_then(Condition::severity)
+            .or(has_warning.then_some(Severity::Warning));
+        let expiries = expiries.into_iter().filter_map(|(peers, end)| {
+            Some((peers, Timestamp::from_second(end?).ok()?.to_string()))
+        });
+        Overview {
+            namespace: text(&resource["metadata"]["namespace"]).to_owned(),
+            name: name(resource).to_owned(),
+            severity,
+            next: next_commands(facts, &members, &conditions, target),
+            stale,
+            conditions,
+            members,
+            undo_from: undo_from(facts).map(|time| format!("{time:.0}")),
+            certificates_expire: expiries.collect(),
+            not_read: facts.not_read.clone(),
+            status: COPIED.into_iter().map(|key| (key, status[key].clone())).collect(),
+        }
+    }
+
+    fn summary(&self) -> &str {
+        match self.conditions.first().filter(|it| it.severity().is_some()) {
+            Some(worst) => &worst.reason,
+            None if self.stale.is_some() => "Unknown",
+            None if self.severity.is_some() => "Ready, with warnings",
+            None => "Ready",
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let title = printable(&format!("{}/{}: {}", self.namespace, self.name, self.summary()));
+        let mut head = vec![paint(&title, self.severity.map_or(Color::Green, Severity::colour))];
+        let stale = self.stale.iter().map(|why| printable(&format!("The status is stale: {why}.")));
+        head.extend(stale.map(|line| paint(&line, Color::Yellow)));
+
+        let rows = self.conditions.iter().map(|it| {
+            [&it.name, &it.status, &it.reason, &it.last_transition_time].map(String::clone)
+        });
+        let mut conditions = titled(["CONDITION", "STATUS", "REASON", "SINCE"], rows);
+        let mut messages = Vec::new();
+        for (line, it) in conditions.iter_mut().skip(1).zip(&self.conditions) {
+            if let Some(severity) = it.severity() {
+                *line = paint(line, severity.colour());
+                if !messages.contains(&&it.message) {
+                    *line += &format!("\n  {}", printable(&it.message));
+                    messages.push(&it.message);
+                }
+            }
+        }
+
+        let titles =
+            ["MEMBER", "ROLE", "STATE", "LAG", "CLIENTS", "DISK FREE", "RESTARTS", "NODE", "ZONE"];
+        let mut members = titled(titles, self.members.iter().map(Member::row));
+        for (line, it) in members.iter_mut().skip(1).zip(&self.members) {
+            if let Some(problem) = &it.problem {
+                *line = format!("{}\n  {}", paint(line, Color::Red), printable(problem));
+            }
+        }
+        paragraphs([head, conditions, members, table(&self.details()), advice(&self.next)])
+    }
+
+    fn details(&self) -> Vec<[String; 2]> {
+        let (status, archive, mut rows) = (&self.status, &self.status["backup"], Vec::new());
+        let mut add = |label: &str, value: Option<String>| {
+            rows.extend(value.map(|value| [format!("{label}:"), value]));
+        };
+        let plain = |value: &Value| value.as_str().map(str::to_owned);
+        let explained = |it: &Value, key: &str| {
+            Some(format!("{}: {}", it[key].as_str()?, text(&it["message"])))
+        };
+        for check in elements(&status["blockedBy"]) {
+            add("Waits for", explained(check, "predicate"));
+        }
+        add("Update", explained(&status["update"], "state"));
+        for warning in elements(&status["warnings"]) {
+            add("Warning", explained(warning, "reason"));
+        }
+        add("Disk full at", plain(&status["diskFullAt"]));
+        add("Version", plain(&status["version"]));
+        add("Address", plain(&status["clientEndpoint"]));
+        add("Undo", self.undo_from.as_ref().map(|time| format!("back to {time}")));
+        add("Archive", plain(&archive["destination"]).or(Some("none".to_owned())));
+        add("  written by", plain(&archive["member"]));
+        add("  begins", plain(&archive["restorableFrom"]));
+        add("  last snapshot", plain(&archive["lastSnapshot"]));
+        let verification = &archive["verification"];
+        add("  verification", plain(&verification["error"]).or(plain(&verification["time"])));
+        for gap in elements(&archive["gaps"]) {
+            add("  gap", Some(format!("{} to {}", text(&gap["from"]), text(&gap["to"]))));
+        }
+        for (peers, end) in &self.certificates_expire {
+            add("Certificate", Some(format!("for {peers}, valid until {end}")));
+        }
+        for (what, error) in &self.not_read {
+            add("Not read", Some(format!("{what}: {error}")));
+        }
+        rows
+    }
+}
+
+fn next_commands(
+    facts: &Facts,
+    members: &[Member],
+    conditions: &[Condition],
+    target: &Target,
+) -> Vec<String> {
+    let resource = &facts.resource;
+    let kubectl =
+        |words: &[&str]| target.kubectl_command(text(&resource["metadata"]["namespace"]), words);
+    let edit = kubectl(&["edit", CLUSTERS, name(resource)]);
+    let mut next = Vec::new();
+    if let Some(operator) = resource["status"]["operator"].as_str()
+        && staleness(resource, &facts.lease, facts.now).is_some()
+    {
+        next.push(target.kubectl_command(operator, &["get", "deployments,pods"]));
+    }
+    if let Some(Member { pod, node, restarts, .. }) = members.iter().find(|it| it.problem.is_some())
+    {
+        next.push(kubectl(&["events", "--for", &format!("pod/{pod}")]));
+        next.push(match (node, restarts) {
+            (None, _) => kubectl(&["describe", "nodes"]),
+            (_, Some(1..)) => target.command("logs", &["--member", pod, "--previous"]),
+            _ => target.command("logs", &["--member", pod, "--tail", "100"]),
+        });
+    }
+    let needs_edit =
+        ["InvalidSpec", "MemberCannotRun", "SettingsRejected", "PausedBySpec", "Stopped"];
+    if conditions.iter().any(|it| needs_edit.contains(&it.reason.as_str())) {
+        next.push(edit);
+    }
+    if !members.is_empty() {
+        next.extend(["doctor", "top"].map(|tool| target.command(tool, &[])));
+    }
+    next
+}
+
+/// One line for each cluster.
+pub(super) fn list(all: &[Overview]) -> String {
+    if all.is_empty() {
+        return "No namespace has a ZooKeeperCluster.\n".to_owned();
+    }
+    let rows = all.iter().map(|it| {
+        let [ready, voters] =
+            ["readyReplicas", "replicas"].map(|key| cell(it.status[key].as_u64()));
+        [
+            it.namespace.clone(),
+            it.name.clone(),
+            format!("{ready}/{voters}"),
+            cell(it.members.iter().find(|it| it.state == "leading").map(|it| &it.pod)),
+            cell(it.status["version"].as_str()),
+            cell(it.undo_from.as_ref()),
+            it.summary().to_owned() + if it.stale.is_some() { " (stale)" } else { "" },
+        ]
+    });
+    let titles = ["NAMESPACE", "NAME", "VOTERS", "LEADER", "VERSION", "UNDO FROM", "STATUS"];
+    let next = all.iter().filter(|it| it.severity.is_some()).flat_map(|it| it.next.clone());
+    paragraphs([titled(titles, rows), advice(&Vec::from_iter(next))])
+}
+
+fn cell(value: Option<impl ToString>) -> String {
+    value.map_or("-".to_owned(), |value| value.to_string())
+}
+
+/// A table, or nothing if it has no rows.
+fn titled<const N: usize>(
+    titles: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> Vec<String> {
+    let rows = Vec::from_iter([titles.map(str::to_owned)].into_iter().chain(rows));
+    if rows.len() > 1 { table(&rows) } else { Vec::new() }
+}
+
+fn advice(commands: &[String]) -> Vec<String> {
+    titled(["Next:"], commands.iter().map(|command| [format!("  {command}")]))
+}
+
+fn paragraphs<const N: usize>(all: [Vec<String>; N]) -> String {
+    let filled = all.iter().filter(|lines| !lines.is_empty());
+    Vec::from_iter(filled.map(|lines| lines.join("\n") + "\n")).join("\n")
+}

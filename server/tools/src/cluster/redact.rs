@@ -1,0 +1,152 @@
+//! Removes secrets and the paths of nodes from a report. A text stays only if its key is listed
+//! here, so a new field is redacted until somebody has judged it.
+
+use super::text;
+use jiff::Timestamp;
+use serde_json::Value;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use zk_admin_api::settings::is_live_key;
+
+const REDACTED: &str = "[redacted]";
+/// Keys of names, versions and states.
+const NAMES: &str = "accessModes address advice apiVersion bind check clientEndpoint clusterId \
+    clusterIP config configVersion currentRevision effect fingerprint from hostIP image imageID \
+    imagePullPolicy key kind lastZxid leader level logLevel member members mode mountPath name \
+    namespace node nodeName operator peer peerTls phase plaintext pod podIP predicate \
+    priorityClassName protocol qosClass region release role schedule secretName claimName \
+    serviceAccountName session sessionPasswords severity size state status storageClassName \
+    subject to topologyKey trusted type uid updatePolicy updateRevision values version volumeName \
+    whenDeleted whenScaled whenUnsatisfiable zone zxid";
+/// Keys of objects that have only labels or quantities.
+const PUBLIC: &str = "capacity labels limits matchLabels nodeSelector requests selector";
+/// Keys of sentences and URLs, which may quote anything.
+const SENTENCES: &str = "destination dir endpoint error expiryError fault file message notChecked \
+    notRead problem reason stale trouble url why";
+/// Other absolute paths may be those of nodes.
+const FILES: &str = "/data/version-2 /data-log/version-2 /conf/zoo.cfg /commands/";
+/// Shorter values occur in sentences by chance.
+const QUOTED_BYTES_MIN: usize = 5;
+
+fn is_in(list: &str, key: &str) -> bool {
+    list.split(' ').any(|it| it == key)
+}
+
+/// Whether the field `key` of the object `parent` has a value that a person chose freely.
+fn is_private(parent: &str, key: &str, value: &Value) -> bool {
+    match parent {
+        "config" | "live" => {
+            let lower = key.to_lowercase();
+            let parsed = serde_json::from_str(text(value)).unwrap_or_else(|_| value.clone());
+            let is_plain = matches!(parsed, Value::Number(_) | Value::Bool(_))
+                || (is_live_key(key) && !key.starts_with("limit."));
+            !is_plain
+                || ["pass", "pwd", "secret", "token", "key", "user", "credential"]
+                    .iter()
+                    .any(|it| lower.contains(it))
+        }
+        "annotations" => true,
+        _ => is_in("value args command", key) && value[0] != "/zookeeper-server",
+    }
+}
+
+/// The private values of a cluster's objects, the longest first. Errors may quote them.
+#[derive(Default)]
+pub(super) struct Redactor(BTreeSet<(Reverse<usize>, String)>);
+
+impl Redactor {
+    pub(super) fn new(objects: &Value) -> Self {
+        let mut redactor = Self::default();
+        redactor.collect("", objects, false);
+        redactor
+    }
+
+    fn collect(&mut self, parent: &str, value: &Value, is_secret: bool) {
+        match value {
+            Value::Array(all) => all.iter().for_each(|it| self.collect(parent, it, is_secret)),
+            Value::Object(fields) => {
+                // The last message of a sidecar is a part of its log.
+                if !is_in("zookeeper init", text(&value["name"])) {
+                    for state in ["state", "lastState"] {
+                        self.add(text(&value[state]["terminated"]["message"]));
+                    }
+                }
+                // These annotations repeat names, which sentences need.
+                let repeats = |key: &str| {
+                    ["default-container", "helm.sh/", "ensemble.dev/"]
+                        .iter()
+                        .any(|it| key.contains(it))
+                };
+                for (key, value) in fields.iter().filter(|(key, _)| !repeats(key)) {
+                    self.collect(key, value, is_secret || is_private(parent, key, value));
+                }
+            }
+            Value::String(text) if is_secret => self.add(text),
+            Value::Number(number) if is_secret => self.add(&number.to_string()),
+            _ => {}
+        }
+    }
+
+    fn add(&mut self, secret: &str) {
+        let assigned = secret.split_whitespace().filter_map(|it| Some(it.split_once('=')?.1));
+        for part in secret.lines().chain(assigned).filter(|it| it.len() >= QUOTED_BYTES_MIN) {
+            let quoted = format!("{part:?}");
+            let forms = [part, &quoted[1..quoted.len() - 1]];
+            self.0.extend(forms.map(|it| (Reverse(it.len()), it.to_owned())));
+        }
+    }
+
+    /// Redacts the value of the field `key`.
+    pub(super) fn redact(&self, key: &str, value: &mut Value) {
+        match value {
+            Value::Object(_) if is_in(PUBLIC, key) => {}
+            Value::Array(all) => all.iter_mut().for_each(|it| self.redact(key, it)),
+            Value::Object(fields) => {
+                fields.remove("managedFields");
+                for (field, value) in fields {
+                    match key {
+                        _ if is_private(key, field, value) => *value = REDACTED.into(),
+                        "config" | "live" => {}
+                        "notRead" | "notChecked" => self.redact(key, value),
+                        _ => self.redact(field, value),
+                    }
+                }
+            }
+            Value::String(text) if is_in(SENTENCES, key) => *text = self.sentence(text),
+            Value::String(text) if is_in(NAMES, key) && !text.contains("://") => {}
+            Value::String(text) if text.parse::<Timestamp>().is_err() => *text = REDACTED.into(),
+            _ => {}
+        }
+    }
+
+    fn sentence(&self, text: &str) -> String {
+        // Kubernetes quotes the end of a failed container's log, which includes the audit log.
+        let audit = ["\"audit\"", "znode", "\"acl\"", "\"result\"", "operation="];
+        let is_audit = |line: &str| audit.iter().any(|it| line.contains(it));
+        let lines = text.lines().map(|line| if is_audit(line) { REDACTED } else { line });
+        let text = Vec::from_iter(lines).join("\n");
+        let text = self.0.iter().fold(text, |text, (_, secret)| text.replace(secret, REDACTED));
+        let words = text.split_inclusive(char::is_whitespace);
+        words.map(|it| redact_word(it.trim_end()) + &it[it.trim_end().len()..]).collect()
+    }
+}
+
+/// Removes the login and the query of a URL, and paths.
+fn redact_word(word: &str) -> String {
+    if let Some((scheme, rest)) = word.split_once("://") {
+        let (address, query) = rest.split_once(['?', '#']).unwrap_or((rest, ""));
+        // A password may contain `?`, and a query `@`.
+        let address = address.rsplit('@').next().filter(|_| !query.contains('@'));
+        return format!("{scheme}://{}", address.unwrap_or(REDACTED));
+    }
+    match word.find('/').map(|at| word.split_at(at)) {
+        Some((before, path))
+            if !before.ends_with(char::is_alphanumeric)
+                && path.contains(char::is_alphanumeric)
+                && !FILES.split(' ').any(|it| path.starts_with(it)) =>
+        {
+            format!("{before}{REDACTED}")
+        }
+        _ => word.to_owned(),
+    }
+}

@@ -1,0 +1,176 @@
+//! `report`: one JSON file for a bug report.
+
+use super::logs::{Level, Line, Log, merge};
+use super::overview::{Overview, expected_members};
+use super::redact::Redactor;
+use super::{Selection, kubernetes, status, text};
+use crate::arguments::{Output, Printing};
+use crate::doctor;
+use crate::process::{Exit, Failure, print};
+use crate::target::{Kubectl, Target, TargetError, elements, name};
+use crate::text::{printable, printable_json};
+use clap::Args;
+use futures::future::join_all;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use zk_admin_api::member::VERSION;
+
+/// The cluster's objects besides its pods. ConfigMaps and Secrets are never read.
+const KINDS: [&str; 5] = [
+    "statefulsets",
+    "services",
+    "persistentvolumeclaims",
+    "poddisruptionbudgets",
+    "networkpolicies",
+];
+/// For each container.
+const LINES_MAX: usize = 5000;
+
+#[derive(Args)]
+pub(crate) struct Report {
+    #[command(flatten)]
+    selection: Selection,
+    /// The file to write; - is standard output. Default: zk-report-CLUSTER-TIME.json.
+    #[arg(long)]
+    file: Option<String>,
+    #[command(flatten)]
+    printing: Printing,
+}
+
+impl Report {
+    pub(super) async fn execute(self) -> Result<Option<Exit>, Failure> {
+        let target = self.selection.resolve().await?;
+        let report = gather(&target).await?;
+        let missing = Vec::from_iter(report["notRead"].as_object().into_iter().flatten());
+        let exit = (!missing.is_empty()).then_some(Exit::Partial);
+        let content: String =
+            format!("{report:#}").lines().map(|it| printable_json(it) + "\n").collect();
+        let file = self.file.unwrap_or_else(|| {
+            let time = Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
+            format!("zk-report-{}-{time}.json", name(&report["resource"]))
+        });
+        if file == "-" {
+            return print(&content).map(|()| exit);
+        }
+        (File::options().write(true).create(true).truncate(true).mode(0o600).open(&file))
+            .and_then(|mut file| file.write_all(content.as_bytes()))
+            .map_err(|error| Failure::new(Exit::Failed, format!("can't write {file}: {error}")))?;
+        if self.printing.output == Output::Json {
+            let result = json!({"file": file, "notRead": report["notRead"]});
+            return print(&(printable_json(&result.to_string()) + "\n")).map(|()| exit);
+        }
+        for (what, error) in missing {
+            print(&(printable(&format!("Not read: {what}: {}", text(error))) + "\n"))?;
+        }
+        print(&format!(
+            "Wrote {file}. It has names and addresses: read it before you share it.\n"
+        ))?;
+        Ok(exit)
+    }
+}
+
+/// What the report lacks, and why.
+struct NotRead(BTreeMap<String, String>);
+
+impl NotRead {
+    fn value<T: Default>(&mut self, what: &str, result: Result<T, TargetError>) -> T {
+        result.map_err(|error| self.0.insert(what.into(), error.to_string())).unwrap_or_default()
+    }
+
+    fn items(&mut self, what: &str, list: Result<Value, TargetError>) -> Vec<Value> {
+        elements(&self.value(what, list)["items"]).to_vec()
+    }
+}
+
+async fn gather(target: &Target) -> Result<Value, Failure> {
+    let (kubectl, resource) = (&kubernetes(target).kubectl, &kubernetes(target).resource);
+    let selector = format!("--selector=zookeeper.ensemble.dev/cluster={}", name(resource));
+    let (facts, doctor, lists, events, version) = tokio::join!(
+        status::gather(target, resource.clone()),
+        doctor::findings(target),
+        join_all(KINDS.map(async |kind| kubectl.get(&[kind, &selector]).await)),
+        kubectl.get(&["events", "--sort-by=.metadata.creationTimestamp"]),
+        kubectl.run(&["version", "--output=json"]),
+    );
+    let overview = Overview { next: Vec::new(), ..Overview::new(&facts, target) };
+    let mut not_read = NotRead(facts.not_read.into_iter().chain(facts.unreachable).collect());
+    let pods = facts.pods.unwrap_or_default();
+    let objects =
+        Vec::from_iter(KINDS.iter().zip(lists).flat_map(|(kind, it)| not_read.items(kind, it)));
+    let mut names = BTreeSet::from_iter(objects.iter().chain(&pods).chain([resource]).map(name));
+    names.extend(expected_members(resource).iter().map(|it| text(&it["pod"])));
+    let mut events = not_read.items("events", events);
+    events.retain(|event| names.contains(text(&event["involvedObject"]["name"])));
+    let version: Value =
+        serde_json::from_str(&not_read.value("version", version)).unwrap_or_default();
+    let mut report = json!({
+        "time": facts.now.to_string(), "status": overview, "doctor": doctor, "resource": resource,
+        "pods": pods, "objects": objects, "events": events, "members": facts.reports,
+    });
+    let redactor = Redactor::new(&json!([resource, pods, objects]));
+    redactor.redact("", &mut report);
+    report["versions"] = json!({
+        "plugin": VERSION, "server": resource["status"]["version"],
+        "kubectl": version["clientVersion"]["gitVersion"],
+        "kubernetes": version["serverVersion"]["gitVersion"],
+    });
+
+    let mut read = async |kubectl: &Kubectl, mut logs: Vec<Log>, is_own: &dyn Fn(&Line) -> bool| {
+        let mut lines = Vec::new();
+        let visit = |log: &Log, mut line: Line| {
+            // The audit log and debug lines describe the requests of clients.
+            if is_own(&line) && !line.is_audit() && line.level() <= Some(Level::Info) {
+                redactor.redact("", &mut line.fields);
+                lines.push(line.text(log));
+            }
+            Ok(true)
+        };
+        merge(&mut logs, kubectl, visit).await?;
+        let failed = |log: &Log| Some((format!("logs/{}", log.name()), log.failure()?.message));
+        not_read.0.extend(logs.iter().filter_map(failed));
+        Ok::<Value, Failure>(lines.into())
+    };
+    report["logs"] = read(kubectl, logs_of(&pods, "/zookeeper-server"), &|_| true).await?;
+    if let Some(namespace) = resource["status"]["operator"].as_str() {
+        let kubectl = kubectl.in_namespace(namespace);
+        let list = kubectl.get(&["pods", "--selector=app.kubernetes.io/component=operator"]).await;
+        let pods = list.as_ref().map_or(&[][..], |list| elements(&list["items"]));
+        let own = pods.iter().flat_map(|pod| running(pod, "/zookeeper-operator"));
+        report["versions"]["operator"] = own.map(|it| it["image"].clone()).collect();
+        // Other lines may be about the clusters of other teams.
+        let is_own = |line: &Line| {
+            let fits =
+                |key: &str| line.fields.get(key).is_none_or(|it| *it == resource["metadata"][key]);
+            line.level().is_some() && fits("namespace") && fits("name")
+        };
+        report["operatorLogs"] =
+            read(&kubectl, logs_of(pods, "/zookeeper-operator"), &is_own).await?;
+        not_read.value("operatorLogs", list);
+    }
+    report["notRead"] = json!(not_read.0);
+    redactor.redact("notRead", &mut report["notRead"]);
+    Ok(report)
+}
+
+/// The containers of a pod that run this program.
+fn running<'a>(pod: &'a Value, program: &'a str) -> impl Iterator<Item = &'a Value> {
+    let all =
+        ["initContainers", "containers"].into_iter().flat_map(|it| elements(&pod["spec"][it]));
+    all.filter(move |it| it["command"][0] == program)
+}
+
+/// The current and previous logs of one program. Other programs may log anything.
+fn logs_of(pods: &[Value], program: &str) -> Vec<Log> {
+    let (options, mut logs) = ([format!("--tail={LINES_MAX}")], Vec::new());
+    for pod in pods {
+        let all = [true, false]
+            .map(|previous| Log::all_of(std::slice::from_ref(pod), previous, &options));
+        let is_own = |log: &Log| running(pod, program).any(|it| it["name"] == log.container);
+        logs.extend(all.into_iter().flatten().filter(is_own));
+    }
+    logs
+}

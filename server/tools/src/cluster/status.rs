@@ -1,0 +1,146 @@
+//! `status`: reads the facts of an `Overview`, once or repeatedly.
+
+use super::overview::{self, Facts, Overview, expected_members};
+use super::{POLL_INTERVAL, Selection, kubernetes, print_part, text};
+use crate::arguments::{Output, Printing};
+use crate::doctor::{Severity, operator_lease};
+use crate::process::{Exit, Failure, print};
+use crate::target::{CLUSTERS, Kubectl, MemberAddress, Target, TargetError, elements, name};
+use crate::text::{printable, printable_json};
+use clap::Args;
+use crossterm::cursor::MoveTo;
+use crossterm::terminal::{Clear, ClearType};
+use futures::future::join_all;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
+
+#[derive(Args)]
+pub(crate) struct Status {
+    #[command(flatten)]
+    selection: Selection,
+    /// Show one line for each cluster of all namespaces.
+    #[arg(short = 'A', long, conflicts_with = "cluster")]
+    all_namespaces: bool,
+    /// Show the status again whenever it changes.
+    #[arg(short, long)]
+    watch: bool,
+    #[command(flatten)]
+    printing: Printing,
+}
+
+impl Status {
+    pub(super) async fn execute(self) -> Result<Option<Exit>, Failure> {
+        if self.all_namespaces {
+            let mut kubectl = self.selection.kubectl.resolve().await;
+            let first = self.read_all(&kubectl).await?;
+            kubectl.timeout = Some(self.selection.timeout());
+            return self.show(first, async || self.read_all(&kubectl).await).await;
+        }
+        let target = self.selection.resolve().await?;
+        let cluster = kubernetes(&target);
+        let read = async |resource| vec![Overview::new(&gather(&target, resource).await, &target)];
+        let what = [CLUSTERS, name(&cluster.resource)];
+        let read_again = async || Ok(read(cluster.kubectl.get(&what).await?).await);
+        self.show(read(cluster.resource.clone()).await, read_again).await
+    }
+
+    /// Contacts no member, so that the number of requests does not grow with the clusters.
+    async fn read_all(&self, kubectl: &Kubectl) -> Result<Vec<Overview>, TargetError> {
+        let list = kubectl.get(&[CLUSTERS, "--all-namespaces"]).await?;
+        let (mut leases, mut all) = (BTreeMap::<_, Value>::new(), Vec::new());
+        let now = Timestamp::now();
+        for resource in elements(&list["items"]) {
+            let target = self.selection.kubectl.target(kubectl, resource, self.selection.timeout());
+            let operator = text(&resource["status"]["operator"]);
+            let lease = match leases.get(operator) {
+                Some(lease) => lease.clone(),
+                None => operator_lease(kubernetes(&target), resource).await.unwrap_or_default(),
+            };
+            leases.insert(operator, lease.clone());
+            let facts = Facts { resource: resource.clone(), lease, now, ..Facts::default() };
+            let next = vec![target.command("status", &[])];
+            all.push(Overview { next, ..Overview::new(&facts, &target) });
+        }
+        Ok(all)
+    }
+
+    fn render(&self, all: &[Overview]) -> String {
+        match self.printing.output {
+            Output::Json => {
+                all.iter().map(|it| printable_json(&json!(it).to_string()) + "\n").collect()
+            }
+            Output::Text if self.all_namespaces => overview::list(all),
+            Output::Text => all.iter().map(Overview::text).collect(),
+        }
+    }
+
+    async fn show(
+        &self,
+        first: Vec<Overview>,
+        read: impl AsyncFn() -> Result<Vec<Overview>, TargetError>,
+    ) -> Result<Option<Exit>, Failure> {
+        let (mut shown, mut current) = (String::new(), self.render(&first));
+        if !self.watch {
+            print(&current)?;
+            return Ok(first.iter().filter_map(|it| it.severity).min().map(Severity::exit));
+        }
+        loop {
+            let heading = match self.printing.output {
+                Output::Json => String::new(),
+                _ if io::stdout().is_terminal() => {
+                    format!("{}{}", MoveTo(0, 0), Clear(ClearType::FromCursorDown))
+                }
+                Output::Text => format!("--- {:.0}\n", Timestamp::now()),
+            };
+            if current != shown && !print_part(&(heading + &current))? {
+                return Ok(None);
+            }
+            shown = current;
+            tokio::time::sleep(POLL_INTERVAL).await;
+            current = match read().await {
+                Ok(all) => self.render(&all),
+                Err(error) => {
+                    eprintln!("kubectl zk: {}; retrying", printable(&error.to_string()));
+                    shown.clear();
+                    String::new()
+                }
+            };
+        }
+    }
+}
+
+/// Reads all that the user may read.
+pub(super) async fn gather(target: &Target, resource: Value) -> Facts {
+    let (cluster, now) = (kubernetes(target), Timestamp::now());
+    let pods = expected_members(&resource).iter().map(|it| text(&it["pod"]));
+    let members = Vec::from_iter(pods.map(MemberAddress::of_pod));
+    let answers = join_all(members.iter().map(async |at| {
+        let report = target.member_report(at).await?;
+        if report.learners.is_empty() {
+            return Ok::<_, TargetError>((report, Value::Null));
+        }
+        Ok((report, target.get(at, "/commands/monitor").await.unwrap_or_default()))
+    }));
+    let (pods, lease, answers) =
+        tokio::join!(cluster.pods(), operator_lease(cluster, &resource), answers);
+    let mut facts = Facts { resource, now, ..Facts::default() };
+    let mut note = |what: &str, error: TargetError| {
+        facts.not_read.insert(what.to_owned(), error.to_string());
+    };
+    facts.pods = pods.map_err(|error| note("pods", error)).ok();
+    facts.lease = lease.map_err(|error| note("operator", error)).unwrap_or_default();
+    for (at, answer) in members.into_iter().zip(answers) {
+        match answer {
+            Ok((report, monitor)) => {
+                facts.reports.insert(at.name, report);
+                facts.monitors.push(monitor);
+            }
+            // A missing permission says nothing about the member.
+            Err(error) if error.exit() == Exit::Denied => note("members", error),
+            Err(error) => drop(facts.unreachable.insert(at.name, error.to_string())),
+        }
+    }
+    facts
+}
