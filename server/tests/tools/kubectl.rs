@@ -18,7 +18,7 @@ const PLUGIN: &str = env!("CARGO_BIN_EXE_kubectl-zk-for-tests");
 /// The cluster `shop/demo`. Its pod `demo-0` is not running, and `demo-observer-0` is a real server.
 pub(super) struct Cluster {
     dir: TempDir,
-    ensemble: Ensemble,
+    pub(super) ensemble: Ensemble,
 }
 
 impl Cluster {

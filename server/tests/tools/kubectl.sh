@@ -1,6 +1,8 @@
 #!/bin/sh
 # Stands in for kubectl. Objects and ports are files in the working directory.
 echo "$*" >> calls
+# A test can add commands.
+[ -e more ] && . ./more
 case "$1 $2 $3" in
 "auth whoami"*) [ ! -e no-whoami ] && printf jane@example.com ;;
 config*) echo current ;;

@@ -1,5 +1,6 @@
 //! The tools against real servers, in pipes and in a pseudo-terminal.
 
+mod actions;
 mod dev;
 mod doctor;
 mod habits;

@@ -12,10 +12,10 @@ use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-fn json_view(ensemble: &Ensemble) -> Value {
+fn json_view(ensemble: &Ensemble, exit: i32) -> Value {
     let (code, out, error) =
         run(tool("top", ensemble).args(["--once", "--output=json", "--window=hour"]));
-    assert_eq!(code, 0, "{error}");
+    assert_eq!(code, exit, "{error}");
     assert!(!out.contains('\u{9b}'), "{out}");
     serde_json::from_str(&out).unwrap()
 }
@@ -26,7 +26,7 @@ fn first_row<'a>(screen: &'a str, heading: &str) -> &'a str {
 }
 
 /// Reads as fast as possible until `stop` is closed. Returns the rates of answers and refusals.
-fn flood(mut client: Client, stop: &Receiver<()>) -> [f64; 2] {
+pub(super) fn flood(mut client: Client, stop: &Receiver<()>) -> [f64; 2] {
     let body = read("/jobs/queue", false);
     let frames: Vec<_> = (0..1000).flat_map(|xid| request(xid, op::GET_CHILDREN, &body)).collect();
     let (started, mut counts) = (Instant::now(), [0.0; 2]);
@@ -129,7 +129,7 @@ fn json_has_each_measure_for_clients_users_paths_and_operations() {
     }
     ask(&mut bob, op::SET_DATA, &write("/a/b"));
     bob.create("/a/c", b"", 0).unwrap();
-    let view = json_view(&ensemble);
+    let view = json_view(&ensemble, 0);
     let seconds = 9.0 / view["total"]["requestsPerSecond"].as_f64().unwrap();
     let count = |list: &str, key: &str, measure: &str| {
         let mut rows = view[list].as_array().unwrap().iter();
@@ -191,11 +191,11 @@ fn a_pipe_gets_plain_text_until_it_is_closed() {
 }
 
 #[test]
-fn members_that_are_down_are_listed_and_top_fails_only_if_all_are() {
+fn members_that_are_down_are_listed_and_the_exit_code_tells_some_from_all() {
     let mut ensemble = start("SS", "");
     ensemble.members[0].kill();
     wait_until("both roles", PATIENCE, || {
-        let members = json_view(&ensemble)["members"].to_string();
+        let members = json_view(&ensemble, 3)["members"].to_string();
         members.contains(r#""role":"unreachable""#) && members.contains(r#""role":"looking""#)
     })
     .unwrap();

@@ -13,6 +13,7 @@
 //! | `top` | shows the load |
 //! | [`doctor`] | finds problems |
 //! | `undo` | `history` and `restore` |
+//! | `actions` | only in the plugin: `restart`, `hand-over` and `backup` |
 //! | `adopt` | only in the plugin: the manifest that takes over a StatefulSet |
 //! | `cluster` | only in the plugin: `status`, `logs` and `report` |
 //! | `manuals` | completions and man pages |
@@ -33,6 +34,7 @@
 //! assert!(failure.message.starts_with("can't read missing.yaml"));
 //! ```
 
+mod actions;
 mod adopt;
 pub mod arguments;
 mod cluster;

@@ -1,5 +1,6 @@
 //! The program `kubectl-zk`, which kubectl runs for `kubectl zk`.
 
+use crate::actions::Action;
 use crate::adopt::Adopt;
 use crate::cluster::Inspection;
 use crate::command_line::{candidates, definition, parse};
@@ -34,6 +35,8 @@ enum Plugin {
     Adopt(Adopt),
     #[command(flatten)]
     Tool(Tool<ClusterOptions, NoDataDirectory>),
+    #[command(flatten)]
+    Action(Action),
 }
 
 /// Runs the command line of this process.
@@ -47,6 +50,7 @@ pub fn main() -> ExitCode {
             Plugin::Inspection(inspection) => inspection.execute(),
             Plugin::Adopt(adopt) => adopt.execute().map(|()| ExitCode::SUCCESS),
             Plugin::Tool(tool) => tool.execute(definition::<Plugin>),
+            Plugin::Action(action) => action.execute().map(|()| ExitCode::SUCCESS),
         }
     };
     result.unwrap_or_else(|failure| {

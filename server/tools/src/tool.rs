@@ -23,7 +23,7 @@ pub enum Tool<L: Location, D: DataDirectory> {
     ///
     /// Without a command, reads commands from the terminal or from standard input.
     Shell(Box<Shell<L>>),
-    /// Show the members of an ensemble, and the clients and paths that cause its load.
+    /// Show the clients and paths that cause the load, and how to limit a client that floods.
     Top(Box<Top<L>>),
     /// List who changed a subtree and when, and how to undo likely accidents. Needs the superuser.
     History(Box<HistoryCommand<L>>),
@@ -54,7 +54,7 @@ impl<L: Location, D: DataDirectory> Tool<L, D> {
         match self {
             Tool::Doctor(doctor) => return doctor.execute(),
             Tool::Shell(shell) => shell.execute()?,
-            Tool::Top(top) => top.execute()?,
+            Tool::Top(top) => return top.execute(),
             Tool::History(history) => history.execute()?,
             Tool::Restore(restore) => restore.execute()?,
             Tool::Get(get) => get.execute()?,

@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use zk_auth::Credentials;
@@ -314,7 +314,23 @@ impl Kubectl {
     }
 
     pub(crate) async fn run(&self, arguments: &[&str]) -> Result<String, TargetError> {
-        let output = self.command(arguments).output();
+        self.run_with_input(arguments, "").await
+    }
+
+    /// Fails if the object exists.
+    pub(crate) async fn create(&self, object: &Value) -> Result<(), TargetError> {
+        self.run_with_input(&["create", "--filename=-"], &object.to_string()).await.map(drop)
+    }
+
+    async fn run_with_input(&self, arguments: &[&str], input: &str) -> Result<String, TargetError> {
+        let output = async {
+            let mut process = self.command(arguments).stdin(Stdio::piped()).spawn()?;
+            if let Some(mut stdin) = process.stdin.take() {
+                // If kubectl has ended, its own error says more.
+                let _closed = stdin.write_all(input.as_bytes()).await;
+            }
+            process.wait_with_output().await
+        };
         match within(self.timeout.unwrap_or(Duration::MAX), output).await {
             Ok(output) if output.status.success() => {
                 Ok(String::from_utf8_lossy(&output.stdout).into_owned())

@@ -4,6 +4,7 @@
 mod advice;
 mod dev;
 mod items;
+mod kubectl_commands;
 mod kubernetes;
 mod local;
 mod options;
@@ -288,7 +289,7 @@ impl Target {
         member: &MemberAddress,
         path: &str,
     ) -> Result<T, TargetError> {
-        self.get_with_proof(member, path, None).await
+        self.request(Method::GET, member, path, None).await
     }
 
     /// Reads a page that may need the superuser. With any TLS option, the password is sent only
@@ -299,10 +300,22 @@ impl Target {
         path: &str,
     ) -> Result<T, TargetError> {
         let has_password = matches!(self.login, Some(Login::Digest(_)));
-        match self.get_with_proof(member, path, self.proof_for(member)).await {
+        match self.request(Method::GET, member, path, self.proof_for(member)).await {
             Err(TargetError::Page { status: 401 | 403, .. }) if has_password => {
                 Err(self.login_error(member))
             }
+            page => page,
+        }
+    }
+
+    /// Runs a command of the AdminServer as the superuser.
+    pub(crate) async fn post<T: DeserializeOwned>(
+        &self,
+        member: &MemberAddress,
+        path: &str,
+    ) -> Result<T, TargetError> {
+        match self.request(Method::POST, member, path, self.proof_for(member)).await {
+            Err(TargetError::Page { status: 401 | 403, .. }) => Err(self.login_error(member)),
             page => page,
         }
     }
@@ -324,14 +337,15 @@ impl Target {
         }
     }
 
-    async fn get_with_proof<T: DeserializeOwned>(
+    async fn request<T: DeserializeOwned>(
         &self,
+        method: Method,
         member: &MemberAddress,
         path: &str,
         proof: Option<&str>,
     ) -> Result<T, TargetError> {
         let host = member.endpoint.address.to_string();
-        let request = Request { method: Method::GET, host: &host, path, digest: proof };
+        let request = Request { method, host: &host, path, digest: proof };
         let Response { status, body } = self
             .connect(&member.endpoint, |stream| request.fetch(stream, RESPONSE_BYTES_MAX))
             .await

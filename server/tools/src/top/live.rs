@@ -20,7 +20,8 @@ use zk_admin_api::usage::{Measure, Window};
 
 const KEYS: &str = "q quit   s sort by the next column   w minute or hour";
 
-pub(super) async fn run(target: &Target, mut options: Options) -> Result<(), TopError> {
+/// Returns the last view.
+pub(super) async fn run(target: &Target, mut options: Options) -> Result<View, TopError> {
     let mut poller = Poller::new(target).await?;
     let mut terminated = signal(SignalKind::terminate())?;
     let mut interrupted = signal(SignalKind::interrupt())?;
@@ -33,15 +34,15 @@ pub(super) async fn run(target: &Target, mut options: Options) -> Result<(), Top
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            _ = ticks.tick() => poller.request(options.window),
+            _ = ticks.tick() => { poller.request(options.window); poller.request_pods(options); }
             true = poller.receive() => {}
-            _ = terminated.recv() => return Ok(()),
-            _ = interrupted.recv() => return Ok(()),
+            _ = terminated.recv() => break,
+            _ = interrupted.recv() => break,
             event = events.recv() => match event {
-                None => return Ok(()),
+                None => break,
                 Some(Event::Key(key)) => match key.code {
-                    KeyCode::Char('q') | KeyCode::Esc => return Ok(()),
-                    KeyCode::Char('c') if key.modifiers == KeyModifiers::CONTROL => return Ok(()),
+                    KeyCode::Char('q') | KeyCode::Esc => break,
+                    KeyCode::Char('c') if key.modifiers == KeyModifiers::CONTROL => break,
                     KeyCode::Char('s') => {
                         let next = options.sort as usize + 1;
                         options.sort = Measure::ALL[next % Measure::ALL.len()];
@@ -60,6 +61,7 @@ pub(super) async fn run(target: &Target, mut options: Options) -> Result<(), Top
         }
         screen.draw(&poller.view(options), options.sort)?;
     }
+    Ok(poller.view(options))
 }
 
 /// Restores the terminal when it is dropped.
@@ -78,7 +80,15 @@ impl Screen {
         let size = terminal::size().ok().filter(|(_, height)| *height > 0);
         let (width, height) = size.unwrap_or((80, 24));
         let (width, height) = (usize::from(width), usize::from(height));
-        let with_rows = |rows| tables::lines(view, sort, rows, width);
+        let with_rows = |rows| {
+            let mut lines = tables::lines(view, sort, rows, width);
+            // A command can't be copied from a screen that cuts and redraws its lines.
+            if let Some(advice) = view.advice.first() {
+                let hint = "Press q to see what you can do.".to_owned();
+                lines.splice(1..1, [advice.finding.clone().yellow(), hint.yellow()]);
+            }
+            lines
+        };
         let rows =
             Vec::from_iter(1..height).partition_point(|rows| with_rows(*rows).len() < height);
         let mut lines = with_rows(rows.max(1));

@@ -1,7 +1,10 @@
 //! `top`: the members of an ensemble and the sources of its load. `poll` reads the AdminServers,
-//! `view` derives rates, `tables` formats them, and `live` draws them on a terminal.
+//! `view` derives rates, `tables` formats them, and `live` draws them on a terminal. `pods` names
+//! the clients, and `advice` proposes limits.
 
+mod advice;
 mod live;
+mod pods;
 mod poll;
 mod tables;
 mod view;
@@ -13,7 +16,9 @@ use crate::text::printable_json;
 use clap::{Args, value_parser};
 use poll::Poller;
 use std::io::{self, IsTerminal as _, Write as _};
+use std::process::ExitCode;
 use std::time::Duration;
+use view::View;
 use zk_admin_api::usage::{Measure, Window};
 
 /// Rows of each list in text that is not drawn on a screen.
@@ -51,23 +56,25 @@ struct Options {
 enum TopError {
     #[error(transparent)]
     Target(#[from] TargetError),
-    #[error("no member answers: {0}")]
-    NoAnswer(String),
+    #[error("no member answers: {1}")]
+    NoAnswer(Exit, String),
     #[error("can't print the view: {0}")]
     Output(#[from] io::Error),
 }
 
 impl<L: Location> Top<L> {
-    pub(crate) fn execute(self) -> Result<(), Failure> {
+    pub(crate) fn execute(self) -> Result<ExitCode, Failure> {
         match block_on(self.run()).map_err(|error| Failure::new(Exit::Failed, error))? {
-            Err(TopError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            Err(TopError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
+                Ok(ExitCode::SUCCESS)
+            }
             Err(TopError::Target(error)) => Err(error.into()),
-            Err(error @ TopError::NoAnswer(_)) => Err(Failure::new(Exit::Unavailable, error)),
+            Err(error @ TopError::NoAnswer(exit, _)) => Err(Failure::new(exit, error)),
             result => result.map_err(|error| Failure::new(Exit::Failed, error)),
         }
     }
 
-    async fn run(self) -> Result<(), TopError> {
+    async fn run(self) -> Result<ExitCode, TopError> {
         let target = self.target.resolve().await?;
         let options = Options {
             interval: Duration::from_secs(self.interval),
@@ -78,11 +85,16 @@ impl<L: Location> Top<L> {
         let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
         let has_screen = io::stdout().is_terminal() && io::stdin().is_terminal() && !is_dumb;
         if has_screen && !self.once && output == Output::Text {
-            live::run(&target, options).await
+            print_advice(&live::run(&target, options).await?)?;
+            Ok(ExitCode::SUCCESS)
         } else {
             print(&target, options, output, self.once).await
         }
     }
+}
+
+fn print_advice(view: &View) -> io::Result<()> {
+    view.advice.iter().try_for_each(|advice| io::stdout().write_all(advice.text().as_bytes()))
 }
 
 async fn print(
@@ -90,14 +102,14 @@ async fn print(
     options: Options,
     output: Output,
     once: bool,
-) -> Result<(), TopError> {
+) -> Result<ExitCode, TopError> {
     let mut poller = Poller::new(target).await?;
-    poller.read_all(options.window).await;
+    poller.read_all(options).await;
     poller.require_an_answer()?;
     let mut out = io::stdout();
     loop {
         tokio::time::sleep(options.interval).await;
-        poller.read_all(options.window).await;
+        poller.read_all(options).await;
         let view = poller.view(options);
         match output {
             Output::Json => {
@@ -108,11 +120,14 @@ async fn print(
                 for line in tables::lines(&view, options.sort, PRINTED_ROWS, usize::MAX) {
                     writeln!(out, "{}", line.content())?;
                 }
+                print_advice(&view)?;
             }
         }
         writeln!(out)?;
         if once {
-            return poller.require_an_answer();
+            poller.require_an_answer()?;
+            let is_complete = view.members.iter().all(|member| member.problem.is_none());
+            return Ok(if is_complete { ExitCode::SUCCESS } else { Exit::Partial.into() });
         }
     }
 }

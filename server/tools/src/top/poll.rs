@@ -1,15 +1,25 @@
 //! Reads the AdminServers independently, so that an unresponsive member delays no other.
 
+use super::advice::advice;
+use super::pods::pod_at;
 use super::view::{MemberReadings, Reading, View};
 use super::{Options, TopError};
+use crate::process::Exit;
 use crate::target::{MemberAddress, Target, TargetError};
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
 use zk_admin_api::usage::Window;
 
+/// Each lookup makes the API server filter all pods. So only the first rows get one.
+const POD_ROWS: usize = 3;
+const POD_LOOKUPS_MAX: usize = 32;
+const POD_AGE_MAX: Duration = Duration::from_secs(60);
+
 enum Answer {
+    Pod(IpAddr, Option<String>),
     Members(Result<Vec<MemberAddress>, TargetError>),
     Reading(MemberAddress, Result<Box<Reading>, TargetError>),
 }
@@ -19,6 +29,8 @@ pub(super) struct Poller<'a> {
     members: BTreeMap<MemberAddress, MemberReadings>,
     pending: FuturesUnordered<LocalBoxFuture<'a, Answer>>,
     is_listing_members: bool,
+    /// When each lookup began, and its result.
+    pods: BTreeMap<IpAddr, (Instant, Option<String>)>,
 }
 
 impl<'a> Poller<'a> {
@@ -28,6 +40,7 @@ impl<'a> Poller<'a> {
             members: BTreeMap::new(),
             pending: FuturesUnordered::new(),
             is_listing_members: false,
+            pods: BTreeMap::new(),
         };
         poller.set_members(target.members().await?);
         Ok(poller)
@@ -58,10 +71,26 @@ impl<'a> Poller<'a> {
         }
     }
 
+    /// Starts to look up the pods of the first rows, unless they are known.
+    pub(super) fn request_pods(&mut self, options: Options) {
+        let Some(cluster) = self.target.kubernetes() else { return };
+        self.pods.retain(|_, (began, _)| began.elapsed() < POD_AGE_MAX);
+        for (address, _) in self.view(options).pods(POD_ROWS) {
+            if self.pods.len() < POD_LOOKUPS_MAX && !self.pods.contains_key(&address) {
+                self.pods.insert(address, (Instant::now(), None));
+                let lookup = async move { Answer::Pod(address, pod_at(cluster, address).await) };
+                self.pending.push(Box::pin(lookup));
+            }
+        }
+    }
+
     /// Waits for the next answer; false if no request is pending. Safe to cancel.
     pub(super) async fn receive(&mut self) -> bool {
         match self.pending.next().await {
             None => return false,
+            Some(Answer::Pod(address, pod)) => {
+                self.pods.entry(address).and_modify(|(_, known)| *known = pod);
+            }
             Some(Answer::Members(members)) => {
                 self.is_listing_members = false;
                 // After an error, the known members are still worth showing.
@@ -71,10 +100,14 @@ impl<'a> Poller<'a> {
             }
             Some(Answer::Reading(member, result)) => {
                 if let Some(readings) = self.members.get_mut(&member) {
+                    let (latest, error) = match result {
+                        Ok(reading) => (Some(*reading), None),
+                        Err(error) => (None, Some(error)),
+                    };
                     *readings = MemberReadings {
                         previous: readings.latest.take(),
-                        error: result.as_ref().err().map(ToString::to_string),
-                        latest: result.ok().map(|reading| *reading),
+                        error,
+                        latest,
                         pending_since: None,
                     };
                 }
@@ -83,14 +116,22 @@ impl<'a> Poller<'a> {
         true
     }
 
-    pub(super) async fn read_all(&mut self, window: Window) {
-        self.request(window);
+    pub(super) async fn read_all(&mut self, options: Options) {
+        self.request(options.window);
+        while self.receive().await {}
+        self.request_pods(options);
         while self.receive().await {}
     }
 
     pub(super) fn require_an_answer(&self) -> Result<(), TopError> {
-        let errors: Option<Vec<_>> = self.members.values().map(|it| it.error.as_deref()).collect();
-        errors.map_or(Ok(()), |errors| Err(TopError::NoAnswer(errors.join("; "))))
+        let errors: Option<Vec<_>> = self.members.values().map(|it| it.error.as_ref()).collect();
+        let Some(errors) = errors else { return Ok(()) };
+        let is_denied = errors.iter().any(|error| error.exit() == Exit::Denied);
+        let exit = if is_denied { Exit::Denied } else { Exit::Unavailable };
+        Err(TopError::NoAnswer(
+            exit,
+            Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "),
+        ))
     }
 
     pub(super) fn view(&self, options: Options) -> View {
@@ -99,7 +140,14 @@ impl<'a> Poller<'a> {
             .iter()
             .map(|(member, readings)| (member.name.as_str(), readings))
             .collect();
-        View::new(self.target.name(), &members, options, Instant::now())
+        let mut view = View::new(self.target.name(), &members, options, Instant::now());
+        for (address, pod) in view.pods(usize::MAX) {
+            *pod = self.pods.get(&address).and_then(|(_, pod)| pod.clone());
+        }
+        let readings = self.members.values().flat_map(|readings| &readings.latest);
+        let live = readings.flat_map(|reading| reading.status.settings.live.clone()).collect();
+        view.advice = advice(self.target, &view, &live);
+        view
     }
 }
 

@@ -65,7 +65,7 @@ struct LoadTable {
 impl LoadTable {
     fn add<K>(&mut self, heading: &str, list: &[LoadRow<K>], label: fn(&K) -> String) {
         self.rows.push(Row::heading(heading, LOAD_HEADINGS));
-        for LoadRow { key, rates } in list.iter().take(self.rows_max) {
+        for LoadRow { key, pod, rates } in list.iter().take(self.rows_max) {
             let share = (self.total > 0.0).then(|| 100.0 * rates.get(self.sort) / self.total);
             let cells = [
                 share.map_or("-".to_owned(), |share| format!("{share:.0}%")),
@@ -75,7 +75,9 @@ impl LoadTable {
                 number(rates.get(Measure::Time)),
                 number(rates.get(Measure::Refused)),
             ];
-            self.rows.push(Row::new(&label(key), cells));
+            let label =
+                pod.as_ref().map_or_else(|| label(key), |pod| format!("{pod} {}", label(key)));
+            self.rows.push(Row::new(&label, cells));
         }
     }
 }

@@ -1,10 +1,12 @@
 //! What `top` shows, derived from each member's last two readings. Also its JSON output.
 
 use super::Options;
+use super::advice::Advice;
 use crate::target::TargetError;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Instant;
 use zk_admin_api::member::MemberReport;
 use zk_admin_api::usage::{Client, Counts, Entry, Measure, UsageReport, Window};
@@ -27,7 +29,7 @@ pub(super) struct MemberReadings {
     pub(super) previous: Option<Reading>,
     pub(super) latest: Option<Reading>,
     /// Why there is no latest reading.
-    pub(super) error: Option<String>,
+    pub(super) error: Option<TargetError>,
     pub(super) pending_since: Option<Instant>,
 }
 
@@ -41,6 +43,7 @@ pub(super) struct View {
     pub(super) users: Vec<LoadRow<String>>,
     pub(super) paths: Vec<LoadRow<String>>,
     pub(super) operations: Vec<LoadRow<String>>,
+    pub(super) advice: Vec<Advice>,
 }
 
 /// Rates and mean times are those between the two readings. `None`: not measured.
@@ -62,6 +65,9 @@ pub(super) struct MemberRow {
 #[derive(Serialize)]
 pub(super) struct LoadRow<K> {
     pub(super) key: K,
+    /// `namespace/name` of the pod with the address in the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) pod: Option<String>,
     #[serde(flatten)]
     pub(super) rates: Rates,
 }
@@ -119,7 +125,20 @@ impl View {
             users: merge(&reports, sort, |report| &report.users),
             paths: without_repeats(merge(&reports, sort, |report| &report.paths)),
             operations: merge(&reports, sort, |report| &report.operations),
+            advice: Vec::new(),
         }
+    }
+
+    /// The address and the field `pod` of the first clients, and of the first users without a login.
+    pub(super) fn pods(
+        &mut self,
+        rows: usize,
+    ) -> impl Iterator<Item = (IpAddr, &mut Option<String>)> {
+        let clients = self.clients.iter_mut().take(rows);
+        let users = self.users.iter_mut().take(rows);
+        let users = users
+            .filter_map(|row| Some((row.key.strip_prefix("ip:")?.parse().ok()?, &mut row.pod)));
+        clients.map(|row| (row.key.address.ip(), &mut row.pod)).chain(users)
     }
 }
 
@@ -134,7 +153,8 @@ fn merge<K: Ord + Clone>(
             sums.entry(key.clone()).or_default().add(*counts, report.seconds);
         }
     }
-    let mut rows: Vec<_> = sums.into_iter().map(|(key, rates)| LoadRow { key, rates }).collect();
+    let mut rows: Vec<_> =
+        sums.into_iter().map(|(key, rates)| LoadRow { key, pod: None, rates }).collect();
     rows.sort_by(|a, b| b.rates.get(sort).total_cmp(&a.rates.get(sort)));
     rows
 }
@@ -162,7 +182,7 @@ impl MemberReadings {
             let stale = self
                 .stale_seconds(now)
                 .map(|seconds| format!("{name} has not answered for {seconds} s"));
-            let problem = self.error.clone().or(stale);
+            let problem = self.error.as_ref().map(ToString::to_string).or(stale);
             let role = if problem.is_some() { "unreachable" } else { "connecting" };
             return MemberRow { name, role: role.to_owned(), problem, ..MemberRow::default() };
         };

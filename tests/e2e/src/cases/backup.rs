@@ -149,18 +149,11 @@ fn archiver<'a>(kube: &Kube, ensemble: &'a Ensemble) -> Outcome<&'a MemberPod> {
 }
 
 fn back_up_on_demand(kube: &Kube) -> Outcome {
-    kube.apply(&json!({
-        "apiVersion": "zookeeper.ensemble.dev/v1beta1",
-        "kind": "ZooKeeperBackup",
-        "metadata": {"name": "now"},
-        "spec": {"clusterRef": {"name": NAME}},
-    }))?;
-    wait_until("the backup is completed", READY_TIMEOUT, || {
-        let backup = kube.get(&["zookeeperbackup", "now"])?;
-        let status = &backup["status"];
-        let has_size = status["sizeBytes"].as_u64() > Some(0);
-        ensure(is_true(&backup, "Ready") && has_size, || status.to_string())
-    })
+    kube.plugin(&["backup", NAME, "--name=now", "--timeout=180"])?;
+    let backup = kube.get(&["zookeeperbackup", "now"])?;
+    let status = &backup["status"];
+    let has_size = status["sizeBytes"].as_u64() > Some(0);
+    ensure(is_true(&backup, "Ready") && has_size, || status.to_string())
 }
 
 /// The archiver hangs and the operator is killed. Once a new operator has chosen another archiver, the old one is

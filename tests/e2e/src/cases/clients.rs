@@ -43,7 +43,12 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
         clients.push((name, client));
     }
 
-    kube.restart_members(NAME, "clients")?;
+    kube.plugin(&["hand-over", NAME])?;
+    kube.plugin(&["restart", NAME, "--timeout=180"])?;
+    let uids = kube.run(&["get", "pods", "--output=jsonpath={.items[*].metadata.uid}"])?;
+    ensure(before.members.iter().all(|member| !uids.contains(&member.uid)), || {
+        "restart has ended before it replaced all pods".to_owned()
+    })?;
     ensemble::wait_until_replaced(kube, &before.uids())?;
     fs::write(&restarted, "").map_err(|error| format!("write {}: {error}", restarted.display()))?;
     for (name, mut client) in clients {

@@ -1,0 +1,109 @@
+//! `backup`: creates a ZooKeeperBackup.
+
+use super::wait::{State, wait};
+use super::{Request, cluster_of, condition, find, print_result, require_running, text};
+use crate::process::{Exit, Failure};
+use crate::target::{Target, name};
+use crate::text::{format_bytes, shell_quoted};
+use clap::Args;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+#[derive(Args)]
+pub(crate) struct Backup {
+    /// The name of the ZooKeeperBackup. Default: the cluster's name and the time in UTC.
+    #[arg(long)]
+    name: Option<String>,
+    #[command(flatten)]
+    request: Request,
+}
+
+impl Backup {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let request = self.request;
+        let target = find(request.cluster, request.kubectl).await?;
+        let (cluster, output) = (cluster_of(&target)?, request.printing.output);
+        let resource = &cluster.resource;
+        require_running(&target, resource)?;
+        if resource["spec"]["backup"].is_null() {
+            return Err(no_archive(&target, name(resource)));
+        }
+        let now = Timestamp::now().strftime("%Y%m%d-%H%M%S");
+        let backup = self.name.unwrap_or_else(|| format!("{}-{now}", name(resource)));
+        let spec = json!({"clusterRef": {"name": name(resource)}});
+        cluster.kubectl.create(&manifest("ZooKeeperBackup", &backup, &spec)).await?;
+
+        let object = format!("zookeeperbackups.zookeeper.ensemble.dev/{backup}");
+        let mut result =
+            json!({"cluster": target.name(), "name": backup, "completed": !request.no_wait});
+        if request.no_wait {
+            let watch = target.namespace_command(&["get", &object, "--watch"]);
+            let text = format!("Requested the backup {backup}. To follow it:\n  {watch}");
+            return print_result(output, &result, &text);
+        }
+        let read = async || state(&cluster.kubectl.get(&[&object]).await?);
+        let status = wait(&target, request.timeout, output, read).await?;
+        for key in ["zxid", "sizeBytes", "member", "completionTime", "archive"] {
+            result[key] = status[key].clone();
+        }
+        let (zxid, size) = (text(&status["zxid"]), status["sizeBytes"].as_u64().unwrap_or(0));
+        let restore = restore_command(&target, resource, &backup);
+        result["restoreCommand"] = json!(restore);
+        let text = format!(
+            "The backup {backup} is complete: {}, up to the zxid {zxid}.\n\n\
+             To see what a return to it would change, in / or in another path:\n  {}\n\
+             To create a new ensemble from it:\n  {restore}",
+            format_bytes(size),
+            target.command("restore", &["/", "--at", &zxid, "--dry-run"]),
+        );
+        print_result(output, &result, &text)
+    }
+}
+
+fn manifest(kind: &str, name: &str, spec: &Value) -> Value {
+    let version = "zookeeper.ensemble.dev/v1beta1";
+    json!({"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec})
+}
+
+/// Finishes with the backup's status.
+fn state(backup: &Value) -> Result<State<Value>, Failure> {
+    let ready = condition(backup, "Ready");
+    let reason = text(&ready["message"]);
+    match ready["reason"].as_str() {
+        None => Ok(State::Unobserved),
+        Some("Completed") => Ok(State::Finished(backup["status"].clone())),
+        Some("Failed") => {
+            Err(Failure::new(Exit::Failed, format!("the backup {} failed: {reason}", name(backup))))
+        }
+        Some(_) => Ok(State::Waiting { done: 0, total: 1, reason }),
+    }
+}
+
+/// The new cluster has the settings that the data may need, but not the archive and the addresses.
+fn restore_command(target: &Target, cluster: &Value, backup: &str) -> String {
+    let mut spec = cluster["spec"].as_object().cloned().unwrap_or_default();
+    for field in ["adopt", "backup", "overrides", "paused", "services"] {
+        spec.remove(field);
+    }
+    spec.insert("restoreFrom".to_owned(), json!({"backupRef": {"name": backup}}));
+    let new_name = format!("{:.30}-restored", name(cluster));
+    let json = manifest("ZooKeeperCluster", &new_name, &spec.into()).to_string();
+    format!(
+        "printf %s {} | {}",
+        shell_quoted(&json),
+        target.namespace_command(&["create", "-f", "-"])
+    )
+}
+
+fn no_archive(target: &Target, name: &str) -> Failure {
+    let destination =
+        json!({"url": format!("s3://BUCKET/{name}"), "credentialsSecretRef": {"name": "SECRET"}});
+    let text = format!(
+        "{name} has no archive, because spec.backup is not set. Setting it restarts the members one at a time.\n\
+         With your BUCKET, and a SECRET that has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY:\n  {}\n\
+         To copy the nodes to a file instead, one after another:\n  {} > {name}.export",
+        target.patch_command(&json!({"backup": {"destination": destination}})),
+        target.command("shell", &["export", "/"]),
+    );
+    Failure::new(Exit::NotFound, text)
+}

@@ -1,0 +1,104 @@
+//! The plugin's commands that act on a cluster. `restart` and `backup` ask the operator, and `wait`
+//! for it. `hand-over` asks the leader, so it needs no operator.
+
+mod backup;
+mod hand_over;
+mod restart;
+mod wait;
+
+use crate::arguments::{Output, Printing};
+use crate::process::{Exit, Failure, print, run};
+use crate::target::{ClusterOptions, KubectlOptions, Kubernetes, Location, Target, elements, name};
+use crate::text::{printable, printable_json};
+use clap::{Args, Subcommand, value_parser};
+use serde_json::Value;
+use std::time::Duration;
+
+/// For one run of kubectl.
+const KUBECTL_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Subcommand)]
+pub(crate) enum Action {
+    /// Restart all members, one at a time and the leader last, without losing the quorum.
+    ///
+    /// The operator does the work, and continues if you end this command.
+    Restart(Request),
+    /// Make the leader step down for a follower. Clients stay connected. Needs the superuser.
+    ///
+    /// The members elect the follower with the most transactions, or else with the highest id.
+    HandOver(hand_over::HandOver),
+    /// Write a snapshot to the cluster's archive now, and show how to restore it.
+    Backup(backup::Backup),
+}
+
+impl Action {
+    pub(crate) fn execute(self) -> Result<(), Failure> {
+        match self {
+            Action::Restart(request) => run(restart::run(request)),
+            Action::HandOver(hand_over) => run(hand_over.run()),
+            Action::Backup(backup) => run(backup.run()),
+        }
+    }
+}
+
+/// The options of a request to the operator.
+#[derive(Args)]
+pub(crate) struct Request {
+    /// The ZooKeeperCluster, as NAME or zk/NAME. Default: the only one in the namespace.
+    cluster: Option<String>,
+    /// Exit once the request is stored.
+    #[arg(long)]
+    no_wait: bool,
+    /// How long to wait without progress. The request stays in effect afterwards.
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = value_parser!(u64).range(1..))]
+    timeout: u64,
+    #[command(flatten)]
+    printing: Printing,
+    #[command(flatten)]
+    kubectl: KubectlOptions,
+}
+
+async fn find(cluster: Option<String>, kubectl: KubectlOptions) -> Result<Target, Failure> {
+    Ok(ClusterOptions::without_login(cluster, kubectl).resolve(KUBECTL_TIMEOUT).await?)
+}
+
+fn cluster_of(target: &Target) -> Result<&Kubernetes, Failure> {
+    target.kubernetes().ok_or_else(|| Failure::new(Exit::Usage, "this needs a ZooKeeperCluster"))
+}
+
+/// Null if the condition is missing, or describes an earlier generation of the object.
+fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
+    let generation = &object["metadata"]["generation"];
+    let mut all = elements(&object["status"]["conditions"]).iter();
+    all.find(|it| it["type"] == kind && it["observedGeneration"] == *generation)
+        .unwrap_or(&Value::Null)
+}
+
+fn text(value: &Value) -> String {
+    printable(value.as_str().unwrap_or_default())
+}
+
+/// Fails for a cluster in which the operator carries out no request.
+fn require_running(target: &Target, cluster: &Value) -> Result<(), Failure> {
+    let (name, degraded) = (name(cluster), condition(cluster, "Degraded"));
+    let (exit, problem) = if cluster["spec"]["replicas"] == 0 {
+        let start = target.cluster_command("scale", &["--replicas", "3"]);
+        (
+            Exit::Unavailable,
+            format!("{name} is stopped. To start it with three members:\n  {start}"),
+        )
+    } else if degraded["reason"] == "InvalidSpec" {
+        let (error, edit) = (text(&degraded["message"]), target.cluster_command("edit", &[]));
+        (Exit::Failed, format!("the spec of {name} is invalid: {error}. To correct it:\n  {edit}"))
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(exit, problem))
+}
+
+fn print_result(output: Output, json: &Value, text: &str) -> Result<(), Failure> {
+    match output {
+        Output::Json => print(&format!("{}\n", printable_json(&json.to_string()))),
+        Output::Text => print(&format!("{text}\n")),
+    }
+}

@@ -1,0 +1,114 @@
+//! `restart`. It annotates the pods instead of setting `spec.restartedAt`: a GitOps tool that owns
+//! that field would set it back, and so restart some members twice and others not at all.
+
+use super::wait::{State, wait};
+use super::{Request, cluster_of, condition, find, print_result, require_running, text};
+use crate::arguments::Output;
+use crate::process::{Exit, Failure};
+use crate::target::{CLUSTERS, Target, elements, name};
+use crate::text::count;
+use serde_json::{Value, json};
+
+const ANNOTATION: &str = "zookeeper.ensemble.dev/restart-pod";
+
+pub(super) async fn run(request: Request) -> Result<(), Failure> {
+    let target = find(request.cluster, request.kubectl).await?;
+    let (cluster, output) = (cluster_of(&target)?, request.printing.output);
+    let (resource, cluster_name) = (&cluster.resource, target.name());
+    require_managed(&target, resource)?;
+    if matches!(resource["spec"]["replicas"].as_u64(), Some(1 | 2)) {
+        if resource["spec"]["storage"]["type"] == "Ephemeral" {
+            let scale = target.cluster_command("scale", &["--replicas", "3"]);
+            let text = format!(
+                "{cluster_name} has ephemeral storage, and too few members to keep its data in a restart. To add members:\n  {scale}"
+            );
+            return Err(Failure::new(Exit::Failed, text));
+        }
+        if output == Output::Text {
+            eprintln!("With fewer than three voters, each restart interrupts the service.");
+        }
+    }
+    let mut old = member_pods(resource, cluster.pods().await?);
+    // The operator may begin with the first annotation.
+    old.sort_by_key(|pod| resource["status"]["leader"] == name(pod));
+    let names = Vec::from_iter(old.iter().filter(|pod| !is_terminating(pod)).map(name));
+    let watch = target.command("status", &["--watch"]);
+    if names.is_empty() {
+        let text = format!("{cluster_name} has no pods to restart. To see why:\n  {watch}");
+        return Err(Failure::new(Exit::Unavailable, text));
+    }
+    let annotation = format!("{ANNOTATION}=yes");
+    let annotate = [&["annotate", "pods"], &names[..], &[&annotation, "--overwrite"]];
+    cluster.kubectl.run(&annotate.concat()).await?;
+
+    let members = count(names.len(), "member");
+    let mut result = json!({"cluster": cluster_name, "pods": names, "completed": !request.no_wait});
+    if request.no_wait {
+        let text = format!("Requested the restart of {members}. To follow it:\n  {watch}");
+        return print_result(output, &result, &text);
+    }
+    let read = async || {
+        // In this order, the status is not older than the pods.
+        let pods = cluster.pods().await?;
+        let resource = cluster.kubectl.get(&[CLUSTERS, name(resource)]).await?;
+        require_managed(&target, &resource)?;
+        state(&resource, &old, &member_pods(&resource, pods))
+    };
+    let leader = wait(&target, request.timeout, output, read).await?;
+    result["leader"] = json!(leader);
+    print_result(
+        output,
+        &result,
+        &format!("Restarted {members} of {cluster_name}. {leader} leads."),
+    )
+}
+
+fn require_managed(target: &Target, cluster: &Value) -> Result<(), Failure> {
+    if cluster["spec"]["paused"] == true {
+        let (name, resume) = (name(cluster), target.patch_command(&json!({"paused": false})));
+        let text = format!("{name} is paused, so no member restarts. To resume it:\n  {resume}");
+        return Err(Failure::new(Exit::Failed, text));
+    }
+    require_running(target, cluster)
+}
+
+fn member_pods(cluster: &Value, mut pods: Vec<Value>) -> Vec<Value> {
+    let members = elements(&cluster["status"]["members"]);
+    pods.retain(|pod| members.iter().any(|member| member["pod"] == name(pod)));
+    pods
+}
+
+fn is_terminating(pod: &Value) -> bool {
+    !pod["metadata"]["deletionTimestamp"].is_null()
+}
+
+/// Only the pods prove a restart: `Ready` may be older than the request. Finishes with the leader.
+fn state(cluster: &Value, old: &[Value], pods: &[Value]) -> Result<State<String>, Failure> {
+    let will_restart =
+        |pod: &Value| is_terminating(pod) || !pod["metadata"]["annotations"][ANNOTATION].is_null();
+    let mut done = 0;
+    for pod in pods.iter().filter(|pod| !will_restart(pod)) {
+        if old.iter().any(|old| old["metadata"]["uid"] == pod["metadata"]["uid"]) {
+            let text = format!("{} will not restart: {ANNOTATION} was removed", name(pod));
+            return Err(Failure::new(Exit::Failed, text));
+        }
+        let mut conditions = elements(&pod["status"]["conditions"]).iter();
+        done += usize::from(conditions.any(|it| it["type"] == "Ready" && it["status"] == "True"));
+    }
+    let total = elements(&cluster["status"]["members"]).len();
+    // For a cluster that is Degraded, this condition has the problem.
+    let ready = condition(cluster, "Ready");
+    let reason = text(&ready["message"]);
+    let needs_person = condition(cluster, "Degraded")["status"] == "True"
+        && condition(cluster, "Progressing")["status"] == "False";
+    Ok(match ready["status"].as_str() {
+        Some("True") if done == total => State::Finished(text(&cluster["status"]["leader"])),
+        Some("True") | None => State::Unobserved,
+        _ if done == total && needs_person => {
+            let text =
+                format!("all members have restarted, but the cluster is not Ready: {reason}");
+            return Err(Failure::new(Exit::Partial, text));
+        }
+        _ => State::Waiting { done, total, reason },
+    })
+}

@@ -1,0 +1,136 @@
+//! How to limit a client or a user that causes most of the load, and how to lift such limits.
+
+use super::view::{Rates, View};
+use crate::target::Target;
+use crate::text::printable;
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use zk_admin_api::usage::Measure;
+
+/// Keys and values of zoo.cfg.
+pub(super) type Settings = BTreeMap<String, String>;
+
+/// Marks the limits that `top` has proposed.
+const PREFIX: &str = "limit.top-";
+/// With the field that limits each, and the lowest rate that is worth a limit.
+const MEASURES: [(Measure, &str, f64); 2] =
+    [(Measure::Requests, "requestsPerSecond", 100.0), (Measure::Bytes, "bytesPerSecond", 1e6)];
+
+#[derive(Serialize)]
+pub(super) struct Advice {
+    pub(super) finding: String,
+    steps: Vec<Step>,
+}
+
+#[derive(Serialize)]
+struct Step {
+    purpose: String,
+    /// Without Kubernetes, lines of zoo.cfg.
+    command: String,
+}
+
+impl Advice {
+    pub(super) fn text(&self) -> String {
+        let steps = self.steps.iter().map(|Step { purpose, command }| {
+            format!("{purpose}:\n  {}\n", command.replace('\n', "\n  "))
+        });
+        format!("\n{}\n{}", self.finding, steps.collect::<String>())
+    }
+}
+
+/// `live` has the settings that the members have applied.
+pub(super) fn advice(target: &Target, view: &View, live: &Settings) -> Vec<Advice> {
+    let flood = MEASURES.into_iter().find_map(|measure| flood(target, view, live, measure));
+    let limits = live.iter().filter_map(|(key, user)| {
+        let limit = key.strip_suffix(".user").filter(|it| it.starts_with(PREFIX))?;
+        let finding = printable(&format!("{limit} is in effect for {user}."));
+        Some(Advice { finding, steps: vec![lift(target, limit, live)] })
+    });
+    flood.into_iter().chain(limits).collect()
+}
+
+fn flood(
+    target: &Target,
+    view: &View,
+    live: &Settings,
+    (measure, field, rate_min): (Measure, &str, f64),
+) -> Option<Advice> {
+    let total = view.total.get(measure);
+    let dominates = |rates: &Rates| rates.get(measure) > rate_min.max(total / 2.0);
+    let client = view.clients.iter().find(|row| dominates(&row.rates));
+    let (who, user, rates) = if let Some(row) = client {
+        let name = row.pod.clone().unwrap_or_else(|| row.key.address.to_string());
+        (format!("The client {name} ({})", row.key.user), &row.key.user, &row.rates)
+    } else {
+        let row = view.users.iter().find(|row| dominates(&row.rates))?;
+        let pod = row.pod.as_ref().map(|pod| format!(" ({pod})")).unwrap_or_default();
+        (format!("The user {}{pod}", row.key), &row.key, &row.rates)
+    };
+    let rate = rates.get(measure);
+    let finding =
+        printable(&format!("{who} causes {:.0}% of all {measure}.", 100.0 * rate / total));
+    if user == "digest:super" {
+        let finding = format!("{finding} No limit applies to the superuser: stop the client.");
+        return Some(Advice { finding, steps: Vec::new() });
+    }
+    // An address spares the other clients of the same user. A loopback address is that of a proxy.
+    let address = client.map(|row| row.key.address.ip()).filter(|ip| !ip.is_loopback());
+    let user = address.map_or_else(|| user.clone(), |ip| format!("ip:{ip}"));
+    let is_limited = live.iter().any(|(key, value)| {
+        let limit = key.strip_suffix(".user").filter(|it| it.starts_with(PREFIX));
+        *value == user && limit.is_some_and(|it| live.contains_key(&format!("{it}.{field}")))
+    });
+    // A client can choose a name that zoo.cfg can't express.
+    if is_limited || printable(&user).contains('\\') || user.trim_end().ends_with(':') {
+        return Some(Advice { finding, steps: Vec::new() });
+    }
+    // A round number between a hundredth and a tenth of the rate.
+    let allowed = 10_u64.pow((rate as u64).ilog10() - 1);
+    let limit = unused_name(target, live, &user)?;
+    let mut keys = Settings::from([
+        (format!("{limit}.user"), user.clone()),
+        (format!("{limit}.{field}"), allowed.to_string()),
+    ]);
+    keys.extend(client.map(|_| (format!("{limit}.perSession"), "true".to_owned())));
+    let (how, command) = match target.kubernetes() {
+        Some(_) => (
+            "It takes up to 2 minutes, and no restart",
+            target.patch_command(&json!({"config": keys})),
+        ),
+        None => ("Add to each member's zoo.cfg, without a restart", zoo_cfg(keys.iter())),
+    };
+    let scope = if client.is_some() { "session" } else { "member" };
+    let purpose = format!(
+        "If that is not intended, limit {user} to {allowed} {measure}/s per {scope}; further requests fail. {how}"
+    );
+    Some(Advice { finding, steps: vec![Step { purpose, command }, lift(target, &limit, &keys)] })
+}
+
+/// `limit.NAME` that neither the members nor the spec have.
+fn unused_name(target: &Target, live: &Settings, user: &str) -> Option<String> {
+    let spec = target.kubernetes().and_then(|it| it.resource["spec"]["config"].as_object());
+    let keys = || live.keys().chain(spec.into_iter().flat_map(Map::keys));
+    let user = user.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let mut names = (1..=keys().count() + 1).map(|number| format!("{PREFIX}{user:.48}-{number}"));
+    names.find(|limit| !keys().any(|key| belongs_to(key, limit)))
+}
+
+fn belongs_to(key: &str, limit: &str) -> bool {
+    key.rsplit_once('.').is_some_and(|(name, _)| name == limit)
+}
+
+fn lift(target: &Target, limit: &str, settings: &Settings) -> Step {
+    let keys = settings.iter().filter(|(key, _)| belongs_to(key, limit));
+    let (purpose, command) = if target.kubernetes().is_some() {
+        let nulls = Map::from_iter(keys.map(|(key, _)| (key.clone(), Value::Null)));
+        ("To lift the limit", target.patch_command(&json!({"config": nulls})))
+    } else {
+        ("To lift the limit, remove from each member's zoo.cfg", zoo_cfg(keys))
+    };
+    Step { purpose: purpose.to_owned(), command }
+}
+
+fn zoo_cfg<'a>(keys: impl Iterator<Item = (&'a String, &'a String)>) -> String {
+    Vec::from_iter(keys.map(|(key, value)| printable(&format!("{key}={value}")))).join("\n")
+}
