@@ -89,7 +89,7 @@ impl SubtreeReader<'_> {
         until: Moment,
         patience: Duration,
     ) -> Outcome {
-        let deadline = Instant::now() + patience;
+        let mut stalled = None;
         loop {
             let mut last = None;
             let sent = self.send_transactions(source, after, until, &mut last);
@@ -97,13 +97,17 @@ impl SubtreeReader<'_> {
                 self.sink.send(&Item::Reached(last));
                 after = last.zxid;
             }
-            match sent {
-                // A real gap ends with a snapshot.
-                Err(SubtreeError::History(error))
-                    if error.is_loss()
-                        && Instant::now() < deadline
-                        && source.snapshots()?.iter().all(|it| it.zxid <= after) => {}
-                sent => return sent,
+            let patience = match &sent {
+                Err(SubtreeError::History(HistoryError::Gap { .. })) => patience,
+                // A record that is being written can look damaged.
+                Err(SubtreeError::History(error)) if error.is_loss() => patience.min(POLL_INTERVAL),
+                _ => Duration::ZERO,
+            };
+            // A real gap ends with a snapshot.
+            if stalled.get_or_insert_with(Instant::now).elapsed() >= patience
+                || source.snapshots()?.iter().any(|it| it.zxid > after)
+            {
+                return sent;
             }
             self.sink.report("waiting for the log", 0.0)?;
             std::thread::sleep(POLL_INTERVAL);

@@ -222,3 +222,41 @@ fn history_and_restore_work_while_a_pod_is_down() {
     zk("restore", &format!("--yes {options}"));
     assert_eq!(zk("shell", "get /a"), "x");
 }
+
+#[test]
+fn a_person_deletes_a_subtree_finds_the_accident_and_pastes_its_undo() {
+    let cluster = Cluster::start();
+    let metadata = json!({"name": "demo", "namespace": "shop"});
+    cluster.write(
+        "cluster",
+        json!({"metadata": metadata, "status": {"members": [{"pod": "demo-observer-0"}]}}),
+    );
+    for node in ["/billing/currency EUR", "/billing/tax-rate 19"] {
+        assert_eq!(run(&mut cluster.zk("shell", &format!("create -p {node}"))).0, 0);
+    }
+    let (mut shell, dir) = (Command::new("bash"), cluster.dir.path());
+    shell
+        .arg("--norc")
+        .current_dir(dir)
+        .env("HOME", dir)
+        .env("PS1", "\\n\\[\\e[1;34m\\]$\\[\\e[0m\\] ");
+    shell.env("PLUGIN", PLUGIN).env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
+    let mut terminal = Terminal::start(shell, 112, 50);
+    terminal.wait_for("$");
+    let mut enter = |line: &str, prompt: &str| {
+        let before = terminal.text().matches(prompt).count();
+        terminal.send(&format!("{line}\r"));
+        terminal.wait_until(prompt, |screen| screen.matches(prompt).count() > before)
+    };
+    enter("kubectl zk -n shop shell demo deleteall /billing", "[y/N]");
+    enter("y", "$");
+    let screen = enter("kubectl zk -n shop history demo /billing --limit 3", "$");
+    let (_, advice) = screen
+        .split_once("jane@example.com as super deleted 3 nodes of /billing\n")
+        .expect(&screen);
+    enter(advice.lines().next().unwrap().trim(), "[y/N]");
+    enter("y", "$");
+    let screen = enter("kubectl zk -n shop get demo /billing/currency", "$");
+    assert!(screen.contains("Restored 3 nodes") && screen.contains("\nEUR\n"), "{screen}");
+    terminal.record("undo");
+}

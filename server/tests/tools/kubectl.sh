@@ -5,6 +5,7 @@ echo "$*" >> calls
 [ -e more ] && . ./more
 case "$1 $2 $3" in
 "auth whoami"*) [ ! -e no-whoami ] && printf jane@example.com ;;
+zk*) shift; exec "$PLUGIN" --timeout=60 "$@" ;;
 config*) echo current ;;
 "get zookeeperclusters.zookeeper.ensemble.dev --"*) cat clusters ;;
 "get zookeeperclusters.zookeeper.ensemble.dev demo") cat cluster ;;

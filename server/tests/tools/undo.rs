@@ -341,7 +341,7 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
     fs::remove_dir_all(member.dir.join("data/sessions")).unwrap();
     assert_has(&zk(&ensemble, "history /a"), "'old'");
     assert_has(&zk(&ensemble, "history /"), "The archive reaches back");
-    assert_has(&zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"), "'old'");
+    assert_has(&run(&mut command(&ensemble, "history /a --since 1h")).1, "'old'");
     let history = zk(&ensemble, &format!("history /a --since {moment}"));
     assert_has(&history, "anonymous@127.0.0.1");
     succeed(&mut advised(&history, "Likely accidents"));
