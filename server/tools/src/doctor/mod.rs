@@ -156,13 +156,13 @@ fn next_command(finding: &Finding, target: &Target) -> Option<String> {
         _ if finding.advice == checks::PROTECT_ROOT => {
             target.command("shell", &["setAcl", "/", "world:anyone:cdrw"])
         }
-        (Load | Watches, _) => target.command("top", &[]),
+        (Load | Watches, _) => target.command("top", &["--once"]),
         (_, None) | (Clocks | LargeNodes, _) => return None,
         (Conditions | Quorum | Members | Certificates | Backups | Operator, _) => {
             target.command("status", &[])
         }
         (Damage | Dns | Lag | Fsync, _) => target.command("logs", &["--level", "warn"]),
-        (DiskSpace | Access | Size | Placement | Storage | CpuLimit, Some(cluster)) => {
+        (DiskSpace | Access | Size | Placement | Storage | CpuLimit | Settings, Some(cluster)) => {
             target.kubectl_command(cluster.namespace(), &["edit", CLUSTERS, cluster.name()])
         }
     })

@@ -13,10 +13,10 @@ impl Target {
         mut options: SessionOptions,
     ) -> Result<Session, TargetError> {
         options.login.clone_from(&self.login);
-        let expects_superuser = matches!(&self.login, Some(Login::Digest(proof)) if proof.split(':').next() == Some(SUPERUSER));
+
         options.person = match self.kubernetes() {
             Some(cluster) if self.login.is_some() => cluster.read_user().await,
-            None if expects_superuser => unix_user(),
+            None if self.is_superuser() => unix_user(),
             _ => None,
         };
         options.session_timeout = options.session_timeout.max(self.timeout * 3);
