@@ -22,7 +22,7 @@ pub struct Selection {
     /// Also the nodes below it.
     pub recursive: bool,
     /// Also its ancestors, [`Item::Counter`] and [`Item::Closed`].
-    pub restore: bool,
+    pub context: bool,
     /// Leaves out the data of changes.
     pub brief: bool,
 }

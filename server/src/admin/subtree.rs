@@ -45,10 +45,10 @@ pub(crate) struct SubtreeReader<'a> {
 impl SubtreeReader<'_> {
     /// `/zookeeper` is never selected: it has the secret of the sessions' passwords.
     fn selects(&self, path: &str) -> bool {
-        let Selection { path: root, recursive, restore, .. } = &self.selection;
+        let Selection { path: root, recursive, context, .. } = &self.selection;
         let is_wanted = path == root
             || (*recursive && is_same_or_below(path, root))
-            || (*restore && is_same_or_below(root, path));
+            || (*context && is_same_or_below(root, path));
         is_wanted && !is_same_or_below(path, "/zookeeper")
     }
 
@@ -152,7 +152,7 @@ impl SubtreeReader<'_> {
                 for path in paths_to_delete.into_iter().flatten() {
                     self.select_parts(header, Txn::Delete { path: path.into() }, items);
                 }
-                items.extend(self.selection.restore.then_some(Item::Closed(header.client_id)));
+                items.extend(self.selection.context.then_some(Item::Closed(header.client_id)));
             }
             Txn::Check { .. } => {}
             mut txn if txn.path().is_some_and(|path| self.selects(path)) => {
@@ -168,7 +168,7 @@ impl SubtreeReader<'_> {
                 items.push(Item::Change(TxnEntry { header, txn: txn.into_owned(), digest: None }));
             }
             txn => {
-                if self.selection.restore
+                if self.selection.context
                     && let Some((path, cversion)) = txn.created()
                     && self.selects(parent(path))
                 {

@@ -599,6 +599,7 @@ fn a_deletion_is_found_after_each_member_has_received_a_snapshot() {
     }
     let history = zk(&ensemble, "history /billing");
     assert_has(&history, "'EUR'");
+    assert_has(&zk(&ensemble, "history /billing/config"), "/billing was deleted, too");
     assert_has(&zk(&ensemble, "history /load"), "16 changes");
     succeed(&mut advised(&history, "deleted 2 nodes of /billing"));
     assert_eq!(script(&ensemble, "sync /; get /billing/config").lines().last(), Some("EUR"));
@@ -759,6 +760,8 @@ fn a_small_accident_is_offered_before_the_work_of_jobs() {
     );
     succeed(&mut advised(&history, "digest:bob@127.0.0.1 deleted /app/schema"));
     assert_eq!(script(&ensemble, "ls -R /app"), "/app\n/app/config\n/app/logs\n/app/schema\n");
+    assert_has(&history, "of /app/logs (may be an application's routine)");
+    assert_has(&zk(&ensemble, "history /app"), "(may be undone: /app/schema exists again)");
 }
 
 #[test]
@@ -771,4 +774,45 @@ fn get_reads_an_old_value() {
     let node = &zk_json(&ensemble, &format!("get /a --at {second}"))[0];
     assert_eq!(json!([node["data"], node["version"]]), json!(["two", 1]));
     assert_has(&exit_with(4, &mut command(&ensemble, "get /a")), "did not exist at");
+}
+
+#[test]
+fn refused_nodes_cost_neither_existing_nodes_nor_their_parents_counter() {
+    let mut ensemble = start_with("S", "");
+    let children =
+        |options| String::from_iter((0..20).map(|n| format!("create {options} /a/box/{n};")));
+    let good = format!(
+        "create -p /a/queue; create -s -t 9000000 /a/queue/; create -c /a/box; {}",
+        children("-t 9000000")
+    );
+    let mut restore = make_mistake(
+        &ensemble,
+        &good,
+        &format!("deleteall /a; create -p /a/box; {}", children("")),
+    );
+    ensemble.restart_each_with("extendedTypesEnabled=true", "").unwrap();
+    exit_with(3, restore.arg("--yes"));
+    assert_eq!(
+        script(&ensemble, "getAllChildrenNumber /a/box; create -s /a/queue/"),
+        "20\nCreated /a/queue/0000000001\n"
+    );
+}
+
+#[test]
+fn a_deleteall_is_one_accident_although_it_includes_a_new_node() {
+    let ensemble = start_with("S", "");
+    script(
+        &ensemble,
+        "create -p /a/b; create /a/old; create /a/z; delete /a/old; create /a/m; deleteall /a",
+    );
+    succeed(&mut advised(&zk(&ensemble, "history /a"), "Likely accidents"));
+    script(&ensemble, "stat /a/b; stat /a/z");
+}
+
+#[test]
+fn an_unreadable_beginning_of_the_history_is_reported() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a; delete /a; create /a");
+    fs::write(take_snapshot(&ensemble.members[0]).with_extension("0"), "damaged").unwrap();
+    assert_has(&exit_with(3, &mut command(&ensemble, "history /a")), "snapshot.0 is damaged");
 }

@@ -26,6 +26,8 @@ pub enum Tool<L: Location, D: DataDirectory> {
     /// Show the clients and paths that cause the load, and how to limit a client that floods.
     Top(Box<Top<L>>),
     /// List who changed a subtree and when, and how to undo likely accidents. Needs the superuser.
+    ///
+    /// A client is LOGIN@ADDRESS. Behind these tools it is `USER as LOGIN`, with the Kubernetes or Unix user.
     History(Box<HistoryCommand<L>>),
     /// Return a subtree to an earlier moment, while clients continue. Needs the superuser.
     ///

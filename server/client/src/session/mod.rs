@@ -139,7 +139,8 @@ impl Session {
         reply.map(|(zxid, _)| zxid).map_err(|code| RequestError { code, path: path.to_owned() })
     }
 
-    async fn exchange(&self, op: OpCode, body: Vec<u8>) -> Result<(Zxid, Vec<u8>), ErrorCode> {
+    /// Sends a request. Returns the last transaction that the server had applied, and the reply's body.
+    pub async fn exchange(&self, op: OpCode, body: Vec<u8>) -> Result<(Zxid, Vec<u8>), ErrorCode> {
         let (reply, receiver) = oneshot::channel();
         // If the task has ended, this drops `reply`.
         drop(self.requests.send(Request { op, body, reply }));

@@ -57,10 +57,14 @@ pub(super) struct Series {
     /// The smallest subtree that has all of its nodes.
     pub(super) root: String,
     pub(super) count: usize,
+    /// Its first node that a restore can bring back.
+    pub(super) sample: Option<String>,
     /// The creation of its oldest node.
     oldest: Zxid,
     /// The session's first create since the series began.
     first_create: Option<Zxid>,
+    /// Whether a create follows its last change.
+    is_interrupted: bool,
     last_time: WallMs,
     /// Whether any of its changes is in the requested period.
     is_listed: bool,
@@ -83,6 +87,7 @@ impl Accidents {
             && let Some(series) = self.recent.get_mut(&(session, true)).and_then(|it| it.last_mut())
         {
             series.first_create.get_or_insert(at.zxid);
+            series.is_interrupted = true;
         }
         let Some(victim) = change.victim() else { return };
         let is_deletion = change.after.is_none();
@@ -91,7 +96,7 @@ impl Accidents {
             // A session that keeps creating and deleting nodes does not form one long series.
             Some(_) => {
                 at.time.0.saturating_sub(it.last_time.0) < PAUSE_MS
-                    && it.first_create.is_none_or(|zxid| victim.czxid < zxid)
+                    && (!it.is_interrupted || Some(victim.czxid) < it.first_create)
             }
             // In a gap, only the nodes of one subtree are known to belong together.
             None => it.start == at && is_same_or_below(&change.path, &it.root),
@@ -102,12 +107,18 @@ impl Accidents {
             is_deletion,
             root: change.path.clone(),
             count: 0,
+            sample: None,
             oldest: victim.czxid,
             first_create: None,
+            is_interrupted: false,
             last_time: at.time,
             is_listed,
         });
         (series.last_time, series.count) = (at.time, series.count + 1);
+        series.is_interrupted = false;
+        if !victim.kind.is_session() {
+            series.sample.get_or_insert_with(|| change.path.clone());
+        }
         (series.oldest, series.is_listed) = (series.oldest.min(victim.czxid), is_listed);
         while series.root.len() > 1 && !is_same_or_below(&change.path, &series.root) {
             series.root = parent(&series.root).to_owned();

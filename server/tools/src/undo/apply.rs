@@ -14,7 +14,7 @@ use zk_protocol::client::describe::cut;
 use zk_protocol::client::multi::{MultiRequest, WriteOp};
 use zk_protocol::client::reply::REQUEST_HEADER;
 use zk_protocol::client::restore::{Expected, RestoreOptions};
-use zk_protocol::client::{ErrorCode, OpCode, Stat};
+use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Perms, Stat};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::jute::{Record, Writer};
 use zk_protocol::paths::parent;
@@ -22,7 +22,7 @@ use zk_protocol::paths::parent;
 /// A multi ends after about this many bytes: a few hundred small nodes.
 const BATCH_BYTES: usize = 32 << 10;
 /// Only a create changes a counter. This child is created and deleted in one transaction.
-const TEMPORARY_CHILD: &str = "zookeeper-restore-counter";
+pub(super) const TEMPORARY_CHILD: &str = "zookeeper-restore-counter";
 /// Each refused multi is a transaction. After this many, a batch continues with short multis.
 const REFUSALS_MAX: usize = 8;
 const SHORT_MULTI_STEPS: usize = 8;
@@ -46,6 +46,7 @@ pub(super) async fn apply<'a>(
         steps: Vec::new(),
         bytes: 0,
         recreated: HashSet::new(),
+        missing: HashSet::new(),
         skipped: BTreeMap::new(),
     };
     for stage in &plan.stages {
@@ -81,6 +82,17 @@ pub(super) async fn apply<'a>(
         }
         batch.send().await?;
     }
+    // A skipped create has not raised its parent's counter.
+    let mut parents = HashSet::new();
+    for &(path, step) in plan.stages.iter().flat_map(|stage| &stage.steps) {
+        if let Step::Create { parent_counter: counter @ 1.., .. } = step
+            && batch.skipped.contains_key(path)
+            && parents.insert(parent(path))
+        {
+            batch.steps.push((parent(path), Step::RaiseCounter { counter }));
+            batch.send().await?;
+        }
+    }
     lists.retain(|(path, _)| !batch.skipped.contains_key(path));
     for lists in lists.chunks(LISTS_AT_ONCE) {
         batch.raise_list_versions(lists).await?;
@@ -100,6 +112,8 @@ struct Batch<'w, 't, 'a> {
     bytes: usize,
     /// Paths that replacements create. A replacement must not undo another client's delete.
     recreated: HashSet<&'a str>,
+    /// Nodes that could not be created. The creates below them are not sent.
+    missing: HashSet<&'a str>,
     skipped: BTreeMap<&'a str, &'static str>,
 }
 
@@ -108,6 +122,20 @@ impl<'a> Batch<'_, '_, 'a> {
         let mut refusals = 0;
         while !self.steps.is_empty() {
             let steps = &mut self.steps;
+            for &(path, step) in &*steps {
+                if self.missing.contains(parent(path)) {
+                    self.missing.insert(path);
+                    self.skipped.insert(path, "its parent is missing");
+                } else if refusals >= REFUSALS_MAX
+                    && matches!(step, Step::Delete { .. })
+                    && self.recreated.contains(path)
+                {
+                    // Short multis would delete a node before they know that it can be created again.
+                    self.skipped
+                        .entry(path)
+                        .or_insert("too many nodes of its subtree can't be replaced");
+                }
+            }
             steps.retain(|(path, _)| !self.skipped.contains_key(path));
             let end = (SHORT_MULTI_STEPS..steps.len())
                 .find(|&end| refusals >= REFUSALS_MAX && can_split(&steps[..end], steps[end].0))
@@ -120,7 +148,12 @@ impl<'a> Batch<'_, '_, 'a> {
             match (steps.remove(index), code) {
                 ((path, Step::Delete { .. }), ErrorCode::NO_NODE)
                     if !self.recreated.contains(path) => {}
-                ((path, _), code) => self.skip_or_fail(path, code)?,
+                ((path, step), code) => {
+                    let exists = code == ErrorCode::NODE_EXISTS || self.recreated.contains(path);
+                    self.missing
+                        .extend((matches!(step, Step::Create { .. }) && !exists).then_some(path));
+                    self.skip_or_fail(path, code)?;
+                }
             }
         }
         self.bytes = 0;
@@ -300,11 +333,21 @@ fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
         Step::SetData { then, now, aversion } => {
             vec![set_data(path, then, Some(Expected { aversion, ..unchanged(now) }))]
         }
-        Step::RaiseCounter { then } => {
+        Step::RaiseCounter { counter } => {
             let path = format!("{}/{TEMPORARY_CHILD}", path.trim_end_matches('/'));
-            let child = Node { data: None, kind: EphemeralKind::Persistent, ..then.clone() };
+            let flags = CreateMode::Persistent as i32;
+            let id = Id { scheme: "world".into(), id: "anyone".into() };
+            let child = CreateRequest {
+                path: path.clone(),
+                data: None,
+                acl: vec![Acl { perms: Perms::READ, id }],
+                flags,
+            };
             vec![
-                create(path.clone(), &child, then.counter),
+                (
+                    WriteOp::Create(OpCode::CREATE, child),
+                    RestoreOptions { parent_counter: counter, ..RestoreOptions::default() },
+                ),
                 (delete(path, 0), RestoreOptions::default()),
             ]
         }

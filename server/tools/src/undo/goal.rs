@@ -21,8 +21,8 @@ pub(super) struct Goal {
     pub(super) lost_ephemerals: HashMap<SessionId, Vec<String>>,
     /// The numbers that were used in these gaps are unknown.
     pub(super) gaps: Vec<Range>,
-    /// The highest versions of data and list that a path of `nodes` got after the moment, or 0.
-    used: HashMap<String, [i32; 2]>,
+    /// The highest versions of data and list that a path of `nodes` got after the moment.
+    used: HashMap<String, [Option<i32>; 2]>,
     /// The ephemeral nodes that exist.
     owners: HashMap<String, SessionId>,
 }
@@ -60,8 +60,8 @@ impl Goal {
         });
     }
 
-    fn mark_used(&mut self, path: &str, versions: [i32; 2]) {
-        if versions != [0, 0] && self.nodes.contains_key(path) {
+    fn mark_used(&mut self, path: &str, versions: [Option<i32>; 2]) {
+        if versions != [None, None] && self.nodes.contains_key(path) {
             let used = self.used.entry(path.to_owned()).or_default();
             *used = [used[0].max(versions[0]), used[1].max(versions[1])];
         }
@@ -72,9 +72,10 @@ impl Goal {
         for (path, node) in later {
             raise_counter(&mut self.nodes, path, node.counter);
             let Some(old) = self.nodes.get(path) else { continue };
-            let if_new = |then, now| if (old.czxid, then) == (node.czxid, now) { 0 } else { now };
-            let versions = [if_new(old.version, node.version), if_new(old.aversion, node.aversion)];
-            self.mark_used(path, versions);
+            let if_new = |then, now| ((old.czxid, then) != (node.czxid, now)).then_some(now);
+            // Each node begins with version 0 of its list. Avoiding it would cost a transaction for each.
+            let list = if_new(old.aversion, node.aversion).filter(|it| *it != 0);
+            self.mark_used(path, [if_new(old.version, node.version), list]);
         }
     }
 }
@@ -87,10 +88,15 @@ impl Visitor for Goal {
             Item::Change(TxnEntry { header, txn, .. }) => {
                 if let Some((path, counter)) = txn.created() {
                     raise_counter(&mut self.nodes, parent(path), counter);
+                    self.mark_used(path, [Some(0), None]);
                 }
                 match txn {
-                    Txn::SetData { path, version, .. } => self.mark_used(&path, [version, 0]),
-                    Txn::SetAcl { path, version, .. } => self.mark_used(&path, [0, version]),
+                    Txn::SetData { path, version, .. } => {
+                        self.mark_used(&path, [Some(version), None])
+                    }
+                    Txn::SetAcl { path, version, .. } => {
+                        self.mark_used(&path, [None, Some(version)])
+                    }
                     Txn::Create { path, ephemeral: true, .. } => {
                         self.owners.insert(path.into(), header.client_id);
                     }
@@ -129,10 +135,10 @@ fn owners(nodes: &Nodes) -> HashMap<String, SessionId> {
 
 /// Prefers the version of the moment, because applications store it. `unchanged` is the current
 /// version, if the node has the old content and so needs no write.
-fn choose_version(old: i32, used: i32, unchanged: Option<i32>) -> i32 {
-    match unchanged {
-        Some(current) if current >= old.max(used) => current,
-        _ if used == 0 => old,
-        _ => old.max(used.saturating_add(1)),
+fn choose_version(old: i32, used: Option<i32>, unchanged: Option<i32>) -> i32 {
+    match (used, unchanged) {
+        (None, _) => old,
+        (Some(used), Some(current)) if current >= old.max(used) => current,
+        (Some(used), _) => old.max(used.saturating_add(1)),
     }
 }

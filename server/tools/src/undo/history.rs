@@ -1,7 +1,8 @@
 //! `history`: who changed a subtree, when, and from what to what.
 
 use super::accidents::{Accidents, Change, Series};
-use super::authors::Authors;
+use super::apply::TEMPORARY_CHILD;
+use super::authors::{Authors, ENSEMBLE};
 use super::nodes::{Nodes, describe, node_json, paths_of_both, replay};
 use super::sources::Sources;
 use super::timeline::{Gap, State, Timeline, Visitor};
@@ -17,6 +18,7 @@ use zk_admin_api::history::{Item, Selection};
 use zk_protocol::client::describe::{cut, operation_name};
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_protocol::moment::{Moment, Position, Range, format_time};
+use zk_protocol::paths::is_same_or_below;
 
 #[derive(Args)]
 #[command(allow_missing_positional = true)]
@@ -52,7 +54,12 @@ struct HistoryArguments {
 struct Changes<'a> {
     options: &'a HistoryArguments,
     start: Position,
+    /// Why an earlier start could not be read.
+    start_errors: Vec<String>,
+    /// The subtree and its ancestors.
     nodes: Nodes,
+    /// The highest ancestor that was deleted.
+    deleted_ancestor: Option<String>,
     newest: VecDeque<Change>,
     total: usize,
     /// With their reasons.
@@ -106,6 +113,14 @@ impl Changes<'_> {
     }
 
     fn add(&mut self, change: Change, is_listed: bool) {
+        if !is_same_or_below(&change.path, &self.options.path) {
+            let is_highest = self.deleted_ancestor.iter().all(|it| change.path.len() < it.len());
+            if is_listed && is_highest && change.after.is_none() && change.session != Some(ENSEMBLE)
+            {
+                self.deleted_ancestor = Some(change.path);
+            }
+            return;
+        }
         // A deletion may have begun before --since, and begins with the children.
         if !self.options.node_only {
             self.accidents.add(&change, is_listed);
@@ -120,7 +135,7 @@ impl Changes<'_> {
     }
 
     fn has_no_trace(&self) -> bool {
-        self.total == 0 && self.nodes.is_empty()
+        self.total == 0 && !self.nodes.contains_key(&self.options.path)
     }
 
     fn period(&self) -> String {
@@ -146,6 +161,13 @@ impl Changes<'_> {
         if self.options.since.is_some() && self.is_listed(self.start) && !is_from_birth {
             problems
                 .push(format!("the history begins later than --since, at {}{errors}", self.start));
+        }
+        if !self.start_errors.is_empty() && !is_from_birth {
+            problems.push(format!(
+                "the history before {} can't be read{}",
+                self.start,
+                indent(&self.start_errors)
+            ));
         }
         if !problems.is_empty() {
             return Err(UndoError::Partial(problems.join("\n")));
@@ -197,13 +219,17 @@ impl HistoryArguments {
 
     async fn read(&self, sources: &Sources, since: Option<Moment>) -> Outcome<Changes<'_>> {
         let (path, recursive) = (self.path.clone(), !self.node_only);
-        let timeline =
-            Timeline { sources, selection: Selection { path, recursive, ..Selection::default() } };
-        let State { nodes, position: start } = timeline.start(since).await?;
+        let timeline = Timeline {
+            sources,
+            selection: Selection { path, recursive, context: true, brief: false },
+        };
+        let (State { nodes, position: start }, start_errors) = timeline.start(since).await?;
         let mut changes = Changes {
             options: self,
             start,
+            start_errors,
             nodes,
+            deleted_ancestor: None,
             newest: VecDeque::new(),
             total: 0,
             gaps: Vec::new(),
@@ -236,7 +262,10 @@ impl Listing<'_> {
                 }
                 None => ["in the gap after".to_owned(), at.zxid.to_string(), "unknown".to_owned()],
             };
-            let node = format!("{}  {}", cut(path), describe(before.as_ref(), after.as_ref()));
+            let mut node = format!("{}  {}", cut(path), describe(before.as_ref(), after.as_ref()));
+            node.extend(
+                path.ends_with(TEMPORARY_CHILD).then_some("(raises its parent's sequence counter)"),
+            );
             rows.push([time, zxid, client, (*operation).to_owned(), node]);
         }
         if rows.len() > 1 { print(&(table(&rows).join("\n") + "\n")) } else { Ok(()) }
@@ -277,7 +306,29 @@ impl Listing<'_> {
                 (false, 1) => format!("changed {root}"),
                 (false, count) => format!("made {count} changes in {root}"),
             };
-            eprintln!("{who} {what}\n  {}", self.undo(series));
+            let is_back =
+                |path: &&String| series.is_deletion && self.changes.nodes.contains_key(*path);
+            let doubt = match (series.sample.as_ref().filter(is_back), series.author) {
+                (Some(path), _) => {
+                    format!(" (may be undone: {} exists again)", printable(&cut(path)))
+                }
+                (_, Some(author)) if !self.authors.is_person(author) => {
+                    " (may be an application's routine)".to_owned()
+                }
+                _ => String::new(),
+            };
+            eprintln!("{who} {what}{doubt}\n  {}", self.undo(series));
+        }
+        if let Some(ancestor) = &self.changes.deleted_ancestor {
+            let since = options.since.map(|since| ["--since".to_owned(), since.to_string()]);
+            let arguments = Vec::from_iter(
+                [ancestor].into_iter().chain(since.iter().flatten()).map(String::as_str),
+            );
+            let (ancestor, command) =
+                (printable(ancestor), self.target.command("history", &arguments));
+            eprintln!(
+                "\n{ancestor} was deleted, too. To see and undo all of that accident:\n  {command}"
+            );
         }
     }
 
@@ -313,6 +364,7 @@ impl Listing<'_> {
             "gaps": Vec::from_iter(gaps.iter().map(|(gap, _)| gap)),
             "unavailable": self.authors.errors,
             "accidents": accidents,
+            "deletedAncestor": self.changes.deleted_ancestor,
         }}))
     }
 }

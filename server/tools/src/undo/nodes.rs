@@ -135,6 +135,7 @@ pub(super) fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
         }
         // A change of the data or the list implies that of its version.
         if parts.is_empty() {
+            parts.push("same data".to_owned());
             let numbers = [
                 ("version", both.map(|node| node.version)),
                 ("version of the list", both.map(|node| node.aversion)),

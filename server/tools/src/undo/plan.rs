@@ -49,7 +49,7 @@ pub(super) enum Step<'a> {
     },
     /// For a node whose counter no create of a child raises.
     RaiseCounter {
-        then: &'a Node,
+        counter: i32,
     },
 }
 
@@ -108,12 +108,14 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
         };
         let mut create = |then: &'a Node| {
             let parent_counter = parent_counter();
-            // The create raises the counter too. But it is skipped if a client deletes a replaced node.
+            // The create raises the counter too.
             writes.pop_if(|(last, step)| {
-                now.is_none() && matches!(step, Step::RaiseCounter { .. }) && *last == parent(path)
+                matches!(step, Step::RaiseCounter { .. }) && *last == parent(path)
             });
             writes.push((path, Step::Create { then, parent_counter }));
-            writes.extend((then.counter > 0).then_some((path, Step::RaiseCounter { then })));
+            writes.extend(
+                (then.counter > 0).then_some((path, Step::RaiseCounter { counter: then.counter })),
+            );
         };
         let action = match (then, now) {
             (Some(_), _) if is_blocked => Action::Keep,
@@ -144,7 +146,9 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
                 } else {
                     writes.extend(steps);
                 }
-                writes.extend(is_counter_low.then_some((path, Step::RaiseCounter { then })));
+                writes.extend(
+                    is_counter_low.then_some((path, Step::RaiseCounter { counter: then.counter })),
+                );
                 if has_other_kind { Action::Keep } else { Action::Change }
             }
         };

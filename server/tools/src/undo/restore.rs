@@ -82,7 +82,7 @@ impl<L: Location> RestoreCommand<L> {
             (&self.options, &Sources::find(self.target.resolve().await?).await?);
         let path = &options.path;
         let selection =
-            Selection { path: path.clone(), recursive: true, restore: true, brief: false };
+            Selection { path: path.clone(), recursive: true, context: true, brief: false };
         let mut timeline = Timeline { sources, selection };
         let State { nodes, position: moment } = timeline.state(&options.when).await?;
         let mut goal = Goal::new(nodes);
@@ -314,7 +314,7 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
         }
         let (nodes, clients) = (count(lost.len(), "ephemeral node"), clients.join(", "));
         Ok(Some(format!(
-            "{nodes} can't be restored. After the restore, restart these clients, unless they create their nodes again: {clients}"
+            "{nodes} can't be restored. Once the other nodes are back, restart these clients, unless they create their nodes again: {clients}"
         )))
     }
 

@@ -128,10 +128,10 @@ impl Sources {
         let zxids = self.reports.iter().filter(|it| it.serving).map(|it| it.last_zxid);
         // A zxid with the counter 0 is the start of an epoch, not a transaction.
         let seen = zxids.filter(|zxid| zxid.counter() > 0).max().unwrap_or_default();
-        let Selection { path, recursive, restore, brief } = selection;
+        let Selection { path, recursive, context, brief } = selection;
         let path: String = byte_serialize(path.as_bytes()).collect();
         format!(
-            "history?part={part}&path={path}&recursive={recursive}&restore={restore}&brief={brief}&seen={seen}"
+            "history?part={part}&path={path}&recursive={recursive}&context={context}&brief={brief}&seen={seen}"
         )
     }
 

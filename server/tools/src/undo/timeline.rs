@@ -108,8 +108,9 @@ impl<'a> Timeline<'a> {
     }
 
     /// The newest snapshot up to `since`, or else the oldest. Without `since`, the oldest on a disk.
-    pub(super) async fn start(&self, since: Option<Moment>) -> Outcome<State> {
-        let (mut errors, mut all) = (self.sources.errors.clone(), Vec::new());
+    /// Also returns the errors that may hide an older one.
+    pub(super) async fn start(&self, since: Option<Moment>) -> Outcome<(State, Vec<String>)> {
+        let (mut errors, mut all) = (Vec::new(), Vec::new());
         for is_archive in [false, true] {
             let snapshots = self.list(&[is_archive], &mut errors).await?;
             all.extend(&snapshots);
@@ -118,11 +119,14 @@ impl<'a> Timeline<'a> {
                 None => snapshots,
             };
             if let Some(state) = self.load_first(bases, &mut errors).await? {
-                return Ok(state);
+                return Ok((state, if since.is_some() { Vec::new() } else { errors }));
             }
         }
         all.sort_by_key(|(position, _): &Snapshot<'_>| position.zxid);
-        self.load_first(all, &mut errors).await?.ok_or(UndoError::Unavailable(errors))
+        match self.load_first(all, &mut errors).await? {
+            Some(state) => Ok((state, errors)),
+            None => Err(UndoError::Unavailable([self.sources.errors.clone(), errors].concat())),
+        }
     }
 
     /// Visits everything after `last` up to `until`, across gaps.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use zk_admin_api::history::{Item, Selection};
 use zk_client::{RequestError, Session, SessionOptions, read_multi_error};
+use zk_protocol::client::describe::cut;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::jute::Reader;
 use zk_protocol::moment::{Moment, Position};
@@ -31,15 +32,13 @@ pub(super) fn is_unanswered(code: ErrorCode) -> bool {
 pub(super) struct OnceWriter<'a> {
     target: &'a Target,
     pub(super) session: Session,
-    /// A transaction before the session's first write.
+    /// All answered writes are at or before this transaction.
     start: Position,
-    /// The session's successful writes.
-    acknowledged: usize,
 }
 
 impl<'a> OnceWriter<'a> {
     pub(super) fn new(target: &'a Target, session: Session, start: Position) -> Self {
-        OnceWriter { target, session, start, acknowledged: 0 }
+        OnceWriter { target, session, start }
     }
 
     /// For a refused multi, returns the index and the error of the operation that failed.
@@ -51,16 +50,19 @@ impl<'a> OnceWriter<'a> {
     ) -> Result<Option<(usize, ErrorCode)>, RequestError> {
         let mut attempts = 0;
         loop {
-            let read = |reply: &mut Reader<'_>| {
-                if op == OpCode::MULTI { read_multi_error(reply) } else { Ok(None) }
-            };
-            match self.session.request(op, path, body.clone(), read).await {
-                Ok(refusal) => {
-                    self.acknowledged += usize::from(refusal.is_none());
-                    return Ok(refusal);
+            let error = |code| RequestError { code, path: cut(path) };
+            match self.session.exchange(op, body.clone()).await {
+                Ok((zxid, reply)) => {
+                    self.start.zxid = zxid;
+                    let refusal = if op == OpCode::MULTI {
+                        read_multi_error(&mut Reader::new(&reply))
+                    } else {
+                        Ok(None)
+                    };
+                    return refusal.map_err(|_| error(ErrorCode::MARSHALLING_ERROR));
                 }
-                Err(error) => {
-                    if self.recover(error, &mut attempts).await? {
+                Err(code) => {
+                    if self.recover(error(code), &mut attempts).await? {
                         return Ok(None);
                     }
                 }
@@ -93,34 +95,31 @@ impl<'a> OnceWriter<'a> {
             return Err(error);
         }
         let recovery = async {
-            let committed = self.close_and_count_writes().await;
+            let was_applied = self.close_and_find_write().await;
             self.session = loop {
                 match self.target.open_session(SessionOptions::default()).await {
                     Ok(session) => break session,
                     Err(_) => sleep(RETRY_INTERVAL).await,
                 }
             };
-            committed > std::mem::take(&mut self.acknowledged)
+            was_applied
         };
         timeout(RECOVERY_MAX, recovery).await.or(Err(error))
     }
 
     /// The nodes can't tell whether a write was applied, because other clients may have changed them
     /// since. The log can, once it has the end of the session.
-    async fn close_and_count_writes(&mut self) -> usize {
-        let (id, mut writes, mut last, mut is_closed) = (self.session.first_id, 0, None, false);
+    async fn close_and_find_write(&mut self) -> bool {
+        let (id, mut has_written, mut is_closed) = (self.session.first_id, false, false);
         while !is_closed {
             sleep(RETRY_INTERVAL).await;
             self.session.close().await;
             let Ok(sources) = &Sources::find(self.target.clone()).await else { continue };
             let selection =
-                Selection { path: "/".to_owned(), recursive: true, restore: true, brief: true };
+                Selection { path: "/".to_owned(), recursive: true, context: true, brief: true };
             let visit = |item| match item {
                 Item::Closed(session) => is_closed |= session == id,
-                Item::Change(entry) if entry.header.client_id == id => {
-                    writes +=
-                        usize::from(last.replace(entry.header.zxid) != Some(entry.header.zxid));
-                }
+                Item::Change(entry) => has_written |= entry.header.client_id == id,
                 _ => {}
             };
             // After a failure, the next round continues at `start`.
@@ -130,6 +129,6 @@ impl<'a> OnceWriter<'a> {
                     .await,
             );
         }
-        writes
+        has_written
     }
 }
