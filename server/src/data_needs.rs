@@ -9,23 +9,30 @@ use zk_protocol::tenant::SETTINGS_ROOT;
 use zk_tree::{FrozenDatabase, NodeRef};
 
 /// Each setting that the tree needs and `config` lacks, with the consequence. The texts name no
-/// paths or users, because anybody may read `/member`. Takes time for every node.
-pub(crate) fn missing_settings(tree: &FrozenDatabase, config: &ServerConfig) -> Vec<String> {
+/// paths or users, because anybody may read `/member`.
+pub(crate) fn missing_settings(
+    tree: &FrozenDatabase,
+    largest_bytes: usize,
+    config: &ServerConfig,
+) -> Vec<String> {
     let ServerConfig { auth, client, container, .. } = config;
     let uses = |scheme: &str| tree.acl_identities().any(|id| id.scheme == scheme);
     // Without extended types, the marker of a TTL node counts as a session.
-    let has_ttls = tree.ttls().next().is_some()
-        || tree.sessions_with_ephemerals().any(|owner| {
-            !EphemeralKind::of(owner, true).is_session() && !tree.sessions().contains_key(&owner)
-        });
-    let largest_bytes = tree.largest_data_bytes();
+    let has_ttls = || {
+        tree.ttls().next().is_some()
+            || tree.sessions_with_ephemerals().any(|owner| {
+                !EphemeralKind::of(owner, true).is_session()
+                    && !tree.sessions().contains_key(&owner)
+            })
+    };
+    let lacks_x509_users = auth.x509_users_only && !auth.sasl_enabled;
     let buffer = format!(
         "jute.maxbuffer={}, also for Java clients: otherwise the largest node can't be written",
         (largest_bytes + 1024).next_multiple_of(1 << 20)
     );
     let needs = [
         (
-            !container.extended_types_enabled && has_ttls,
+            !container.extended_types_enabled && has_ttls(),
             "extendedTypesEnabled=true: otherwise its TTL nodes never expire",
         ),
         (
@@ -41,12 +48,18 @@ pub(crate) fn missing_settings(tree: &FrozenDatabase, config: &ServerConfig) -> 
             "TLS for clients (secureClientPort): otherwise its x509: access lists admit nobody",
         ),
         (
+            lacks_x509_users && uses("x509"),
+            "users for its certificates (sasl.usersFile, or ZooKeeperUsers): otherwise its x509: access lists admit nobody",
+        ),
+        (
             !auth.digest_enabled && uses("digest"),
             "DigestAuthenticationProvider.enabled=true: otherwise its digest: access lists admit nobody",
         ),
         (
-            !auth.sasl_enabled && !auth.x509_enabled && find(tree, SETTINGS_ROOT).is_some(),
-            "logins for its tenants (sasl.usersFile): otherwise no tenant reaches its nodes",
+            !auth.sasl_enabled
+                && (!auth.x509_enabled || lacks_x509_users)
+                && find(tree, SETTINGS_ROOT).is_some(),
+            "logins for its tenants (sasl.usersFile, or ZooKeeperUsers): otherwise no tenant reaches its nodes",
         ),
         (largest_bytes > client.jute_buffer_bytes_max, &buffer),
     ];

@@ -76,8 +76,12 @@ impl Operator {
         Ok(match source {
             Some((archive, zxid)) => {
                 let mut resolved = resource.clone();
-                resolved.spec.restore_from =
-                    Some(RestoreFrom { backup_ref: None, archive: Some(archive), at: Some(zxid) });
+                resolved.spec.restore_from = Some(RestoreFrom {
+                    backup_ref: None,
+                    archive: Some(archive),
+                    at: Some(zxid),
+                    versions: restore.and_then(|it| it.versions),
+                });
                 RequestedCluster::parse(&resolved, &self.settings)
             }
             None => Err(invalid(format!(

@@ -94,6 +94,20 @@ pub struct RestoreFrom {
     #[x_kube(validation = rules::moment_is_valid())]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
+    /// Versions of the nodes that were written after the restored moment. `Raise` makes stale
+    /// conditional writes fail. `Keep` is for applications that store versions in their data, such as
+    /// ClickHouse; restart all clients then. Defaults to `Raise`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub versions: Option<RestoredVersions>,
+}
+
+/// What a restore does with the versions of nodes that were written later.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
+pub enum RestoredVersions {
+    /// They exceed all later versions in the archive.
+    Raise,
+    /// They stay as they were at the restored moment.
+    Keep,
 }
 
 /// Data that an ensemble was restored with.

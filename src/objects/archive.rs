@@ -50,12 +50,13 @@ pub(super) fn attach(
     server: &mut Container,
 ) -> Vec<Volume> {
     let mut volumes = Vec::new();
-    if let Some(ValidRestore { archive, at }) = &cluster.restore_from {
+    if let Some(ValidRestore { archive, at, keeps_versions }) = &cluster.restore_from {
         let command = init.command.get_or_insert_default();
         for (_, option, value) in settings(SOURCE, archive) {
             command.push(format!("--restore-{option}={value}"));
         }
         command.push(format!("--restore-at={at}"));
+        command.extend(keeps_versions.then(|| "--restore-keep-versions".to_owned()));
         command.push("--restore-report=/dev/termination-log".to_owned());
         volumes.extend(mount(SOURCE, archive, init));
     }

@@ -1,7 +1,7 @@
 //! Checks `spec.backup` and `spec.restoreFrom`, whose values become part of zoo.cfg and of arguments.
 
 use super::{InvalidSpec, Schedule, ValidCluster, invalid, is_object_name, uses_member_tls};
-use crate::crd::backup::ArchiveLocation;
+use crate::crd::backup::{ArchiveLocation, RestoredVersions};
 use crate::crd::rules::{
     ARCHIVE_OR_BACKUP, ARCHIVE_URL, BACKUP_NEEDS_TLS, DESTINATION_IS_SOURCE, MOMENT,
     URL_OR_VOLUME_CLAIM,
@@ -29,6 +29,8 @@ pub struct ValidRestore {
     pub archive: ArchiveLocation,
     /// The last transaction to restore: a time, a zxid or `latest`.
     pub at: String,
+    /// Whether nodes with later writes keep their versions.
+    pub keeps_versions: bool,
 }
 
 impl ValidCluster {
@@ -100,6 +102,7 @@ pub(crate) fn parse_restore(
     Ok(Some(ValidRestore {
         archive,
         at: restore.at.clone().unwrap_or_else(|| "latest".to_owned()),
+        keeps_versions: restore.versions == Some(RestoredVersions::Keep),
     }))
 }
 

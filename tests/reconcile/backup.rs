@@ -379,8 +379,8 @@ async fn a_failed_backup_is_stalled_so_that_tools_stop_waiting() {
 
 #[tokio::test]
 async fn a_restore_from_a_backup_waits_for_its_completion_and_outlasts_its_deletion() {
-    let mut cluster =
-        TestCluster::new(json!({"replicas": 1, "restoreFrom": {"backupRef": {"name": "now"}}}));
+    let source = json!({"backupRef": {"name": "now"}, "versions": "Keep"});
+    let mut cluster = TestCluster::new(json!({"replicas": 1, "restoreFrom": source}));
     create_backup(&cluster, "old");
     cluster.run(3).await;
     assert!(cluster.assert_degraded("InvalidSpec").contains("no completed ZooKeeperBackup now"));
@@ -394,6 +394,7 @@ async fn a_restore_from_a_backup_waits_for_its_completion_and_outlasts_its_delet
     cluster.settle_ready().await;
     let pod = cluster.object(&crate::reconcile::fake_api::pod_path(0)).to_string();
     assert!(pod.contains("--restore-from=s3://b/old") && pod.contains("--restore-at=0x9"), "{pod}");
+    assert!(pod.contains("--restore-keep-versions"), "{pod}");
     // A schedule may use the name again.
     cluster.edit_object(BACKUP, |backup| backup["status"]["zxid"] = json!("0xa"));
     cluster.touch();

@@ -1,4 +1,4 @@
-//! Finds the history of an archive whose manifest is missing or damaged. No writer continues it.
+//! Finds the history of an archive whose manifest is missing or damaged.
 
 use crate::catalog::Catalog;
 use crate::inventory::INVENTORY;
@@ -26,9 +26,12 @@ impl Connection {
         Ok(found)
     }
 
-    /// The only history, if the key fits its objects.
-    pub(crate) fn discover(&self) -> Result<Option<Objects>> {
-        let (found, url) = (self.find_histories()?, self.store.url.clone());
+    /// The history `own`, or else the only one, if the key fits its objects.
+    pub(crate) fn discover(&self, own: Option<&str>) -> Result<Option<Objects>> {
+        let (mut found, url) = (self.find_histories()?, self.store.url.clone());
+        if let Some(index) = found.iter().position(|(it, _)| Some(&*it.history) == own) {
+            found = vec![found.swap_remove(index)];
+        }
         let (objects, newest) = match &found[..] {
             [] => return Ok(None),
             [only] => only,

@@ -4,7 +4,7 @@
 
 use crate::catalog::Object;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use zk_protocol::ids::WallMs;
 
 pub(crate) const INVENTORY: &str = "inventory.json";
@@ -12,6 +12,8 @@ pub(crate) const INVENTORY: &str = "inventory.json";
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Inventory {
     snapshots: Vec<String>,
+    /// The snapshots whose loss an archiver has reported.
+    pub(crate) lost: BTreeSet<String>,
     pub(crate) journals: BTreeMap<String, Journal>,
 }
 
@@ -25,7 +27,7 @@ pub(crate) struct Journal {
 impl Inventory {
     pub(crate) fn of<'a>(objects: impl IntoIterator<Item = &'a Object>) -> Self {
         let snapshots = objects.into_iter().filter(|it| it.is_snapshot());
-        Inventory { snapshots: snapshots.map(Object::name).collect(), journals: BTreeMap::new() }
+        Inventory { snapshots: snapshots.map(Object::name).collect(), ..Inventory::default() }
     }
 
     /// Their sizes are 0.

@@ -48,11 +48,11 @@ impl Archive {
         let named = connection.open().and_then(|it| Self::list(it.ok_or_else(not_found)?));
         // A damaged manifest can be valid JSON that names another history or key.
         let discovered = match &named {
-            Ok(archive) if archive.catalog.end().is_none() => connection.discover()?,
+            Ok(archive) if archive.catalog.end().is_none() => connection.discover(None)?,
             Err(ArchiveError::NotFound(_) | ArchiveError::Damaged { .. }) => {
-                connection.discover()?
+                connection.discover(None)?
             }
-            Err(ArchiveError::WrongKey { .. }) => connection.discover().unwrap_or_default(),
+            Err(ArchiveError::WrongKey { .. }) => connection.discover(None).unwrap_or_default(),
             _ => None,
         };
         discovered.map_or(named, |it| Ok(Archive { has_manifest: false, ..Self::list(it)? }))

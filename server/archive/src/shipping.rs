@@ -97,7 +97,7 @@ impl Shipper<'_> {
         let own = if is_active {
             self.ship(&connection, found, committed)?
         } else {
-            self.stand_by(found)?
+            self.stand_by(self.or_discover(&connection, found)?)?
         };
         archiver.status.lock().can_continue = own.is_some();
         if let Some(objects) = own {
@@ -193,11 +193,8 @@ impl Shipper<'_> {
             None => self.recover_manifest(connection)?,
             found => found,
         };
-        let Some(objects) = found else {
-            // A new manifest would hide that history.
-            if !connection.find_histories()?.is_empty() {
-                return Err(self.foreign("it has a history without a manifest"));
-            }
+        let has_manifest = found.is_some();
+        let Some(objects) = self.or_discover(connection, found)? else {
             return self.create_history(connection);
         };
         let head = self.find_head(&objects)?;
@@ -211,6 +208,9 @@ impl Shipper<'_> {
         }
         if let Some(head) = head {
             let continues = self.prove(&objects, &head)?;
+            if !has_manifest {
+                rewrite_manifest(&objects)?;
+            }
             self.archiver.update_catalog(&objects, |catalog| {
                 self.archiver.status.lock().current_at =
                     catalog.end().map_or(head.time, |end| end.time);
@@ -270,12 +270,26 @@ impl Shipper<'_> {
                 return Ok(None);
             }
         }
-        objects.put_manifest()?;
-        warn!(
-            url = objects.store.url,
-            "manifest.json was missing and was written again; check the bucket's lifecycle rules"
-        );
+        rewrite_manifest(&objects)?;
         Ok(Some(objects))
+    }
+
+    /// Falls back to a history without a manifest, which a new history would hide.
+    fn or_discover(
+        &self,
+        connection: &Connection,
+        found: Option<Objects>,
+    ) -> Result<Option<Objects>> {
+        if found.is_some() {
+            return Ok(found);
+        }
+        let own = files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?;
+        connection.discover(own.as_deref()).map_err(|error| match error {
+            ArchiveError::Changed { .. } => {
+                self.foreign("it has several histories and no manifest")
+            }
+            error => error,
+        })
     }
 
     fn create_history(&mut self, connection: &Connection) -> Result<Option<(Objects, Zxid)>> {
@@ -401,6 +415,15 @@ impl Shipper<'_> {
         }
         Ok(())
     }
+}
+
+fn rewrite_manifest(objects: &Objects) -> Result<()> {
+    objects.put_manifest()?;
+    warn!(
+        url = objects.store.url,
+        "manifest.json was missing and was written again; check the bucket's lifecycle rules"
+    );
+    Ok(())
 }
 
 /// Whether the member has the same record or tree at the archive's head; `None` if it has neither,

@@ -164,7 +164,8 @@ fn check_no_early_deletion(archiver: &Archiver, before: &Catalog, archive: &Arch
     let gone = gone.chain(before.segments.difference(&listed.segments));
     let gone = gone.filter(|it| it.time > oldest && !listed.damaged.contains(it));
     let lost = gone.chain(archive.missing.difference(&before.damaged));
-    let names = BTreeSet::from_iter(lost.map(Object::name));
+    let mut names = BTreeSet::from_iter(lost.map(Object::name));
+    names.retain(|name| archive.inventory.as_ref().is_none_or(|it| !it.lost.contains(name)));
     let Some(first) = names.first() else {
         return Ok(());
     };
@@ -209,7 +210,7 @@ fn new_base<'a>(catalog: &'a Catalog, expired: &[Object]) -> Option<&'a Object> 
 /// Records what stays in the inventory, and then deletes the rest.
 fn expire(
     archiver: &Archiver,
-    Archive { objects, catalog, inventory, .. }: &Archive,
+    Archive { objects, catalog, inventory, missing, .. }: &Archive,
     expired: &[Object],
 ) -> Result<()> {
     let base = new_base(catalog, expired);
@@ -220,6 +221,7 @@ fn expire(
     }
     let snapshots = catalog.snapshots.iter().chain(&catalog.damaged);
     let mut kept = Inventory::of(snapshots.filter(|it| !expired.contains(it)));
+    kept.lost = missing.iter().map(Object::name).collect();
     (journals, kept.journals) = journals.into_iter().partition(|(_, journal)| {
         base.is_some_and(|base| journal.uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS)
     });

@@ -324,7 +324,8 @@ pub(super) fn describe_changes(restored: &Restored) -> Vec<String> {
     if restored.raised_versions > 0 {
         changes.push(format!(
             "raised the versions of {} with later writes, so that stale conditional writes fail; \
-             check applications that store versions in their data, such as ClickHouse",
+             if an application stores versions in its data, as ClickHouse does, restore again with \
+             --keep-versions (on Kubernetes, restoreFrom.versions: Keep)",
             count(restored.raised_versions, "node")
         ));
     }
@@ -357,7 +358,8 @@ impl Restore {
         };
         let restored =
             timeline::restore(&*source, self.at, &target, settings, &|it| warnings.add(it))?;
-        let needed = missing_settings(&restored.tree, &defaults);
+        let needed =
+            missing_settings(&restored.tree, restored.tree.largest_data_bytes(), &defaults);
         match self.printing.output {
             Output::Text => {
                 writeln!(out, "{restored}")?;

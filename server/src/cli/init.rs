@@ -86,6 +86,9 @@ pub(super) struct Init {
     /// As --encryption-key-file of `archive restore`.
     #[arg(long, value_name = "FILE", requires = "restore_from")]
     restore_encryption_key_file: Option<PathBuf>,
+    /// As --keep-versions of `archive restore`.
+    #[arg(long, requires = "restore_from")]
+    restore_keep_versions: bool,
     /// If this disk was restored, write the result and its first warnings to this file, as JSON.
     #[arg(long, value_name = "FILE", requires = "restore_from")]
     restore_report: Option<PathBuf>,
@@ -271,7 +274,9 @@ impl Init {
         // First, so that no crash leaves restored data without a record.
         let mut record = Value::from_iter(self.restore_request());
         write_restore_record(target.data_dir(), &record.to_string())?;
-        let restored = restore(&archive, moment, target, RestoreSettings::default(), &note)?;
+        let settings =
+            RestoreSettings { keeps_versions: self.restore_keep_versions, ignores_digest: false };
+        let restored = restore(&archive, moment, target, settings, &note)?;
         // Never dropped. The running member reports missing settings, until they are set.
         for change in describe_changes(&restored) {
             warnings.borrow_mut().push(shorten(&change));
@@ -286,11 +291,12 @@ impl Init {
     }
 
     /// The options that decide which data is restored.
-    fn restore_request(&self) -> [(&str, Option<&str>); 3] {
+    fn restore_request(&self) -> [(&str, Option<&str>); 4] {
         [
             ("url", self.restore_from.as_deref()),
             ("endpoint", self.restore_endpoint.as_deref()),
             ("at", self.restore_at.as_deref()),
+            ("versions", Some(if self.restore_keep_versions { "Keep" } else { "Raise" })),
         ]
     }
 

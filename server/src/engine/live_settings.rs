@@ -13,6 +13,7 @@ use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 use zk_admin_api::settings::{SettingsReport, live_settings};
 use zk_config::{ConfigError, ConfigSource, Reloaded, ServerConfig};
+use zk_frontend::Serving;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// While a setting is missing, because clients may delete the nodes that need it.
@@ -40,6 +41,8 @@ pub(super) struct ConfigWatcher {
     last_read: Option<ConfigSource>,
     restart_keys: BTreeSet<String>,
     data_check_due: Option<Instant>,
+    /// Measured again only while it exceeds the limit, because that visits every node.
+    largest_data_bytes: usize,
 }
 
 impl ConfigWatcher {
@@ -51,27 +54,24 @@ impl ConfigWatcher {
             context,
             last_read: None,
             restart_keys: BTreeSet::new(),
-            data_check_due: None,
+            data_check_due: Some(Instant::now()),
+            largest_data_bytes: usize::MAX,
         }
     }
 
-    /// Watches the file until it is dropped. Returns early if the server has no zoo.cfg.
+    /// Watches the file until it is dropped. Without a zoo.cfg, it only checks the data.
     pub(super) async fn run(mut self) {
-        let first = spawn_blocking(move || {
-            self.check_data();
-            self
-        });
-        let Ok(watcher) = first.await else { return };
-        self = watcher;
-        while let Some(file) = self.started.file.clone() {
+        while self.started.file.is_some() || self.data_check_due.is_some() {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let check = move || {
-                if let Err(error) = self.check(&file) {
+                if let Some(file) = self.started.file.clone()
+                    && let Err(error) = self.check(&file)
+                {
                     self.report_problem(error.to_string());
                 }
-                // A member that does not serve may be replacing its tree.
+                // Without a leader, the tree may be stale, or about to be replaced.
                 if self.data_check_due.is_some_and(|due| due <= Instant::now())
-                    && self.context.frontend.serving().is_some()
+                    && self.context.frontend.serving().is_some_and(|it| it != Serving::ReadOnly)
                 {
                     self.check_data();
                 }
@@ -130,7 +130,11 @@ impl ConfigWatcher {
 
     fn check_data(&mut self) {
         let tree = self.context.frontend.replica.read().freeze();
-        let missing = missing_settings(&tree, &self.current.borrow());
+        let config = self.current.borrow();
+        if self.largest_data_bytes > config.client.jute_buffer_bytes_max {
+            self.largest_data_bytes = tree.largest_data_bytes();
+        }
+        let missing = missing_settings(&tree, self.largest_data_bytes, &config);
         let known = self.context.status.read().settings.missing.clone();
         for setting in missing.iter().filter(|it| !known.contains(it)) {
             warn!("the data needs {setting}");

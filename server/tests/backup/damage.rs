@@ -120,6 +120,8 @@ fn a_restarted_member_reports_a_lost_start_until_it_would_have_expired() {
     let status = archive.verify_by_member();
     assert!(status["verification"]["error"].to_string().contains("lifecycle"), "{status}");
     assert_eq!(status["gaps"][0]["until"], status["restorable"]["from"]);
+    let again = archive.verify_by_member();
+    assert_eq!((&again["verification"]["error"], &again["gaps"]), (&Value::Null, &status["gaps"]));
     archive.run("verify", 1);
     archive.run("verify --latest", 0);
     let expiry = "archive.retainDays=0\narchive.retainCount=1\n";
@@ -159,13 +161,32 @@ fn an_encrypted_archive_is_read_without_an_intact_manifest() {
 }
 
 #[test]
+fn a_member_proves_and_continues_a_history_without_a_manifest() {
+    let mut archive = Archived::new("");
+    let manifest = archive.dir.join("archive/manifest.json");
+    let proof = archive.dir.join("data/version-2").join(zk_storage::ARCHIVE_ID_FILE);
+    fs::remove_file(&manifest).unwrap();
+    archive.ensemble.members[0].edit_config(|text| text + "archive.standby=true\n").unwrap();
+    archive.ensemble.start_all().unwrap();
+    let member = &mut archive.ensemble.members[0];
+    wait_for_status(member, |it| it["canContinue"] == true);
+    member.kill();
+    assert!(!manifest.exists());
+    fs::remove_file(proof).unwrap();
+    member.edit_config(|text| text.replace("standby=true", "standby=false")).unwrap();
+    archive.verify_by_member();
+    archive.run("verify", 0);
+}
+
+#[test]
 fn a_history_without_a_manifest_is_neither_replaced_nor_guessed() {
     let archive = Archived::new("");
     fs::remove_file(archive.dir.join("archive/manifest.json")).unwrap();
     assert!(archive.run("import data", 1).contains("has an archive already"));
     let mut other = configure("S", &format!("archive.url={}\n", archive.url));
     other.start_all().unwrap();
-    wait_for_error(&other.members[0], "ForeignArchive", "without a manifest");
+    wait_for_error(&other.members[0], "ForeignArchive", "later transactions");
+    assert!(!archive.dir.join("archive/manifest.json").exists());
     let copy = archive.dir.join("archive/0123456789abcdef");
     assert!(
         Command::new("cp").arg("-r").args([archive.history(), copy]).status().unwrap().success()

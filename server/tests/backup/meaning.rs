@@ -57,6 +57,17 @@ fn a_restored_node_has_no_version_that_a_later_write_gave_it() {
     assert_eq!(restore("", 0), raised);
     assert_eq!(restore(" --keep-versions", 0), ([(1, 0); 5], false));
 
+    let url = format!("file://{}/archive", dir.display());
+    succeeds(dir, &format!("archive import data {url}"));
+    fs::write(dir.join("kept.cfg"), "dataDir=kept\nclientPort=1\n").unwrap();
+    let init =
+        format!("init kept.cfg --id 1 --bootstrap true --restore-from {url} --restore-at {at:#x}");
+    succeeds(dir, &format!("{init} --restore-keep-versions"));
+    let (kept, _) =
+        open_snapshot(&list_snapshots(&dir.join("kept/version-2")).unwrap()[0]).unwrap();
+    assert_eq!(kept.tree.get("/changed").unwrap().stat().version, 1);
+    assert!(exits(dir, &init, 1).contains("already restored with other settings (versions"));
+
     // Only the snapshot has the later writes.
     succeeds(dir, &format!("txnlog trim --to {at:#x} data/version-2/log.1"));
     let log = dir.join("data/version-2/log.1");
@@ -108,4 +119,25 @@ fn a_restore_and_its_ensemble_name_what_did_not_come_back() {
     assert_doctor_finds(member, "data needs enforceQuota");
     member.edit_config(|text| text + "enforceQuota=true\n").unwrap();
     wait_until("the live setting", PATIENCE, || missing() == Some(3)).unwrap();
+}
+
+#[test]
+fn a_member_that_joins_with_an_empty_disk_reports_that_certificates_need_users() {
+    let config = "authProvider.1=org.apache.zookeeper.server.auth.X509AuthenticationProvider\n\
+                  X509AuthenticationProvider.usersOnly=true\n";
+    let mut ensemble = configure("SSS", config);
+    ensemble.start_all().unwrap();
+    let mut create = Encoder::default();
+    create.string("/a").string("").acl(&[(ALL, "x509", "CN=bob")]).int(0);
+    write(&mut connect(&ensemble.members[1], Connect::default()), op::CREATE, &create);
+    let member = &mut ensemble.members[0];
+    member.kill();
+    fs::remove_dir_all(member.dir.join("data/version-2")).unwrap();
+    member.start().unwrap();
+    wait_until("the report", PATIENCE, || {
+        member
+            .admin_page("/member")
+            .is_some_and(|it| it.json().to_string().contains("users for its certificates"))
+    })
+    .unwrap();
 }

@@ -74,7 +74,7 @@ impl Pair {
     fn new(platform: Platform, files: impl Fn(&str) -> Result<Vec<Entry>>) -> Result<Pair> {
         let mut server = files("zookeeper-server")?;
         // Container engines give a new volume the owner of its mount point.
-        server.push(Entry::directory("data"));
+        server.extend([Entry::directory("data"), Entry::directory("superuser")]);
         Ok(Pair {
             server: Archive::new(&server, &SERVER, platform.name())?,
             operator: Archive::new(&files("zookeeper-operator")?, &OPERATOR, platform.name())?,

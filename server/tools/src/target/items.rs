@@ -20,6 +20,7 @@ impl Target {
         path: &str,
         mut visit: impl FnMut(Item),
     ) -> Result<(), TargetError> {
+        self.check_member(member).await?;
         let name = || member.name.clone();
         let unreachable = |source| TargetError::Unreachable { member: name(), source };
         let host = member.endpoint.address.to_string();

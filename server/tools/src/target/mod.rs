@@ -299,6 +299,7 @@ impl Target {
         member: &MemberAddress,
         path: &str,
     ) -> Result<T, TargetError> {
+        self.check_member(member).await?;
         let has_password = matches!(self.login, Some(Login::Digest(_)));
         match self.request(Method::GET, member, path, self.proof_for(member)).await {
             Err(TargetError::Page { status: 401 | 403, .. }) if has_password => {
@@ -314,6 +315,7 @@ impl Target {
         member: &MemberAddress,
         path: &str,
     ) -> Result<T, TargetError> {
+        self.check_member(member).await?;
         match self.request(Method::POST, member, path, self.proof_for(member)).await {
             Err(TargetError::Page { status: 401 | 403, .. }) => Err(self.login_error(member)),
             page => page,
