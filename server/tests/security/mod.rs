@@ -12,7 +12,7 @@ mod cves;
 mod guessing;
 mod noninterference;
 mod revocation;
-mod sasl;
+pub(crate) mod sasl;
 mod schemes;
 mod server;
 mod shares;

@@ -1,13 +1,14 @@
 //! `restart`, `hand-over` and `backup`, and the commands that `top` proposes. Files stand in for the
 //! operator; `tests/e2e` runs the three commands with the real one.
 
+use crate::security::sasl;
 use crate::tools::kubectl::Cluster;
 use crate::tools::limits::{ask, create_all, log_in, read};
 use crate::tools::terminal::Terminal;
 use crate::tools::top::flood;
 use crate::tools::{SUPERUSER_CONFIG, run, start};
 use harness::wire::{code, op};
-use harness::{PATIENCE, wait_until};
+use harness::{Client, Connect, PATIENCE, wait_until};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::sync::mpsc;
@@ -25,9 +26,9 @@ case "$*" in
 *podIP=127.0.0.1,*) echo '{"items": [{"metadata": {"namespace": "shop", "name": "job-1"}}]}'; exit ;;
 "get pods"*) advance; exec cat pods ;;
 "get zookeeperbackups"*) advance; exec cat backup ;;
-annotate*) exit ;;
-create* | "-n shop create -f -") exec cat > created ;;
-"-n shop patch zookeeperclusters.zookeeper.ensemble.dev demo --type merge -p "*) printf %s "$9" > patch; exit ;;
+annotate*) ! cat refusal >&2; exit ;;
+create*) exec cat > created ;;
+"patch zookeeperclusters.zookeeper.ensemble.dev demo --type merge -p "*" -n shop --context current") printf %s "$7" > patch; exit ;;
 esac"#;
 
 fn start_cluster(spec: &Value) -> Cluster {
@@ -46,7 +47,7 @@ fn resource(spec: &Value, conditions: &[(&str, &str, &str)]) -> Value {
     json!({
         "metadata": {"name": "demo", "namespace": "shop", "generation": 1},
         "spec": spec,
-        "status": {"leader": "demo-0", "members": members, "conditions": Vec::from_iter(conditions)},
+        "status": {"readyReplicas": 1, "leader": "demo-0", "members": members, "conditions": Vec::from_iter(conditions)},
     })
 }
 
@@ -105,6 +106,16 @@ fn restart_only_annotates_pods_and_waits_until_each_is_replaced_and_ready() {
 }
 
 #[test]
+fn restart_continues_without_a_vanished_pod_and_warns_after_other_errors() {
+    let cluster = start_cluster(&json!({}));
+    cluster.write("pods.2", pods("nnn"));
+    cluster.write("refusal", "Error from server (NotFound): demo-1");
+    expect(run(&mut cluster.zk("restart", "demo")), 0, "Restarted 3 members");
+    cluster.write("refusal", "Error from server (Timeout): demo-1");
+    expect(run(&mut cluster.zk("restart", "demo")), 6, "Some pods may be annotated");
+}
+
+#[test]
 fn restart_says_why_it_does_not_finish() {
     let cluster = start_cluster(&json!({}));
     let ready = [("Ready", "True", "")];
@@ -131,6 +142,7 @@ fn a_request_that_the_cluster_cannot_carry_out_is_not_stored() {
         ("restart", json!({"paused": true}), "", 1, r#"-p '{"spec":{"paused":false}}'"#),
         ("restart", json!({"replicas": 0}), "", 6, "demo is stopped"),
         ("restart", json!({"replicas": 1, "storage": {"type": "Ephemeral"}}), "", 1, "its data"),
+        ("restart", json!({"replicas": 3, "storage": {"type": "Ephemeral"}}), "", 1, "To wait"),
         ("restart", json!({}), "InvalidSpec", 1, "is invalid"),
         ("backup", json!({"replicas": 0, "backup": {}}), "", 6, "demo is stopped"),
         ("backup", json!({}), "", 4, "spec.backup is not set"),
@@ -184,11 +196,14 @@ fn hand_over_finds_the_leader_without_the_status_and_names_the_next_one() {
 
 #[test]
 fn top_names_the_pod_that_floods_and_its_commands_set_and_lift_a_new_limit() {
-    const TAKEN: &str = "limit.top-digest-it-s-1.";
+    const TAKEN: &str = "limit.top-sasl-alice-1.";
     let cluster = start_cluster(&json!({"config": {format!("{TAKEN}children"): 5}}));
     let server = &cluster.ensemble.members[0];
     cluster.write("demo-0:8080", server.admin_port);
-    let [mut culprit, mut other] = ["it's", "web"].map(|user| log_in(server, user));
+    let request = Connect { timeout_ms: 180_000, ..Connect::default() };
+    let mut culprit = Client::connect(server.client, &request).unwrap();
+    assert_eq!(sasl::log_in(&mut culprit, "alice", "hers").error, code::OK);
+    let mut other = log_in(server, "web");
     create_all(&mut culprit, &["/jobs", "/jobs/queue"]);
     let view = || parse(&expect(run(&mut cluster.zk("top", "demo --once -o json")), 3, ""));
     assert_eq!(view()["advice"], json!([]));
@@ -199,9 +214,9 @@ fn top_names_the_pod_that_floods_and_its_commands_set_and_lift_a_new_limit() {
     let (flooding, stop) = mpsc::channel();
     let flooder = thread::spawn(move || flood(culprit, &stop));
     let mut top = Terminal::start(cluster.zk("top", "demo"), 400, 30);
-    top.wait_for("The client shop/job-1 (digest:it's) causes");
+    top.wait_for("The client shop/job-1 (sasl:alice) causes");
     top.send("q");
-    let screen = top.wait_for("null}}}'");
+    let screen = top.wait_for("null}}}' -n shop --context current");
     let commands = Vec::from_iter(screen.lines().filter(|line| line.starts_with("  kubectl")));
     let (limit, lift) = (paste(commands[0]), paste(commands[1]));
     assert!(limit.keys().eq(lift.keys()) && !screen.contains(TAKEN), "{screen}");
@@ -214,6 +229,21 @@ fn top_names_the_pod_that_floods_and_its_commands_set_and_lift_a_new_limit() {
     let advice = &view()["advice"];
     assert_eq!(advice[0]["steps"], json!([]), "no second limit");
     assert_eq!(paste(advice[1]["steps"][0]["command"].as_str().unwrap()), lift);
+    drop(flooding);
+    flooder.join().unwrap();
+}
+
+#[test]
+fn top_proposes_no_limit_on_a_digest_name() {
+    let cluster = Cluster::start();
+    let mut impostor = log_in(&cluster.ensemble.members[0], "billing");
+    create_all(&mut impostor, &["/jobs", "/jobs/queue"]);
+    let (flooding, stop) = mpsc::channel();
+    let flooder = thread::spawn(move || flood(impostor, &stop));
+    let top = || run(&mut cluster.zk("top", "demo --once")).1;
+    wait_until("the finding", PATIENCE, || top().contains("causes")).unwrap();
+    let text = top();
+    assert!(text.contains("can claim a digest name") && !text.contains("limit.top-"), "{text}");
     drop(flooding);
     flooder.join().unwrap();
 }

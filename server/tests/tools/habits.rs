@@ -31,7 +31,14 @@ fn all_keys_of_json_are_in_camel_case() {
     {
         check(&mut tool("shell", &ensemble), line);
     }
-    check(tool("history", &ensemble).env("ZOOKEEPER_PASSWORD", "change-me"), "/a --user super");
+    check(&mut tool("shell", &ensemble), "create /a");
+    let deleted = run(tool("shell", &ensemble).args(["deleteall", "/a", "-ojson"])).1;
+    let (_, zxid) = deleted.split_once("--at ").expect(&deleted);
+    let at = format!("--at {}", zxid.split('"').next().unwrap());
+    for (name, rest) in [("history", ""), ("get", &at), ("restore", &format!("{at} --yes"))] {
+        let line = format!("/a --user super {rest}");
+        check(tool(name, &ensemble).env("ZOOKEEPER_PASSWORD", "change-me"), &line);
+    }
     ensemble.members[0].kill();
     let data = ensemble.members[0].dir.join("data");
     for line in [

@@ -100,7 +100,7 @@ fn the_plugin_finds_the_cluster_a_running_pod_and_the_password() {
         assert!(call.ends_with("--kubeconfig=k --namespace=shop --context=c"));
     }
     assert!(shell("--user=alice whoami").1.contains("sasl:alice"));
-    assert!(cluster.read("calls").ends_with("--context=current --namespace=shop\n"));
+    assert!(cluster.read("calls").ends_with("--namespace=shop --context=current\n"));
     assert_eq!(shell("--anonymous whoami").1, "ip:127.0.0.1\n");
     assert_exits(5, shell("--user=bob whoami"), "demo has no user bob");
     assert_exits(4, shell("dmeo whoami"), "dmeo not found");
@@ -133,6 +133,10 @@ fn the_options_of_kubectl_work_in_any_position() {
         assert!(cluster.read("calls").ends_with("--namespace=top --context=get\n"));
     }
     assert_eq!(run(&mut cluster.zk("shell", "get /a")).1, "-n");
+    let create = |rest| run(&mut cluster.zk("shell", &format!("create /flags {rest}")));
+    assert_exits(2, create("--context=x sasl:app:cdrwa"), "write `--` before it");
+    assert_eq!(create("-- --context=x sasl:app:cdrwa").0, 0);
+    assert_eq!(run(&mut cluster.zk("shell", "get /flags")).1, "--context=x");
 }
 
 #[test]
@@ -216,7 +220,7 @@ fn history_and_restore_work_while_a_pod_is_down() {
     };
     zk("shell", "create /a x");
     zk("shell", "--user=alice delete /a");
-    assert!(zk("history", "/a").contains("sasl:alice@127.0.0.1"));
+    assert!(zk("history", "/a").contains("jane@example.com as sasl:alice"));
     let history = zk("history", "demo /a");
     let (_, options) = history.split_once("kubectl zk restore").unwrap();
     zk("restore", &format!("--yes {options}"));
@@ -241,7 +245,7 @@ fn a_person_deletes_a_subtree_finds_the_accident_and_pastes_its_undo() {
         .env("HOME", dir)
         .env("PS1", "\\n\\[\\e[1;34m\\]$\\[\\e[0m\\] ");
     shell.env("PLUGIN", PLUGIN).env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
-    let mut terminal = Terminal::start(shell, 112, 50);
+    let mut terminal = Terminal::start(shell, 124, 50);
     terminal.wait_for("$");
     let mut enter = |line: &str, prompt: &str| {
         let before = terminal.text().matches(prompt).count();

@@ -79,7 +79,8 @@ fn doctor_begins_with_the_conditions_also_without_members() {
     ] {
         cluster.write("cluster", resource(condition, pods));
         let doctor = cluster.zk("doctor", "demo --skip=access,disk-space,fsync");
-        let output = assert_prints(doctor, exit, &[" kubectl zk status -n shop demo\n"]);
+        let output =
+            assert_prints(doctor, exit, &[" kubectl zk status -n shop demo --context current\n"]);
         assert!(output.lines().next().unwrap().ends_with("the cause. [conditions]"));
     }
     assert_prints(cluster.zk("doctor", "-f cluster"), 3, &["WaitingForMembers"]);
@@ -113,6 +114,15 @@ fn status_explains_a_member_that_cannot_be_scheduled_also_with_read_only_rights(
 }
 
 #[test]
+fn status_believes_pods_that_are_not_ready_rather_than_the_conditions() {
+    let (cluster, mut pod) = (healthy(), pod(RUNNING));
+    pod["status"]["conditions"] = json!([{"type": "Ready", "status": "False"}]);
+    cluster.write("pods", json!({"items": [pod]}));
+    cluster.write("forbidden", "");
+    assert_prints(cluster.zk("status", "demo"), 1, &["demo: NotReady", "the pod is not ready"]);
+}
+
+#[test]
 fn status_has_the_lag_that_the_leader_measures() {
     let (cluster, ensemble) = (healthy(), start("SS", ""));
     let mut resource = resource("Ready True AllMembersServing", &["demo-0", "demo-1"]);
@@ -143,7 +153,11 @@ fn status_shows_stopped_new_and_unmanaged_clusters() {
         assert_prints(cluster.zk("status", "demo"), 3, &[text]);
     }
     cluster.write("clusters", json!({"items": [stopped, new, unmanaged]}));
-    let list = assert_prints(cluster.zk("status", "-A"), 3, &["kubectl zk status -n new demo\n"]);
+    let list = assert_prints(
+        cluster.zk("status", "-A"),
+        3,
+        &["kubectl zk status -n new demo --context current\n"],
+    );
     assert_eq!(list.matches("(stale)").count(), 2);
 }
 
@@ -238,7 +252,12 @@ fn a_report_has_no_secrets_or_nodes_and_lists_what_it_could_not_read() {
     member["spec"]["initContainers"] = json!([{"name": "other", "command": ["a", "--b=CANARY-3"]}]);
     member["status"]["initContainerStatuses"] =
         json!([{"name": "other", "state": {"terminated": {"message": "CANARY-4"}}}]);
-    cluster.write("pods", json!({"items": [member]}));
+    let mut changed = pod("demo-1");
+    changed["spec"]["initContainers"][0]["args"] = json!(["$(TOKEN)"]);
+    changed["status"]["initContainerStatuses"][0]["state"]["terminated"] =
+        json!({"message": "CANARY-5"});
+    write_log(&cluster, "demo-1", "init", &[(1, "CANARY")]);
+    cluster.write("pods", json!({"items": [member, changed]}));
     write_log(&cluster, RUNNING, "other", &[(1, "CANARY")]);
     let lines = [
         (1, audit),
@@ -252,12 +271,16 @@ fn a_report_has_no_secrets_or_nodes_and_lists_what_it_could_not_read() {
     let lines = [
         (1, r#"{"level":"INFO","namespace":"shop","name":"demo","message":"restarting"}"#),
         (2, r#"{"level":"INFO","namespace":"bank","name":"demo","message":"CANARY"}"#),
+        (3, r#"{"level":"WARN","error":"CANARY"}"#),
+        (4, r#"{"level":"INFO","namespace":"shop","name":"demo-config","message":"wrote"}"#),
     ];
     write_log(&cluster, "operator", "zookeeper", &lines);
     let event = |name, message| json!({"involvedObject": {"name": name}, "message": message});
+    let mut probe = event(RUNNING, "CANARY");
+    probe["involvedObject"]["fieldPath"] = json!("spec.initContainers{other}");
     cluster.write(
         "events",
-        json!({"items": [event(RUNNING, "Pulled CANARY-3"), event("a", "CANARY")]}),
+        json!({"items": [event(RUNNING, "Pulled CANARY-3"), event("a", "CANARY"), probe]}),
     );
 
     assert_prints(cluster.zk("report", "demo --file out"), 3, &["Not read: services", "Wrote out"]);
@@ -274,6 +297,7 @@ fn a_report_has_no_secrets_or_nodes_and_lists_what_it_could_not_read() {
         ("doctor", "is invalid"),
         ("logs", "refused"),
         ("operatorLogs", "restarting"),
+        ("operatorLogs", "demo-config"),
         ("notRead", "services"),
     ] {
         assert!(report[part].to_string().contains(kept), "{part} lacks {kept}");

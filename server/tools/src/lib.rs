@@ -8,14 +8,15 @@
 //! | --- | --- |
 //! | [`plugin`], `tool` | the program `kubectl-zk`; [`Tool`], the commands of both programs |
 //! | [`command_line`] | options in any position, and the examples of all commands |
-//! | [`target`] | finds the members, reads their pages, and opens sessions |
+//! | [`target`] | finds the members, reads their pages, opens sessions, and writes commands to paste |
 //! | `shell` | reads and changes nodes |
 //! | `top` | shows the load |
 //! | [`doctor`] | finds problems |
-//! | `undo` | `history` and `restore` |
+//! | `undo` | `history`, `restore` and `get` |
 //! | `actions` | only in the plugin: `restart`, `hand-over` and `backup` |
 //! | `adopt` | only in the plugin: the manifest that takes over a StatefulSet |
 //! | `cluster` | only in the plugin: `status`, `logs` and `report` |
+//! | `terminal` | colours and confirmations |
 //! | `manuals` | completions and man pages |
 //! | [`arguments`], [`process`], [`state_dir`], [`text`] | what the server's own commands use, too |
 //!

@@ -1,8 +1,9 @@
 //! How a command runs and ends.
 
-use crate::text::printable_json;
+use crate::arguments::Output;
+use crate::text::json_line;
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -76,7 +77,7 @@ impl Failure {
             return format!("{program}: {message}\n");
         }
         let json = json!({"error": {"reason": exit, "message": message, "exitCode": *exit as u8}});
-        printable_json(&json.to_string()) + "\n"
+        json_line(&json)
     }
 }
 
@@ -100,10 +101,27 @@ pub(crate) fn run<T, E: Into<Failure>>(
 
 /// Writes to standard output. A closed pipe (`| head`) is no failure.
 pub(crate) fn print(text: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), Failure> {
+    print_part(text.as_ref()).map(drop)
+}
+
+/// Prints a part of an endless output. Returns whether the pipe is still open.
+pub(crate) fn print_part(text: impl AsRef<[u8]>) -> Result<bool, Failure> {
     match io::stdout().write_all(text.as_ref()).and_then(|()| io::stdout().flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(Failure::new(Exit::Failed, format!("can't write to standard output: {error}")))
         }
-        _ => Ok(()),
+        written => Ok(written.is_ok()),
     }
+}
+
+/// Prints a line of the result. The caller escapes `text`.
+pub(crate) fn print_line(output: Output, json: &Value, text: &str) -> Result<(), Failure> {
+    match output {
+        Output::Json => print_json(json),
+        Output::Text => print(&format!("{}\n", text.trim_end())),
+    }
+}
+
+pub(crate) fn print_json(json: &Value) -> Result<(), Failure> {
+    print(&json_line(json))
 }

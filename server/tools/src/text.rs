@@ -1,5 +1,6 @@
 //! Text for terminals.
 
+use serde_json::Value;
 use zk_client::RequestError;
 use zk_protocol::client::ErrorCode;
 
@@ -35,6 +36,10 @@ pub(crate) fn printable_json(json: &str) -> String {
         }
     }
     safe
+}
+
+pub(crate) fn json_line(json: &Value) -> String {
+    printable_json(&json.to_string()) + "\n"
 }
 
 /// Formats a size as `12 B` or `1.5 MiB`.

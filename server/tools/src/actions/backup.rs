@@ -1,10 +1,10 @@
 //! `backup`: creates a ZooKeeperBackup.
 
 use super::wait::{State, wait};
-use super::{Request, cluster_of, condition, find, print_result, require_running, text};
-use crate::process::{Exit, Failure};
-use crate::target::{Target, name};
-use crate::text::{format_bytes, shell_quoted};
+use super::{KUBECTL_TIMEOUT, Request, condition, require_running};
+use crate::process::{Exit, Failure, print_line};
+use crate::target::{Target, name, text};
+use crate::text::{format_bytes, printable, shell_quoted};
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -21,8 +21,8 @@ pub(crate) struct Backup {
 impl Backup {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let request = self.request;
-        let target = find(request.cluster, request.kubectl).await?;
-        let (cluster, output) = (cluster_of(&target)?, request.printing.output);
+        let target = request.kubectl.find(request.cluster.as_deref(), KUBECTL_TIMEOUT).await?;
+        let (cluster, output) = (target.cluster(), request.printing.output);
         let resource = &cluster.resource;
         require_running(&target, resource)?;
         if resource["spec"]["backup"].is_null() {
@@ -37,16 +37,17 @@ impl Backup {
         let mut result =
             json!({"cluster": target.name(), "name": backup, "completed": !request.no_wait});
         if request.no_wait {
-            let watch = target.namespace_command(&["get", &object, "--watch"]);
+            let watch = target.cluster().kubectl.advice(&["get", &object, "--watch"]);
             let text = format!("Requested the backup {backup}. To follow it:\n  {watch}");
-            return print_result(output, &result, &text);
+            return print_line(output, &result, &text);
         }
         let read = async || state(&cluster.kubectl.get(&[&object]).await?);
         let status = wait(&target, request.timeout, output, read).await?;
         for key in ["zxid", "sizeBytes", "member", "completionTime", "archive"] {
             result[key] = status[key].clone();
         }
-        let (zxid, size) = (text(&status["zxid"]), status["sizeBytes"].as_u64().unwrap_or(0));
+        let (zxid, size) =
+            (printable(text(&status["zxid"])), status["sizeBytes"].as_u64().unwrap_or(0));
         let restore = restore_command(&target, resource, &backup);
         result["restoreCommand"] = json!(restore);
         let text = format!(
@@ -56,7 +57,7 @@ impl Backup {
             format_bytes(size),
             target.command("restore", &["/", "--at", &zxid, "--dry-run"]),
         );
-        print_result(output, &result, &text)
+        print_line(output, &result, &text)
     }
 }
 
@@ -68,7 +69,7 @@ fn manifest(kind: &str, name: &str, spec: &Value) -> Value {
 /// Finishes with the backup's status.
 fn state(backup: &Value) -> Result<State<Value>, Failure> {
     let ready = condition(backup, "Ready");
-    let reason = text(&ready["message"]);
+    let reason = printable(text(&ready["message"]));
     match ready["reason"].as_str() {
         None => Ok(State::Unobserved),
         Some("Completed") => Ok(State::Finished(backup["status"].clone())),
@@ -91,7 +92,7 @@ fn restore_command(target: &Target, cluster: &Value, backup: &str) -> String {
     format!(
         "printf %s {} | {}",
         shell_quoted(&json),
-        target.namespace_command(&["create", "-f", "-"])
+        target.cluster().kubectl.advice(&["create", "-f", "-"])
     )
 }
 
@@ -102,7 +103,7 @@ fn no_archive(target: &Target, name: &str) -> Failure {
         "{name} has no archive, because spec.backup is not set. Setting it restarts the members one at a time.\n\
          With your BUCKET, and a SECRET that has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY:\n  {}\n\
          To copy the nodes to a file instead, one after another:\n  {} > {name}.export",
-        target.patch_command(&json!({"backup": {"destination": destination}})),
+        target.cluster().patch_command(&json!({"backup": {"destination": destination}})),
         target.command("shell", &["export", "/"]),
     );
     Failure::new(Exit::NotFound, text)

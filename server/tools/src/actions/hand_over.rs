@@ -1,9 +1,11 @@
 //! `hand-over`.
 
-use super::{cluster_of, print_result, text};
 use crate::arguments::Printing;
-use crate::process::{Exit, Failure};
-use crate::target::{ClusterOptions, MemberAddress, Target, TargetError, TargetOptions, elements};
+use crate::process::{Exit, Failure, print_line};
+use crate::target::{
+    ClusterOptions, MemberAddress, Target, TargetError, TargetOptions, elements, text,
+};
+use crate::text::printable;
 use clap::Args;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use serde_json::json;
@@ -33,10 +35,11 @@ impl HandOver {
             }
             error => error.into(),
         })?;
-        let members = elements(&cluster_of(&target)?.resource["status"]["members"]);
+        let members = elements(&target.cluster().resource["status"]["members"]);
         let member = members.iter().find(|member| member["id"] == json!(leader));
-        let leader = member.map_or_else(|| format!("member {leader}"), |it| text(&it["pod"]));
-        print_result(
+        let leader =
+            member.map_or_else(|| format!("member {leader}"), |it| printable(text(&it["pod"])));
+        print_line(
             self.printing.output,
             &json!({"cluster": target.name(), "formerLeader": former.name, "leader": leader}),
             &format!("{} has handed over. {leader} leads.", former.name),

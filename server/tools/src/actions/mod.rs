@@ -6,10 +6,10 @@ mod hand_over;
 mod restart;
 mod wait;
 
-use crate::arguments::{Output, Printing};
-use crate::process::{Exit, Failure, print, run};
-use crate::target::{ClusterOptions, KubectlOptions, Kubernetes, Location, Target, elements, name};
-use crate::text::{printable, printable_json};
+use crate::arguments::Printing;
+use crate::process::{Exit, Failure, run};
+use crate::target::{KubectlOptions, Target, elements, name, text};
+use crate::text::printable;
 use clap::{Args, Subcommand, value_parser};
 use serde_json::Value;
 use std::time::Duration;
@@ -58,14 +58,6 @@ pub(crate) struct Request {
     kubectl: KubectlOptions,
 }
 
-async fn find(cluster: Option<String>, kubectl: KubectlOptions) -> Result<Target, Failure> {
-    Ok(ClusterOptions::without_login(cluster, kubectl).resolve(KUBECTL_TIMEOUT).await?)
-}
-
-fn cluster_of(target: &Target) -> Result<&Kubernetes, Failure> {
-    target.kubernetes().ok_or_else(|| Failure::new(Exit::Usage, "this needs a ZooKeeperCluster"))
-}
-
 /// Null if the condition is missing, or describes an earlier generation of the object.
 fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
     let generation = &object["metadata"]["generation"];
@@ -74,31 +66,15 @@ fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
         .unwrap_or(&Value::Null)
 }
 
-fn text(value: &Value) -> String {
-    printable(value.as_str().unwrap_or_default())
-}
-
 /// Fails for a cluster in which the operator carries out no request.
 fn require_running(target: &Target, cluster: &Value) -> Result<(), Failure> {
+    target.cluster().require_started(cluster)?;
     let (name, degraded) = (name(cluster), condition(cluster, "Degraded"));
-    let (exit, problem) = if cluster["spec"]["replicas"] == 0 {
-        let start = target.cluster_command("scale", &["--replicas", "3"]);
-        (
-            Exit::Unavailable,
-            format!("{name} is stopped. To start it with three members:\n  {start}"),
-        )
-    } else if degraded["reason"] == "InvalidSpec" {
-        let (error, edit) = (text(&degraded["message"]), target.cluster_command("edit", &[]));
-        (Exit::Failed, format!("the spec of {name} is invalid: {error}. To correct it:\n  {edit}"))
-    } else {
+    if degraded["reason"] != "InvalidSpec" {
         return Ok(());
-    };
-    Err(Failure::new(exit, problem))
-}
-
-fn print_result(output: Output, json: &Value, text: &str) -> Result<(), Failure> {
-    match output {
-        Output::Json => print(&format!("{}\n", printable_json(&json.to_string()))),
-        Output::Text => print(&format!("{text}\n")),
     }
+    let error = printable(text(&degraded["message"]));
+    let edit = target.cluster().command("edit", &[]);
+    let problem = format!("the spec of {name} is invalid: {error}. To correct it:\n  {edit}");
+    Err(Failure::new(Exit::Failed, problem))
 }

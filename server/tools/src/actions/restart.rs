@@ -2,50 +2,62 @@
 //! that field would set it back, and so restart some members twice and others not at all.
 
 use super::wait::{State, wait};
-use super::{Request, cluster_of, condition, find, print_result, require_running, text};
+use super::{KUBECTL_TIMEOUT, Request, condition, require_running};
 use crate::arguments::Output;
-use crate::process::{Exit, Failure};
-use crate::target::{CLUSTERS, Target, elements, name};
-use crate::text::count;
+use crate::process::{Exit, Failure, print_line};
+use crate::target::{CLUSTERS, Target, elements, name, text};
+use crate::text::{count, printable};
 use serde_json::{Value, json};
 
 const ANNOTATION: &str = "zookeeper.ensemble.dev/restart-pod";
 
 pub(super) async fn run(request: Request) -> Result<(), Failure> {
-    let target = find(request.cluster, request.kubectl).await?;
-    let (cluster, output) = (cluster_of(&target)?, request.printing.output);
+    let target = request.kubectl.find(request.cluster.as_deref(), KUBECTL_TIMEOUT).await?;
+    let (cluster, output) = (target.cluster(), request.printing.output);
     let (resource, cluster_name) = (&cluster.resource, target.name());
     require_managed(&target, resource)?;
-    if matches!(resource["spec"]["replicas"].as_u64(), Some(1 | 2)) {
-        if resource["spec"]["storage"]["type"] == "Ephemeral" {
-            let scale = target.cluster_command("scale", &["--replicas", "3"]);
-            let text = format!(
-                "{cluster_name} has ephemeral storage, and too few members to keep its data in a restart. To add members:\n  {scale}"
-            );
-            return Err(Failure::new(Exit::Failed, text));
-        }
-        if output == Output::Text {
-            eprintln!("With fewer than three voters, each restart interrupts the service.");
-        }
+    let watch = target.command("status", &["--watch"]);
+    // While the size changes, either the spec or the status has the smaller number.
+    let wants_few = matches!(resource["spec"]["replicas"].as_u64(), Some(1 | 2));
+    let has_few = |voters: &str| wants_few || resource["status"][voters].as_u64() < Some(3);
+    if resource["spec"]["storage"]["type"] == "Ephemeral" && has_few("readyReplicas") {
+        let (purpose, command) = if wants_few {
+            ("add members", cluster.command("scale", &["--replicas", "3"]))
+        } else {
+            ("wait for them", watch)
+        };
+        let text = format!(
+            "{cluster_name} has ephemeral storage, and needs three ready voters to keep its data in a restart. To {purpose}:\n  {command}"
+        );
+        return Err(Failure::new(Exit::Failed, text));
+    }
+    if has_few("replicas") && output == Output::Text {
+        eprintln!("With fewer than three voters, each restart interrupts the service.");
     }
     let mut old = member_pods(resource, cluster.pods().await?);
     // The operator may begin with the first annotation.
     old.sort_by_key(|pod| resource["status"]["leader"] == name(pod));
     let names = Vec::from_iter(old.iter().filter(|pod| !is_terminating(pod)).map(name));
-    let watch = target.command("status", &["--watch"]);
     if names.is_empty() {
         let text = format!("{cluster_name} has no pods to restart. To see why:\n  {watch}");
         return Err(Failure::new(Exit::Unavailable, text));
     }
     let annotation = format!("{ANNOTATION}=yes");
     let annotate = [&["annotate", "pods"], &names[..], &[&annotation, "--overwrite"]];
-    cluster.kubectl.run(&annotate.concat()).await?;
+    // kubectl continues after an error. A pod that has vanished restarts anyway.
+    if let Err(error) = cluster.kubectl.run(&annotate.concat()).await
+        && !error.to_string().split("; ").all(|line| line.contains("(NotFound)"))
+    {
+        let text =
+            format!("{error}\nSome pods may be annotated, and will restart. To check:\n  {watch}");
+        return Err(Failure::new(error.exit(), text));
+    }
 
     let members = count(names.len(), "member");
     let mut result = json!({"cluster": cluster_name, "pods": names, "completed": !request.no_wait});
     if request.no_wait {
         let text = format!("Requested the restart of {members}. To follow it:\n  {watch}");
-        return print_result(output, &result, &text);
+        return print_line(output, &result, &text);
     }
     let read = async || {
         // In this order, the status is not older than the pods.
@@ -56,16 +68,13 @@ pub(super) async fn run(request: Request) -> Result<(), Failure> {
     };
     let leader = wait(&target, request.timeout, output, read).await?;
     result["leader"] = json!(leader);
-    print_result(
-        output,
-        &result,
-        &format!("Restarted {members} of {cluster_name}. {leader} leads."),
-    )
+    print_line(output, &result, &format!("Restarted {members} of {cluster_name}. {leader} leads."))
 }
 
 fn require_managed(target: &Target, cluster: &Value) -> Result<(), Failure> {
     if cluster["spec"]["paused"] == true {
-        let (name, resume) = (name(cluster), target.patch_command(&json!({"paused": false})));
+        let (name, resume) =
+            (name(cluster), target.cluster().patch_command(&json!({"paused": false})));
         let text = format!("{name} is paused, so no member restarts. To resume it:\n  {resume}");
         return Err(Failure::new(Exit::Failed, text));
     }
@@ -98,11 +107,13 @@ fn state(cluster: &Value, old: &[Value], pods: &[Value]) -> Result<State<String>
     let total = elements(&cluster["status"]["members"]).len();
     // For a cluster that is Degraded, this condition has the problem.
     let ready = condition(cluster, "Ready");
-    let reason = text(&ready["message"]);
+    let reason = printable(text(&ready["message"]));
     let needs_person = condition(cluster, "Degraded")["status"] == "True"
         && condition(cluster, "Progressing")["status"] == "False";
     Ok(match ready["status"].as_str() {
-        Some("True") if done == total => State::Finished(text(&cluster["status"]["leader"])),
+        Some("True") if done == total => {
+            State::Finished(printable(text(&cluster["status"]["leader"])))
+        }
         Some("True") | None => State::Unobserved,
         _ if done == total && needs_person => {
             let text =

@@ -1,10 +1,10 @@
 //! `logs`: runs `kubectl logs` for each container, and keeps one line of each in memory.
 
 use super::overview::{containers, expected_members, pod_problem};
-use super::{POLL_INTERVAL, Selection, kubernetes, print_part, text};
+use super::{POLL_INTERVAL, Selection};
 use crate::arguments::{Output, Printing, moment};
-use crate::process::{Exit, Failure};
-use crate::target::{Kubectl, Kubernetes, kubectl_failure, name};
+use crate::process::{Exit, Failure, print_part};
+use crate::target::{Kubectl, Kubernetes, kubectl_failure, name, text};
 use crate::terminal::paint;
 use crate::text::{printable, printable_json};
 use clap::{Args, ValueEnum};
@@ -71,7 +71,7 @@ pub(super) enum Level {
 impl Logs {
     pub(super) async fn execute(self) -> Result<Option<Exit>, Failure> {
         let target = self.selection.resolve().await?;
-        let cluster = kubernetes(&target);
+        let cluster = target.cluster();
         let pods = self.pods(cluster).await?;
         let expected = expected_members(&cluster.resource).iter().map(|it| text(&it["pod"]));
         let expected = expected.filter(|pod| self.selects(pod)).chain(pods.iter().map(name));
@@ -134,7 +134,7 @@ impl Logs {
             (_, Some(Level::Warn)) => paint(&line.text(log), Color::Yellow),
             _ => line.text(log),
         };
-        print_part(&(text + "\n"))
+        print_part(text + "\n")
     }
 
     /// Prints lines as they arrive, until standard output is closed.

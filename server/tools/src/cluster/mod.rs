@@ -9,11 +9,9 @@ mod redact;
 mod report;
 mod status;
 
-use crate::process::{Exit, Failure, run};
-use crate::target::{ClusterOptions, KubectlOptions, Kubernetes, Location, Target};
+use crate::process::{Failure, run};
+use crate::target::{KubectlOptions, Target};
 use clap::{Args, Subcommand, value_parser};
-use serde_json::Value;
-use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -61,25 +59,6 @@ impl Selection {
     }
 
     async fn resolve(&self) -> Result<Target, Failure> {
-        let options = ClusterOptions::without_login(self.cluster.clone(), self.kubectl.clone());
-        Ok(options.resolve(self.timeout()).await?)
-    }
-}
-
-fn kubernetes(target: &Target) -> &Kubernetes {
-    target.kubernetes().expect("the plugin's targets are on Kubernetes")
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-/// Prints a part of an endless output. Returns whether the pipe is still open.
-fn print_part(text: &str) -> Result<bool, Failure> {
-    match io::stdout().write_all(text.as_bytes()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Failure::new(Exit::Failed, format!("can't write to standard output: {error}")))
-        }
-        written => Ok(written.is_ok()),
+        Ok(self.kubectl.find(self.cluster.as_deref(), self.timeout()).await?)
     }
 }

@@ -1,8 +1,7 @@
 //! Derives what `status` shows, and its text.
 
-use super::text;
 use crate::doctor::{CERTIFICATE_DAYS_MIN, Condition, LAG_MS_MAX, Severity, staleness};
-use crate::target::{CLUSTERS, Target, elements, name};
+use crate::target::{Target, elements, name, text};
 use crate::terminal::paint;
 use crate::text::{format_bytes, printable, table};
 use crossterm::style::Color;
@@ -74,6 +73,9 @@ pub(super) struct Member {
     disk_free_bytes: Option<u64>,
     restarts: Option<u64>,
     problem: Option<String>,
+    /// False if only this program fails to reach the member.
+    #[serde(skip)]
+    is_down: bool,
 }
 
 impl Member {
@@ -83,17 +85,20 @@ impl Member {
         let pod = facts.pods.iter().flatten().find(|pod| name(pod) == member);
         let report = facts.reports.get(member);
         let unreachable = facts.unreachable.get(member).cloned();
-        let state = match report {
-            Some(report) => report.state.to_string(),
-            None if unreachable.is_some() => "unknown".to_owned(),
-            None => text(&known["mode"]).to_lowercase(),
-        };
         let is_missing = facts.pods.is_some() && pod.is_none() && report.is_none();
         let idle = report.filter(|it| !it.serving);
         let problem = (pod.and_then(pod_problem))
             .or(is_missing.then(|| "the pod does not exist".to_owned()))
             .or(idle.map(|it| it.fault.clone().unwrap_or("does not serve clients".to_owned())))
-            .or(unreachable);
+            .or(pod
+                .and_then(|it| false_condition(it, "Ready"))
+                .map(|_| "the pod is not ready".to_owned()));
+        let (is_down, problem) = (problem.is_some(), problem.or(unreachable));
+        let state = match report {
+            Some(report) => report.state.to_string(),
+            None if problem.is_some() => "unknown".to_owned(),
+            None => text(&known["mode"]).to_lowercase(),
+        };
         let lag = format!("{}_learner_lag_ms", known["id"]);
         let restarts = |pod| containers(pod).filter_map(|it| it["restartCount"].as_u64()).max();
         Member {
@@ -107,6 +112,7 @@ impl Member {
             disk_free_bytes: report.and_then(|it| it.disk.as_ref()).map(|it| it.free_bytes),
             restarts: pod.and_then(restarts),
             problem,
+            is_down,
         }
     }
 
@@ -137,14 +143,18 @@ pub(super) fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
         .flat_map(|it| elements(&pod["status"][it]))
 }
 
+fn false_condition<'a>(pod: &'a Value, kind: &str) -> Option<&'a Value> {
+    elements(&pod["status"]["conditions"])
+        .iter()
+        .find(|it| it["type"] == kind && it["status"] == "False")
+}
+
 /// Why a pod does not run, according to Kubernetes.
 pub(super) fn pod_problem(pod: &Value) -> Option<String> {
     if !pod["metadata"]["deletionTimestamp"].is_null() {
         return Some("the pod is being deleted".to_owned());
     }
-    let mut conditions = elements(&pod["status"]["conditions"]).iter();
-    if let Some(it) = conditions.find(|it| it["type"] == "PodScheduled" && it["status"] == "False")
-    {
+    if let Some(it) = false_condition(pod, "PodScheduled") {
         return Some(format!("the pod can't be scheduled: {}", text(&it["message"])));
     }
     let container = containers(pod).find(|it| it["state"]["waiting"].is_object())?;
@@ -183,9 +193,14 @@ impl Overview {
             || !elements(&status["warnings"]).is_empty()
             || expiries.iter().filter_map(|it| it.1).any(|end| end < soon)
             || members.iter().any(|it| it.problem.is_some() || it.lag_ms > Some(LAG_MS_MAX));
+        // Without a running operator, the conditions do not show this.
+        let voters = || members.iter().filter(|it| it.role == "voter");
+        let down = voters().filter(|it| it.is_down).count();
+        let lacks_quorum = down > 0 && 2 * down >= voters().count();
         let severity = conditions
             .first()
             .and_then(Condition::severity)
+            .or(lacks_quorum.then_some(Severity::Error))
             .or(has_warning.then_some(Severity::Warning));
         let expiries = expiries.into_iter().filter_map(|(peers, end)| {
             Some((peers, Timestamp::from_second(end?).ok()?.to_string()))
@@ -208,6 +223,7 @@ impl Overview {
     fn summary(&self) -> &str {
         match self.conditions.first().filter(|it| it.severity().is_some()) {
             Some(worst) => &worst.reason,
+            None if self.members.iter().any(|it| it.is_down) => "NotReady",
             None if self.stale.is_some() => "Unknown",
             None if self.severity.is_some() => "Ready, with warnings",
             None => "Ready",
@@ -291,21 +307,18 @@ fn next_commands(
     conditions: &[Condition],
     target: &Target,
 ) -> Vec<String> {
-    let resource = &facts.resource;
-    let kubectl =
-        |words: &[&str]| target.kubectl_command(text(&resource["metadata"]["namespace"]), words);
-    let edit = kubectl(&["edit", CLUSTERS, name(resource)]);
+    let (resource, kubectl) = (&facts.resource, &target.cluster().kubectl);
     let mut next = Vec::new();
     if let Some(operator) = resource["status"]["operator"].as_str()
         && staleness(resource, &facts.lease, facts.now).is_some()
     {
-        next.push(target.kubectl_command(operator, &["get", "deployments,pods"]));
+        next.push(kubectl.in_namespace(operator).advice(&["get", "deployments,pods"]));
     }
     if let Some(Member { pod, node, restarts, .. }) = members.iter().find(|it| it.problem.is_some())
     {
-        next.push(kubectl(&["events", "--for", &format!("pod/{pod}")]));
+        next.push(kubectl.advice(&["events", "--for", &format!("pod/{pod}")]));
         next.push(match (node, restarts) {
-            (None, _) => kubectl(&["describe", "nodes"]),
+            (None, _) => kubectl.advice(&["describe", "nodes"]),
             (_, Some(1..)) => target.command("logs", &["--member", pod, "--previous"]),
             _ => target.command("logs", &["--member", pod, "--tail", "100"]),
         });
@@ -313,7 +326,7 @@ fn next_commands(
     let needs_edit =
         ["InvalidSpec", "MemberCannotRun", "SettingsRejected", "PausedBySpec", "Stopped"];
     if conditions.iter().any(|it| needs_edit.contains(&it.reason.as_str())) {
-        next.push(edit);
+        next.push(target.cluster().command("edit", &[]));
     }
     if !members.is_empty() {
         next.extend(["doctor", "top"].map(|tool| target.command(tool, &[])));

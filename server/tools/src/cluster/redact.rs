@@ -1,7 +1,8 @@
 //! Removes secrets and the paths of nodes from a report. A text stays only if its key is listed
 //! here, so a new field is redacted until somebody has judged it.
 
-use super::text;
+use super::overview::containers;
+use crate::target::{elements, name, text};
 use jiff::Timestamp;
 use serde_json::Value;
 use std::cmp::Reverse;
@@ -50,6 +51,31 @@ fn is_private(parent: &str, key: &str, value: &Value) -> bool {
     }
 }
 
+/// Whether only the server writes this container's output. The operator has the same rule.
+pub(super) fn is_server(pod: &Value, container: &str) -> bool {
+    let all = ["initContainers", "containers"].map(|it| elements(&pod["spec"][it]));
+    let Some(spec) = all.into_iter().flatten().find(|it| it["name"] == container) else {
+        return false;
+    };
+    let mut words = elements(&spec["command"]).iter().chain(elements(&spec["args"])).map(text);
+    is_in("zookeeper init", container)
+        && words.next() == Some("/zookeeper-server")
+        // The kubelet expands variables, and the server repeats an invalid argument.
+        && !words.any(|word| word.contains("$("))
+        && matches!(text(&spec["terminationMessagePath"]), "" | "/dev/termination-log")
+}
+
+/// An Event about a container quotes the output of its probes and hooks.
+pub(super) fn redact_foreign_event(event: &mut Value, pods: &[Value]) {
+    let object = &event["involvedObject"];
+    // "spec.containers{NAME}"
+    if let Some(container) = text(&object["fieldPath"]).split(['{', '}']).nth(1)
+        && !pods.iter().any(|pod| object["name"] == name(pod) && is_server(pod, container))
+    {
+        event["message"] = REDACTED.into();
+    }
+}
+
 /// The private values of a cluster's objects, the longest first. Errors may quote them.
 #[derive(Default)]
 pub(super) struct Redactor(BTreeSet<(Reverse<usize>, String)>);
@@ -66,9 +92,9 @@ impl Redactor {
             Value::Array(all) => all.iter().for_each(|it| self.collect(parent, it, is_secret)),
             Value::Object(fields) => {
                 // The last message of a sidecar is a part of its log.
-                if !is_in("zookeeper init", text(&value["name"])) {
+                for other in containers(value).filter(|it| !is_server(value, text(&it["name"]))) {
                     for state in ["state", "lastState"] {
-                        self.add(text(&value[state]["terminated"]["message"]));
+                        self.add(text(&other[state]["terminated"]["message"]));
                     }
                 }
                 // These annotations repeat names, which sentences need.
@@ -106,6 +132,7 @@ impl Redactor {
                 for (field, value) in fields {
                     match key {
                         _ if is_private(key, field, value) => *value = REDACTED.into(),
+                        "terminated" if field == "message" => *value = REDACTED.into(),
                         "config" | "live" => {}
                         "notRead" | "notChecked" => self.redact(key, value),
                         _ => self.redact(field, value),

@@ -2,12 +2,12 @@
 
 use super::logs::{Level, Line, Log, merge};
 use super::overview::{Overview, expected_members};
-use super::redact::Redactor;
-use super::{Selection, kubernetes, status, text};
+use super::redact::{Redactor, is_server, redact_foreign_event};
+use super::{Selection, status};
 use crate::arguments::{Output, Printing};
 use crate::doctor;
-use crate::process::{Exit, Failure, print};
-use crate::target::{Kubectl, Target, TargetError, elements, name};
+use crate::process::{Exit, Failure, print, print_json};
+use crate::target::{Kubectl, Target, TargetError, elements, name, text};
 use crate::text::{printable, printable_json};
 use clap::Args;
 use futures::future::join_all;
@@ -61,7 +61,7 @@ impl Report {
             .map_err(|error| Failure::new(Exit::Failed, format!("can't write {file}: {error}")))?;
         if self.printing.output == Output::Json {
             let result = json!({"file": file, "notRead": report["notRead"]});
-            return print(&(printable_json(&result.to_string()) + "\n")).map(|()| exit);
+            return print_json(&result).map(|()| exit);
         }
         for (what, error) in missing {
             print(&(printable(&format!("Not read: {what}: {}", text(error))) + "\n"))?;
@@ -87,7 +87,7 @@ impl NotRead {
 }
 
 async fn gather(target: &Target) -> Result<Value, Failure> {
-    let (kubectl, resource) = (&kubernetes(target).kubectl, &kubernetes(target).resource);
+    let (kubectl, resource) = (&target.cluster().kubectl, &target.cluster().resource);
     let selector = format!("--selector=zookeeper.ensemble.dev/cluster={}", name(resource));
     let (facts, doctor, lists, events, version) = tokio::join!(
         status::gather(target, resource.clone()),
@@ -105,6 +105,7 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
     names.extend(expected_members(resource).iter().map(|it| text(&it["pod"])));
     let mut events = not_read.items("events", events);
     events.retain(|event| names.contains(text(&event["involvedObject"]["name"])));
+    events.iter_mut().for_each(|event| redact_foreign_event(event, &pods));
     let version: Value =
         serde_json::from_str(&not_read.value("version", version)).unwrap_or_default();
     let mut report = json!({
@@ -134,21 +135,21 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
         not_read.0.extend(logs.iter().filter_map(failed));
         Ok::<Value, Failure>(lines.into())
     };
-    report["logs"] = read(kubectl, logs_of(&pods, "/zookeeper-server"), &|_| true).await?;
+    report["logs"] = read(kubectl, logs_of(&pods, is_server), &|_| true).await?;
     if let Some(namespace) = resource["status"]["operator"].as_str() {
         let kubectl = kubectl.in_namespace(namespace);
         let list = kubectl.get(&["pods", "--selector=app.kubernetes.io/component=operator"]).await;
         let pods = list.as_ref().map_or(&[][..], |list| elements(&list["items"]));
-        let own = pods.iter().flat_map(|pod| running(pod, "/zookeeper-operator"));
+        let own = pods.iter().flat_map(operators);
         report["versions"]["operator"] = own.map(|it| it["image"].clone()).collect();
         // Other lines may be about the clusters of other teams.
         let is_own = |line: &Line| {
-            let fits =
-                |key: &str| line.fields.get(key).is_none_or(|it| *it == resource["metadata"][key]);
-            line.level().is_some() && fits("namespace") && fits("name")
+            let suffix = text(&line.fields["name"]).strip_prefix(name(resource));
+            line.fields["namespace"] == resource["metadata"]["namespace"]
+                && suffix.is_some_and(|it| it.is_empty() || it.starts_with('-'))
         };
-        report["operatorLogs"] =
-            read(&kubectl, logs_of(pods, "/zookeeper-operator"), &is_own).await?;
+        let is_operator = |pod: &Value, name: &str| operators(pod).any(|it| it["name"] == name);
+        report["operatorLogs"] = read(&kubectl, logs_of(pods, is_operator), &is_own).await?;
         not_read.value("operatorLogs", list);
     }
     report["notRead"] = json!(not_read.0);
@@ -156,20 +157,20 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
     Ok(report)
 }
 
-/// The containers of a pod that run this program.
-fn running<'a>(pod: &'a Value, program: &'a str) -> impl Iterator<Item = &'a Value> {
-    let all =
-        ["initContainers", "containers"].into_iter().flat_map(|it| elements(&pod["spec"][it]));
-    all.filter(move |it| it["command"][0] == program)
+/// The containers of a pod that run the operator.
+fn operators(pod: &Value) -> impl Iterator<Item = &Value> {
+    elements(&pod["spec"]["containers"])
+        .iter()
+        .filter(|it| it["command"][0] == "/zookeeper-operator")
 }
 
 /// The current and previous logs of one program. Other programs may log anything.
-fn logs_of(pods: &[Value], program: &str) -> Vec<Log> {
+fn logs_of(pods: &[Value], runs_program: fn(&Value, &str) -> bool) -> Vec<Log> {
     let (options, mut logs) = ([format!("--tail={LINES_MAX}")], Vec::new());
     for pod in pods {
         let all = [true, false]
             .map(|previous| Log::all_of(std::slice::from_ref(pod), previous, &options));
-        let is_own = |log: &Log| running(pod, program).any(|it| it["name"] == log.container);
+        let is_own = |log: &Log| runs_program(pod, &log.container);
         logs.extend(all.into_iter().flatten().filter(is_own));
     }
     logs

@@ -1,12 +1,12 @@
 //! `status`: reads the facts of an `Overview`, once or repeatedly.
 
 use super::overview::{self, Facts, Overview, expected_members};
-use super::{POLL_INTERVAL, Selection, kubernetes, print_part, text};
+use super::{POLL_INTERVAL, Selection};
 use crate::arguments::{Output, Printing};
 use crate::doctor::{Severity, operator_lease};
-use crate::process::{Exit, Failure, print};
-use crate::target::{CLUSTERS, Kubectl, MemberAddress, Target, TargetError, elements, name};
-use crate::text::{printable, printable_json};
+use crate::process::{Exit, Failure, print, print_part};
+use crate::target::{CLUSTERS, Kubectl, MemberAddress, Target, TargetError, elements, name, text};
+use crate::text::{json_line, printable};
 use clap::Args;
 use crossterm::cursor::MoveTo;
 use crossterm::terminal::{Clear, ClearType};
@@ -39,7 +39,7 @@ impl Status {
             return self.show(first, async || self.read_all(&kubectl).await).await;
         }
         let target = self.selection.resolve().await?;
-        let cluster = kubernetes(&target);
+        let cluster = target.cluster();
         let read = async |resource| vec![Overview::new(&gather(&target, resource).await, &target)];
         let what = [CLUSTERS, name(&cluster.resource)];
         let read_again = async || Ok(read(cluster.kubectl.get(&what).await?).await);
@@ -52,11 +52,12 @@ impl Status {
         let (mut leases, mut all) = (BTreeMap::<_, Value>::new(), Vec::new());
         let now = Timestamp::now();
         for resource in elements(&list["items"]) {
-            let target = self.selection.kubectl.target(kubectl, resource, self.selection.timeout());
+            let kubectl = kubectl.in_namespace(text(&resource["metadata"]["namespace"]));
+            let target = kubectl.into_target(resource.clone(), self.selection.timeout());
             let operator = text(&resource["status"]["operator"]);
             let lease = match leases.get(operator) {
                 Some(lease) => lease.clone(),
-                None => operator_lease(kubernetes(&target), resource).await.unwrap_or_default(),
+                None => operator_lease(target.cluster(), resource).await.unwrap_or_default(),
             };
             leases.insert(operator, lease.clone());
             let facts = Facts { resource: resource.clone(), lease, now, ..Facts::default() };
@@ -68,9 +69,7 @@ impl Status {
 
     fn render(&self, all: &[Overview]) -> String {
         match self.printing.output {
-            Output::Json => {
-                all.iter().map(|it| printable_json(&json!(it).to_string()) + "\n").collect()
-            }
+            Output::Json => all.iter().map(|it| json_line(&json!(it))).collect(),
             Output::Text if self.all_namespaces => overview::list(all),
             Output::Text => all.iter().map(Overview::text).collect(),
         }
@@ -94,7 +93,7 @@ impl Status {
                 }
                 Output::Text => format!("--- {:.0}\n", Timestamp::now()),
             };
-            if current != shown && !print_part(&(heading + &current))? {
+            if current != shown && !print_part(heading + &current)? {
                 return Ok(None);
             }
             shown = current;
@@ -113,7 +112,7 @@ impl Status {
 
 /// Reads all that the user may read.
 pub(super) async fn gather(target: &Target, resource: Value) -> Facts {
-    let (cluster, now) = (kubernetes(target), Timestamp::now());
+    let (cluster, now) = (target.cluster(), Timestamp::now());
     let pods = expected_members(&resource).iter().map(|it| text(&it["pod"]));
     let members = Vec::from_iter(pods.map(MemberAddress::of_pod));
     let answers = join_all(members.iter().map(async |at| {

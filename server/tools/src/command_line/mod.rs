@@ -41,6 +41,12 @@ pub(crate) fn usage_message(error: &clap::Error) -> String {
 }
 
 fn parse_sorted<P: Parser>(program: &Command, line: &SortedLine<'_>) -> Result<P, clap::Error> {
+    if let Some(word) = &line.ambiguous {
+        let text = format!(
+            "{word:?} is an option in the place of DATA. If it is the data, write `--` before it; otherwise move it to the end\n"
+        );
+        return Err(clap::Error::raw(ErrorKind::ArgumentConflict, text));
+    }
     let name = (!program.is_multicall_set()).then(|| OsString::from(program.get_name()));
     let matches = program.clone().try_get_matches_from(name.iter().chain(&line.words));
     matches.and_then(|matches| P::from_arg_matches(&matches)).map_err(|mut error| {

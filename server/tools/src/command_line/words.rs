@@ -21,6 +21,8 @@ pub(super) struct SortedLine<'a> {
     pub(super) command: &'a Command,
     pub(super) words: Vec<OsString>,
     pub(super) prints_json: bool,
+    /// A common option in the place of DATA. Moving it would make the next argument the data.
+    pub(super) ambiguous: Option<String>,
 }
 
 /// Whether the option works in any position.
@@ -60,6 +62,7 @@ pub(super) fn sort(program: &Command, words: Vec<OsString>) -> SortedLine<'_> {
     let new_level = |command| Level { command, options: Vec::new(), others: Vec::new() };
     let (mut levels, mut level) = (Vec::new(), new_level(program));
     let (mut words, mut misplaced, mut prints_json) = (words.into_iter(), Vec::new(), false);
+    let (mut at_data, mut ambiguous) = (None, None);
     while let Some(word) = words.next() {
         let text = word.to_string_lossy().into_owned();
         let own = find(&Vec::from_iter(level.command.get_arguments()), &text);
@@ -69,9 +72,15 @@ pub(super) fn sort(program: &Command, words: Vec<OsString>) -> SortedLine<'_> {
                 level.others.extend(&mut words);
             } else if let Some(inner) = level.command.find_subcommand(&text) {
                 levels.push(std::mem::replace(&mut level, new_level(inner)));
+            } else {
+                ambiguous.clone_from(&at_data);
             }
             continue;
         };
+        let expected = level.command.get_positionals().nth(level.others.len());
+        if own.is_none() && expected.is_some_and(|it| it.get_id() == "data") {
+            at_data = Some(text.clone());
+        }
         let mut next = None;
         if value.is_none() && option.get_action().takes_values() {
             next = words.next();
@@ -99,5 +108,5 @@ pub(super) fn sort(program: &Command, words: Vec<OsString>) -> SortedLine<'_> {
     }
     let (outer, command) = (levels.iter().map(|it| it.command).collect(), level.command);
     let words = levels.into_iter().chain([level]).flat_map(|it| [it.options, it.others]).flatten();
-    SortedLine { outer, command, words: words.collect(), prints_json }
+    SortedLine { outer, command, words: words.collect(), prints_json, ambiguous }
 }

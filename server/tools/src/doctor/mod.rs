@@ -24,9 +24,9 @@ pub(crate) use report::Severity;
 
 use crate::arguments::{Output, Printing};
 use crate::process::{Exit, Failure, print, run};
-use crate::target::{CLUSTERS, Location, Target, TargetOptions};
+use crate::target::{Location, Target, TargetOptions};
 use crate::terminal::has_colour;
-use crate::text::printable_json;
+use crate::text::json_line;
 use clap::Args;
 use ensemble::Thresholds;
 use jiff::Timestamp;
@@ -84,7 +84,7 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
         report.not_checked.retain(|check, _| !skip.contains(check));
         report.findings.sort_by_key(|it| (it.check != Check::Conditions, it.severity, it.check));
         let text = match output {
-            Output::Json => printable_json(&json!(report).to_string()) + "\n",
+            Output::Json => json_line(&json!(report)),
             Output::Text if io::stdout().is_terminal() => {
                 let columns = crossterm::terminal::size().map_or(COLUMNS_MAX, |size| size.0);
 
@@ -163,7 +163,7 @@ fn next_command(finding: &Finding, target: &Target) -> Option<String> {
         }
         (Damage | Dns | Lag | Fsync, _) => target.command("logs", &["--level", "warn"]),
         (DiskSpace | Access | Size | Placement | Storage | CpuLimit | Settings, Some(cluster)) => {
-            target.kubectl_command(cluster.namespace(), &["edit", CLUSTERS, cluster.name()])
+            cluster.command("edit", &[])
         }
     })
 }

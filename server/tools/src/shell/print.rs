@@ -2,7 +2,7 @@
 
 use super::Outcome;
 use crate::arguments::Output;
-use crate::text::{printable, printable_json};
+use crate::text::{json_line, printable};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::io::{self, IsTerminal, Write};
@@ -50,7 +50,7 @@ impl Printout {
         let safe = |line: &String| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
         match format {
             Output::Text => self.lines.iter().map(|line| safe(line) + "\n").collect(),
-            Output::Json => printable_json(&self.json.to_string()) + "\n",
+            Output::Json => json_line(&self.json),
         }
     }
 }

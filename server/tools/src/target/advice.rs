@@ -1,12 +1,66 @@
-//! What the advice for an undo must know about a target.
+//! Whole command lines, for a person to paste into a shell.
 
-use super::{DevEnsemble, Route, SUPERUSER, Stream, Target};
+use super::{
+    CLUSTERS, DevEnsemble, Kubectl, Kubernetes, Route, SUPERUSER, Stream, Target, option_words,
+};
+use crate::text::shell_quoted;
 use futures::future::join_all;
+use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use zk_client::{Login, within};
 
+fn shell_line(words: Vec<&str>) -> String {
+    Vec::from_iter(words.into_iter().map(shell_quoted)).join(" ")
+}
+
+impl Kubectl {
+    /// Names the context even if it is the current one, which may be another when a person pastes.
+    pub(super) fn selection(&self) -> Vec<String> {
+        option_words([
+            ("--context", self.context.clone()),
+            ("--kubeconfig", self.kubeconfig.clone()),
+        ])
+    }
+
+    /// Runs kubectl in this context and namespace.
+    pub(crate) fn advice(&self, arguments: &[&str]) -> String {
+        let (mut words, selection) = ([&["kubectl"], arguments].concat(), self.selection());
+        words.extend(self.namespace.iter().flat_map(|namespace| ["-n", namespace]));
+        words.extend(selection.iter().map(String::as_str));
+        shell_line(words)
+    }
+}
+
+impl Kubernetes {
+    /// Uses the resource's full name, because pravega's resource has the same short ones.
+    pub(crate) fn command(&self, verb: &str, options: &[&str]) -> String {
+        self.kubectl.advice(&[&[verb, CLUSTERS, self.name()], options].concat())
+    }
+
+    /// Changes these fields of the spec, and no others.
+    pub(crate) fn patch_command(&self, spec: &Value) -> String {
+        self.command("patch", &["--type", "merge", "-p", &json!({"spec": spec}).to_string()])
+    }
+}
+
 impl Target {
+    /// Runs a tool on this ensemble.
+    pub(crate) fn command(&self, tool: &str, arguments: &[&str]) -> String {
+        let own_name = std::env::args_os().next().unwrap_or_default();
+        let own_name = own_name.to_string_lossy();
+        let mut words = match self.kubernetes() {
+            Some(cluster) => vec!["kubectl", "zk", tool, "-n", cluster.namespace(), cluster.name()],
+            None if self.local.is_some() && std::env::var_os("SUDO_USER").is_some() => {
+                vec!["sudo", &own_name, tool]
+            }
+            None => vec![&own_name, tool],
+        };
+        words.extend(self.selection.iter().map(String::as_str));
+        words.extend(arguments);
+        shell_line(words)
+    }
+
     pub(super) fn is_superuser(&self) -> bool {
         matches!(&self.login, Some(Login::Digest(proof)) if proof.split(':').next() == Some(SUPERUSER))
     }

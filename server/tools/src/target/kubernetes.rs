@@ -1,11 +1,9 @@
 //! A ZooKeeperCluster, reached by running kubectl. So every kubeconfig and login method works, and
 //! the plugin needs no Kubernetes client.
 
-use super::{
-    Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with, option_words,
-};
+use super::{Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with};
 use crate::process::Exit;
-use crate::text::{printable, shell_quoted};
+use crate::text::printable;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Args;
 use parking_lot::Mutex;
@@ -41,28 +39,29 @@ pub(crate) struct KubectlOptions {
 
 impl KubectlOptions {
     pub(crate) async fn resolve(&self) -> Kubectl {
-        let mut kubectl = Kubectl::default();
-        kubectl.set("kubeconfig", self.kubeconfig.as_deref());
-        kubectl.set("namespace", self.namespace.as_deref());
+        let KubectlOptions { namespace, context, kubeconfig } = self.clone();
+        let mut kubectl = Kubectl { namespace, context, kubeconfig, timeout: None };
         // The context and the namespace are fixed now: a later `kubectl config use-context` must not
         // move a running shell to another cluster. In a pod, there is no context.
-        let context = match &self.context {
-            Some(context) => Some(context.clone()),
-            None => kubectl.run(&["config", "current-context"]).await.ok(),
-        };
-        kubectl.set("context", context.as_deref().map(str::trim));
+        if kubectl.context.is_none() {
+            let current = kubectl.run(&["config", "current-context"]).await;
+            kubectl.context = current.ok().map(|it| it.trim().to_owned());
+        }
         kubectl
     }
 
-    /// A cluster that `kubectl` has listed, without a login.
-    pub(crate) fn target(&self, kubectl: &Kubectl, resource: &Value, timeout: Duration) -> Target {
-        let namespace = resource["metadata"]["namespace"].as_str().unwrap_or_default();
-        let kubectl = Kubectl { timeout: Some(timeout), ..kubectl.in_namespace(namespace) };
-        let cluster =
-            Kubernetes { resource: resource.clone(), kubectl, forwarders: Mutex::default() };
-        let KubectlOptions { context, kubeconfig, .. } = self.clone();
-        let selection = option_words([("--context", context), ("--kubeconfig", kubeconfig)]);
-        Target { selection, ..Target::new(Route::Kubernetes(Arc::new(cluster)), None, timeout) }
+    /// The named cluster, or the only one in the namespace, without a login.
+    pub(crate) async fn find(
+        &self,
+        cluster: Option<&str>,
+        timeout: Duration,
+    ) -> Result<Target, TargetError> {
+        let kubectl = self.resolve().await;
+        let resource = match cluster {
+            Some(name) => kubectl.get(&[CLUSTERS, name.trim_start_matches("zk/")]).await?,
+            None => only_cluster(&kubectl, &kubectl.get(&[CLUSTERS]).await?)?,
+        };
+        Ok(kubectl.into_target(resource, timeout))
     }
 
     /// Reads the object `KIND/NAME`.
@@ -89,35 +88,12 @@ pub struct ClusterOptions {
 
 impl Location for ClusterOptions {
     async fn resolve(self, timeout: Duration) -> Result<Target, TargetError> {
-        let cluster = self.find(timeout).await?;
-        let login = self.login(&cluster).await?;
-        let KubectlOptions { context, kubeconfig, .. } = self.kubectl;
-        let selection = option_words([("--context", context), ("--kubeconfig", kubeconfig)]);
-        Ok(Target {
-            selection,
-            ..Target::new(Route::Kubernetes(Arc::new(cluster)), login, timeout)
-        })
+        let target = self.kubectl.find(self.cluster.as_deref(), timeout).await?;
+        Ok(Target { login: self.login(target.cluster()).await?, ..target })
     }
 }
 
 impl ClusterOptions {
-    async fn find(&self, timeout: Duration) -> Result<Kubernetes, TargetError> {
-        let mut kubectl = self.kubectl.resolve().await;
-        let resource = match &self.cluster {
-            Some(name) => kubectl.get(&[CLUSTERS, name.trim_start_matches("zk/")]).await?,
-            None => only_cluster(&kubectl, &kubectl.get(&[CLUSTERS]).await?)?,
-        };
-        if self.kubectl.namespace.is_none() {
-            kubectl.set("namespace", resource["metadata"]["namespace"].as_str());
-        }
-        kubectl.timeout = Some(timeout);
-        Ok(Kubernetes { resource, kubectl, forwarders: Mutex::default() })
-    }
-
-    pub(crate) fn without_login(cluster: Option<String>, kubectl: KubectlOptions) -> Self {
-        ClusterOptions { cluster, kubectl, user: None, anonymous: true }
-    }
-
     async fn login(&self, cluster: &Kubernetes) -> Result<Option<Login>, TargetError> {
         if self.anonymous {
             return Ok(None);
@@ -145,7 +121,7 @@ fn only_cluster(kubectl: &Kubectl, list: &Value) -> Result<Value, TargetError> {
     let (exit, text) = match elements(&list["items"]) {
         [cluster] => return Ok(cluster.clone()),
         [] => {
-            let list = kubectl.advice("zk status -A");
+            let list = kubectl.advice(&["zk", "status", "-A"]);
             (Exit::NotFound, format!("the namespace has no ZooKeeperCluster; to list all: {list}"))
         }
         clusters => {
@@ -160,20 +136,19 @@ pub(crate) fn elements(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
 pub(crate) fn name(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or_default()
+    text(&object["metadata"]["name"])
 }
 
 pub(super) fn members(
     from: &Kubernetes,
     cluster: &Value,
 ) -> Result<Vec<MemberAddress>, TargetError> {
-    if cluster["spec"]["replicas"] == 0 {
-        let name = name(cluster);
-        let start = from.kubectl.advice(&format!("scale {CLUSTERS}/{name}"));
-        let text = format!("{name} is stopped; to start it with N voters: {start} --replicas=N");
-        return Err(TargetError::Kubernetes(Exit::Unavailable, text));
-    }
+    from.require_started(cluster)?;
     let members: Vec<_> = elements(&cluster["status"]["members"])
         .iter()
         .filter_map(|member| member["pod"].as_str())
@@ -181,7 +156,7 @@ pub(super) fn members(
         .collect();
     if members.is_empty() {
         let name = name(cluster);
-        let status = from.kubectl.advice(&format!("zk status {name}"));
+        let status = from.kubectl.advice(&["zk", "status", name]);
         let text = format!("{name} has no members yet; to see why: {status}");
         return Err(TargetError::Kubernetes(Exit::Unavailable, text));
     }
@@ -205,8 +180,20 @@ impl Kubernetes {
     }
 
     pub(crate) fn namespace(&self) -> &str {
-        let namespace = &self.resource["metadata"]["namespace"];
-        namespace.as_str().unwrap_or_default()
+        text(&self.resource["metadata"]["namespace"])
+    }
+
+    /// `resource` may be newer than `self.resource`.
+    pub(crate) fn require_started(&self, resource: &Value) -> Result<(), TargetError> {
+        if resource["spec"]["replicas"] != 0 {
+            return Ok(());
+        }
+        let members = elements(&resource["status"]["members"]).iter();
+        let former = members.filter(|member| member["role"] == "Voter").count();
+        let voters = if former == 0 { 3 } else { former };
+        let start = self.command("scale", &["--replicas", &voters.to_string()]);
+        let text = format!("{} is stopped. To start it:\n  {start}", self.name());
+        Err(TargetError::Kubernetes(Exit::Unavailable, text))
     }
 
     pub(crate) async fn pods(&self) -> Result<Vec<Value>, TargetError> {
@@ -288,27 +275,31 @@ fn start_watchdog() -> io::Result<(Child, i32)> {
     Ok((watchdog, group.cast_signed()))
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Kubectl {
-    options: Vec<String>,
+    pub(super) namespace: Option<String>,
+    pub(super) context: Option<String>,
+    pub(super) kubeconfig: Option<String>,
     /// None for the first request, during which a person may have to log in to Kubernetes.
     pub(crate) timeout: Option<Duration>,
 }
 
 impl Kubectl {
-    fn set(&mut self, option: &str, value: Option<&str>) {
-        self.options.extend(value.map(|value| format!("--{option}={value}")));
-    }
-
-    /// A whole command for a person to paste.
-    fn advice(&self, arguments: &str) -> String {
-        let words = self.options.iter().flat_map(|option| option.splitn(2, '='));
-        words.fold(format!("kubectl {arguments}"), |line, word| line + " " + &shell_quoted(word))
+    /// A cluster that this kubectl has read, without a login.
+    pub(crate) fn into_target(mut self, resource: Value, timeout: Duration) -> Target {
+        self.namespace.get_or_insert_with(|| text(&resource["metadata"]["namespace"]).to_owned());
+        self.timeout = Some(timeout);
+        let selection = self.selection();
+        let cluster = Kubernetes { resource, kubectl: self, forwarders: Mutex::default() };
+        Target { selection, ..Target::new(Route::Kubernetes(Arc::new(cluster)), None, timeout) }
     }
 
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
-        command.args(arguments).args(&self.options).kill_on_drop(true);
+        let Kubectl { namespace, context, kubeconfig, .. } = self;
+        let options = [("kubeconfig", kubeconfig), ("namespace", namespace), ("context", context)];
+        let options = options.map(|(name, value)| Some(format!("--{name}={}", value.as_ref()?)));
+        command.args(arguments).args(options.iter().flatten()).kill_on_drop(true);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
@@ -351,10 +342,7 @@ impl Kubectl {
     }
 
     pub(crate) fn in_namespace(&self, namespace: &str) -> Self {
-        let mut other = self.clone();
-        // The last option counts.
-        other.set("namespace", Some(namespace));
-        other
+        Kubectl { namespace: Some(namespace.to_owned()), ..self.clone() }
     }
 
     async fn forward(&self, to: &HostPort) -> io::Result<Forwarder> {

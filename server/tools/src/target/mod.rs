@@ -4,7 +4,6 @@
 mod advice;
 mod dev;
 mod items;
-mod kubectl_commands;
 mod kubernetes;
 mod local;
 mod options;
@@ -14,7 +13,7 @@ mod tls;
 pub use dev::{DevEnsemble, DevMember};
 pub use kubernetes::ClusterOptions;
 pub(crate) use kubernetes::{
-    CLUSTERS, Kubectl, KubectlOptions, Kubernetes, elements, failure as kubectl_failure, name,
+    CLUSTERS, Kubectl, KubectlOptions, Kubernetes, elements, failure as kubectl_failure, name, text,
 };
 pub use local::{FindMember, LocalMember};
 pub use options::{AddressOptions, Location};
@@ -22,7 +21,7 @@ pub(crate) use options::{ConnectString, TargetOptions};
 pub use tls::{ClientTls, Connection};
 
 use crate::process::{Exit, Failure};
-use crate::text::{printable, shell_quoted};
+use crate::text::printable;
 use local::Local;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -189,29 +188,6 @@ impl Target {
         }
     }
 
-    /// A whole command line that runs a tool on this ensemble, for a person to paste into a shell.
-    pub(crate) fn command(&self, tool: &str, arguments: &[&str]) -> String {
-        let own_name = std::env::args_os().next().unwrap_or_default();
-        let own_name = own_name.to_string_lossy();
-        let mut words = match self.kubernetes() {
-            Some(cluster) => vec!["kubectl", "zk", tool, "-n", cluster.namespace(), cluster.name()],
-            None if self.local.is_some() && std::env::var_os("SUDO_USER").is_some() => {
-                vec!["sudo", &own_name, tool]
-            }
-            None => vec![&own_name, tool],
-        };
-        words.extend(self.selection.iter().map(String::as_str));
-        words.extend(arguments);
-        Vec::from_iter(words.into_iter().map(shell_quoted)).join(" ")
-    }
-
-    /// A whole command line of kubectl itself, for the cluster's Kubernetes.
-    pub(crate) fn kubectl_command(&self, namespace: &str, arguments: &[&str]) -> String {
-        let mut words = [&["kubectl"], arguments, &["-n", namespace]].concat();
-        words.extend(self.selection.iter().map(String::as_str));
-        Vec::from_iter(words.into_iter().map(shell_quoted)).join(" ")
-    }
-
     /// `namespace/name` of the cluster, or the addresses of the AdminServers.
     pub(crate) fn name(&self) -> String {
         match &self.route {
@@ -228,6 +204,11 @@ impl Target {
             Route::Kubernetes(cluster) => Some(cluster),
             Route::Direct { .. } => None,
         }
+    }
+
+    /// For the commands that only the plugin has.
+    pub(crate) fn cluster(&self) -> &Kubernetes {
+        self.kubernetes().expect("the plugin's targets are on Kubernetes")
     }
 
     pub(crate) fn has_chroot(&self) -> bool {

@@ -68,14 +68,17 @@ fn flood(
         (format!("The user {}{pod}", row.key), &row.key, &row.rates)
     };
     let rate = rates.get(measure);
-    let finding =
+    let mut finding =
         printable(&format!("{who} causes {:.0}% of all {measure}.", 100.0 * rate / total));
-    if user == "digest:super" {
-        let finding = format!("{finding} No limit applies to the superuser: stop the client.");
-        return Some(Advice { finding, steps: Vec::new() });
-    }
     // An address spares the other clients of the same user. A loopback address is that of a proxy.
     let address = client.map(|row| row.key.address.ip()).filter(|ip| !ip.is_loopback());
+    if user == "digest:super" {
+        finding += " If that is the real superuser, no limit applies: stop the client.";
+    }
+    if address.is_none() && user.starts_with("digest:") {
+        finding += " Any client can claim a digest name, so a limit on it could hit others.";
+        return Some(Advice { finding, steps: Vec::new() });
+    }
     let user = address.map_or_else(|| user.clone(), |ip| format!("ip:{ip}"));
     let is_limited = live.iter().any(|(key, value)| {
         let limit = key.strip_suffix(".user").filter(|it| it.starts_with(PREFIX));
@@ -94,9 +97,9 @@ fn flood(
     ]);
     keys.extend(client.map(|_| (format!("{limit}.perSession"), "true".to_owned())));
     let (how, command) = match target.kubernetes() {
-        Some(_) => (
+        Some(cluster) => (
             "It takes up to 2 minutes, and no restart",
-            target.patch_command(&json!({"config": keys})),
+            cluster.patch_command(&json!({"config": keys})),
         ),
         None => ("Add to each member's zoo.cfg, without a restart", zoo_cfg(keys.iter())),
     };
@@ -122,9 +125,9 @@ fn belongs_to(key: &str, limit: &str) -> bool {
 
 fn lift(target: &Target, limit: &str, settings: &Settings) -> Step {
     let keys = settings.iter().filter(|(key, _)| belongs_to(key, limit));
-    let (purpose, command) = if target.kubernetes().is_some() {
+    let (purpose, command) = if let Some(cluster) = target.kubernetes() {
         let nulls = Map::from_iter(keys.map(|(key, _)| (key.clone(), Value::Null)));
-        ("To lift the limit", target.patch_command(&json!({"config": nulls})))
+        ("To lift the limit", cluster.patch_command(&json!({"config": nulls})))
     } else {
         ("To lift the limit, remove from each member's zoo.cfg", zoo_cfg(keys))
     };

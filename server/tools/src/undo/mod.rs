@@ -28,11 +28,9 @@ pub(crate) use get::GetCommand;
 pub(crate) use history::HistoryCommand;
 pub(crate) use restore::RestoreCommand;
 
-use crate::arguments::Output;
-use crate::process::{Exit, Failure, print};
+use crate::process::{Exit, Failure, print_json, print_line};
 use crate::target::TargetError;
-use crate::text::{printable, printable_json};
-use serde_json::Value;
+use crate::text::printable;
 use std::io;
 use zk_protocol::ids::Zxid;
 use zk_protocol::moment::{Moment, Position};
@@ -100,18 +98,6 @@ type Outcome<T = ()> = Result<T, UndoError>;
 /// Puts each text on a line of its own, below the sentence before them.
 fn indent(lines: &[String]) -> String {
     lines.iter().flat_map(|line| ["\n  ", line]).collect()
-}
-
-/// Prints a line of the result. The caller escapes `text`.
-fn print_line(output: Output, json: &Value, text: &str) -> Result<(), Failure> {
-    match output {
-        Output::Json => print_json(json),
-        Output::Text => print(&format!("{}\n", text.trim_end())),
-    }
-}
-
-fn print_json(json: &Value) -> Result<(), Failure> {
-    print(&(printable_json(&json.to_string()) + "\n"))
 }
 
 fn parse_path(text: &str) -> Result<String, String> {
