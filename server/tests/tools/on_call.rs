@@ -98,10 +98,11 @@ fn status_explains_a_member_that_cannot_be_scheduled_also_with_read_only_rights(
     cluster.write("cluster", resource);
     let condition =
         json!({"type": "PodScheduled", "status": "False", "message": "3 Insufficient cpu"});
-    let pending = json!({"metadata": {"name": "demo-0"}, "status": {"conditions": [condition]}});
+    let spec = json!({"nodeSelector": {"disk": "nvme"}});
+    let pending = json!({"metadata": {"name": "demo-0"}, "spec": spec, "status": {"conditions": [condition]}});
     cluster.write("pods", json!({"items": [pending, pod(RUNNING)]}));
     let texts = [
-        "can't be scheduled: 3 Insufficient cpu",
+        r#"nodeSelector {"disk":"nvme"} can't be scheduled: 3 Insufficient cpu"#,
         r"OthersAreQuorum: a\u{1b}",
         "back to 2020-01-01T00:00:00Z",
         "kubectl events --for pod/demo-0 -n shop --context c\n",

@@ -155,7 +155,11 @@ pub(super) fn pod_problem(pod: &Value) -> Option<String> {
         return Some("the pod is being deleted".to_owned());
     }
     if let Some(it) = false_condition(pod, "PodScheduled") {
-        return Some(format!("the pod can't be scheduled: {}", text(&it["message"])));
+        let (spec, why) = (&pod["spec"], text(&it["message"]));
+        let rules = [(spec, "nodeSelector"), (&spec["affinity"], "nodeAffinity")]
+            .map(|(parent, key)| Some(format!(" with the {key} {}", parent.get(key)?)));
+        let rules = String::from_iter(rules.into_iter().flatten());
+        return Some(format!("the pod{rules} can't be scheduled: {why}"));
     }
     let container = containers(pod).find(|it| it["state"]["waiting"].is_object())?;
     let (waiting, last) = (&container["state"]["waiting"], &container["lastState"]["terminated"]);
@@ -308,6 +312,7 @@ fn next_commands(
     target: &Target,
 ) -> Vec<String> {
     let (resource, kubectl) = (&facts.resource, &target.cluster().kubectl);
+    let edit = target.cluster().command("edit", &[]);
     let mut next = Vec::new();
     if let Some(operator) = resource["status"]["operator"].as_str()
         && staleness(resource, &facts.lease, facts.now).is_some()
@@ -318,7 +323,7 @@ fn next_commands(
     {
         next.push(kubectl.advice(&["events", "--for", &format!("pod/{pod}")]));
         next.push(match (node, restarts) {
-            (None, _) => kubectl.advice(&["describe", "nodes"]),
+            (None, _) => edit.clone(),
             (_, Some(1..)) => target.command("logs", &["--member", pod, "--previous"]),
             _ => target.command("logs", &["--member", pod, "--tail", "100"]),
         });
@@ -326,11 +331,12 @@ fn next_commands(
     let needs_edit =
         ["InvalidSpec", "MemberCannotRun", "SettingsRejected", "PausedBySpec", "Stopped"];
     if conditions.iter().any(|it| needs_edit.contains(&it.reason.as_str())) {
-        next.push(target.cluster().command("edit", &[]));
+        next.push(edit);
     }
     if !members.is_empty() {
         next.extend(["doctor", "top"].map(|tool| target.command(tool, &[])));
     }
+    next.dedup();
     next
 }
 

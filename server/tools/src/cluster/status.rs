@@ -129,7 +129,14 @@ pub(super) async fn gather(target: &Target, resource: Value) -> Facts {
         facts.not_read.insert(what.to_owned(), error.to_string());
     };
     facts.pods = pods.map_err(|error| note("pods", error)).ok();
-    facts.lease = lease.map_err(|error| note("operator", error)).unwrap_or_default();
+    match lease {
+        Ok(lease) => facts.lease = lease,
+        // Few users may read the operator's namespace.
+        Err(error) if error.exit() == Exit::Denied => {
+            note("operator", TargetError::Kubernetes(Exit::Denied, "no permission".to_owned()))
+        }
+        Err(error) => note("operator", error),
+    }
     for (at, answer) in members.into_iter().zip(answers) {
         match answer {
             Ok((report, monitor)) => {

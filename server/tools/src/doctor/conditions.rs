@@ -68,7 +68,8 @@ pub(super) fn check(cluster: &Value, lease: &Value, now: Timestamp, report: &mut
         let Condition { name, status, reason, message, .. } = condition;
         if let Some(severity) = condition.severity().filter(|_| reasons.insert(reason.clone())) {
             let problem = format!("{subject} has {name}={status} ({reason}): {message}.");
-            let advice = "Follow the message. A change in progress needs no action.";
+            let advice =
+                "Follow the message. A change continues by itself, unless a pod can't run.";
             report.add(severity, Check::Conditions, problem, advice);
         }
     }

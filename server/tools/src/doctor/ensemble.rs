@@ -87,7 +87,7 @@ fn availability(facts: &EnsembleFacts, report: &mut DoctorReport) {
             Error,
             Check::Members,
             format!("A member does not answer: {error}"),
-            "Check the address of its AdminServer. If the member has stopped, its log says why. \
+            "Check that the member runs, and then its log and the address of its AdminServer. \
              Restart no other member until it is back.",
         );
     }

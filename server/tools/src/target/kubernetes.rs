@@ -386,8 +386,11 @@ pub(crate) fn failure(output: &std::process::Output) -> io::Error {
     }
     let text = lines.join("; ");
     if text.contains(" is forbidden: User ") {
-        let advice =
-            "ask an administrator for this permission, or for the role `edit` in the namespace";
+        let advice = if text.contains("at the cluster scope") {
+            "select one namespace with -n, or ask an administrator for this permission"
+        } else {
+            "ask an administrator for this permission, or for the role `edit` in the namespace"
+        };
         return io::Error::new(io::ErrorKind::PermissionDenied, format!("{text}; {advice}"));
     }
     io::Error::other(text)

@@ -44,7 +44,13 @@ pub(super) fn advice(target: &Target, view: &View, live: &Settings) -> Vec<Advic
     let flood = MEASURES.into_iter().find_map(|measure| flood(target, view, live, measure));
     let limits = live.iter().filter_map(|(key, user)| {
         let limit = key.strip_suffix(".user").filter(|it| it.starts_with(PREFIX))?;
-        let finding = printable(&format!("{limit} is in effect for {user}."));
+        let rates = MEASURES.map(|(measure, field, _)| {
+            Some(format!(", at {} {measure}/s", live.get(&format!("{limit}.{field}"))?))
+        });
+        let rates = String::from_iter(rates.into_iter().flatten());
+        let finding = printable(&format!(
+            "{limit} is in effect for {user}{rates}. REQ/S includes the refused requests."
+        ));
         Some(Advice { finding, steps: vec![lift(target, limit, live)] })
     });
     flood.into_iter().chain(limits).collect()
