@@ -2318,6 +2318,13 @@ spec:
                     required:
                     - name
                     type: object
+                  versions:
+                    description: What a restore does with the versions of nodes that were written later.
+                    enum:
+                    - Raise
+                    - Keep
+                    nullable: true
+                    type: string
                 type: object
                 x-kubernetes-validations:
                 - message: set either restoreFrom.archive, or restoreFrom.backupRef without restoreFrom.at

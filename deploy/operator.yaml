@@ -3853,6 +3853,14 @@ spec:
                     required:
                     - name
                     type: object
+                  versions:
+                    description: What a restore does with the versions of nodes that
+                      were written later.
+                    enum:
+                    - Raise
+                    - Keep
+                    nullable: true
+                    type: string
                 type: object
                 x-kubernetes-validations:
                 - message: set either restoreFrom.archive, or restoreFrom.backupRef
