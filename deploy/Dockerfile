@@ -9,7 +9,7 @@ COPY . .
 RUN cargo build --release --locked -p zookeeper-server -p zookeeper-operator && cargo xtask licenses
 
 FROM build AS volume
-RUN ["install", "-d", "-o", "10001", "-g", "0", "-m", "0770", "/volume/data"]
+RUN ["install", "-d", "-o", "10001", "-g", "0", "-m", "0770", "/volume/data", "/volume/superuser"]
 
 FROM scratch AS base
 # `cargo xtask manifest` copies the version from Cargo.toml.

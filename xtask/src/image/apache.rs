@@ -45,6 +45,7 @@ const CONFIG: ImageConfig = ImageConfig {
     entrypoint: "/bin/bash",
     command: &[],
     starts_as_root: true,
+    volumes: &[],
     ports: &[],
     about: ("Apache ZooKeeper", "Apache's server for tests of adoptions"),
 };

@@ -52,6 +52,8 @@ pub(crate) struct ImageConfig<'a> {
     pub command: &'a [&'a str],
     /// Whether the program starts as root instead of the image's user.
     pub starts_as_root: bool,
+    /// The directories for which a container engine creates a volume.
+    pub volumes: &'static [&'static str],
     /// The ports on which the program listens.
     pub ports: &'a [u16],
     /// The values of the labels `org.opencontainers.image.title` and `…description`.
@@ -68,18 +70,15 @@ pub(crate) struct Archive {
 }
 
 impl Archive {
-    /// Creates an image that contains the entries. Directories become volumes.
+    /// Creates an image that contains the entries.
     pub(crate) fn new(
         entries: &[Entry],
         settings: &ImageConfig,
         architecture: &'static str,
     ) -> Result<Archive> {
         let layer = layer(entries)?;
-        let volumes: serde_json::Map<String, serde_json::Value> = entries
-            .iter()
-            .filter(|entry| matches!(entry.kind, Kind::Directory))
-            .map(|entry| (format!("/{}", entry.path), json!({})))
-            .collect();
+        let volumes: serde_json::Map<String, serde_json::Value> =
+            settings.volumes.iter().map(|path| ((*path).to_owned(), json!({}))).collect();
         let ports: serde_json::Map<String, serde_json::Value> =
             (settings.ports.iter()).map(|port| (format!("{port}/tcp"), json!({}))).collect();
         let (title, description) = settings.about;
@@ -192,6 +191,7 @@ mod tests {
         entrypoint: "/zookeeper-server",
         command: &["container"],
         starts_as_root: false,
+        volumes: &["/data"],
         ports: &[2181],
         about: ("a title", "a description"),
     };

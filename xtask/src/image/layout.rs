@@ -75,6 +75,7 @@ mod tests {
             entrypoint: "/a",
             command: &[],
             starts_as_root: false,
+            volumes: &[],
             ports: &[],
             about: ("a", "b"),
         };

@@ -31,6 +31,7 @@ const SERVER: ImageConfig = ImageConfig {
     entrypoint: "/zookeeper-server",
     command: &["container"],
     starts_as_root: true,
+    volumes: &["/data"],
     ports: &[2181, 2888, 3888, 8080],
     about: (
         "ZooKeeper server",
@@ -42,6 +43,7 @@ const OPERATOR: ImageConfig = ImageConfig {
     entrypoint: "/zookeeper-operator",
     command: &["run"],
     starts_as_root: false,
+    volumes: &[],
     ports: &[8080],
     about: ("ZooKeeper operator", "Runs ZooKeeper ensembles on Kubernetes and keeps their quorum"),
 };
