@@ -94,14 +94,14 @@ pub struct RestoreFrom {
     #[x_kube(validation = rules::moment_is_valid())]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// Versions of the nodes that were written after the restored moment. `Raise` makes stale
-    /// conditional writes fail. `Keep` is for applications that store versions in their data, such as
-    /// ClickHouse; restart all clients then. Defaults to `Raise`.
+    /// Versions of the nodes that were written after the restored moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub versions: Option<RestoredVersions>,
 }
 
-/// What a restore does with the versions of nodes that were written later.
+/// The versions of nodes that were written after the restored moment. Raise: stale conditional writes
+/// fail. Keep: for applications that store versions in their data, such as ClickHouse; restart all
+/// clients then. Defaults to Raise.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
 pub enum RestoredVersions {
     /// They exceed all later versions in the archive.

@@ -2319,7 +2319,10 @@ spec:
                     - name
                     type: object
                   versions:
-                    description: What a restore does with the versions of nodes that were written later.
+                    description: |-
+                      The versions of nodes that were written after the restored moment. Raise: stale conditional writes
+                      fail. Keep: for applications that store versions in their data, such as ClickHouse; restart all
+                      clients then. Defaults to Raise.
                     enum:
                     - Raise
                     - Keep
