@@ -161,12 +161,8 @@ impl PrintError {
 }
 
 fn storage_exit(error: &StorageError) -> Exit {
-    let StorageError::Io { source, .. } = error else {
-        return Exit::Failed;
-    };
-    match source.kind() {
-        io::ErrorKind::NotFound => Exit::NotFound,
-        io::ErrorKind::PermissionDenied => Exit::Denied,
+    match error {
+        StorageError::Io { source, .. } => source.into(),
         _ => Exit::Failed,
     }
 }

@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use zk_config::ClientConfig;
 use zk_storage::{StorageError, VERSION_DIR, list_snapshots, verify_snapshot};
-use zk_tools::doctor::{DataDirectory, DirectoryFacts, Disk, exit_of};
+use zk_tools::doctor::{DataDirectory, DirectoryFacts, Disk};
 use zk_tools::process::{Exit, Failure};
 
 #[derive(Args)]
@@ -34,7 +34,7 @@ impl DataDirectory for DirectoryOptions {
         let data = self.data_dir.as_ref()?;
         Some(gather(data, self.data_log_dir.as_ref().unwrap_or(data)).map_err(|error| {
             let exit = match &error {
-                DirectoryError::Read(_, error) => exit_of(error),
+                DirectoryError::Read(_, error) => error.into(),
                 DirectoryError::NoData(_) => Exit::NotFound,
                 _ => Exit::Failed,
             };

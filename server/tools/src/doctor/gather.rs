@@ -88,15 +88,6 @@ fn skip_reason(error: TargetError) -> SkipReason {
     })
 }
 
-/// The exit code for a file that can't be read.
-pub fn exit_of(error: &io::Error) -> Exit {
-    match error.kind() {
-        io::ErrorKind::NotFound => Exit::NotFound,
-        io::ErrorKind::PermissionDenied => Exit::Denied,
-        _ => Exit::Failed,
-    }
-}
-
 /// The ZooKeeperClusters in a file with several documents or a `List`.
 pub(super) fn manifest(file: &Path) -> Result<Vec<Value>, Failure> {
     let text = if file == Path::new("-") {
@@ -105,8 +96,8 @@ pub(super) fn manifest(file: &Path) -> Result<Vec<Value>, Failure> {
         fs::read_to_string(file)
     };
     let file = file.display();
-    let text =
-        text.map_err(|error| Failure::new(exit_of(&error), format!("can't read {file}: {error}")))?;
+    let text = text
+        .map_err(|error| Failure::new(Exit::from(&error), format!("can't read {file}: {error}")))?;
     let mut objects = Vec::new();
     for document in serde_norway::Deserializer::from_str(&text) {
         let object = Value::deserialize(document).map_err(|error| {

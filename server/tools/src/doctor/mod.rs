@@ -18,7 +18,6 @@ mod report;
 pub(crate) use conditions::{Condition, staleness};
 pub(crate) use ensemble::{CERTIFICATE_DAYS_MIN, LAG_MS_MAX};
 pub use facts::{DirectoryFacts, Disk};
-pub use gather::exit_of;
 pub(crate) use gather::operator_lease;
 pub(crate) use report::Severity;
 
