@@ -35,6 +35,7 @@ pub mod archive;
 pub mod commands;
 pub mod disk;
 pub mod history;
+pub mod kerberos;
 pub mod leave;
 pub mod member;
 pub mod memory;

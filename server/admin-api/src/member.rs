@@ -9,6 +9,7 @@
 use crate::OrUnknown;
 use crate::archive::ArchiveReport;
 use crate::disk::DiskReport;
+use crate::kerberos::KerberosReport;
 use crate::memory::MemoryReport;
 use crate::settings::SettingsReport;
 use serde::{Deserialize, Serialize};
@@ -73,6 +74,9 @@ pub struct MemberReport {
     pub settings: SettingsReport,
     /// The version of the `sasl.usersFile` in effect, if its first line is `# version N`.
     pub users_version: Option<u64>,
+    /// Its keytab. `None`: it does not accept Kerberos.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kerberos: Option<KerberosReport>,
     /// The passwords that new sessions get.
     #[serde(default)]
     pub session_passwords: OrUnknown<SessionPasswordMode>,

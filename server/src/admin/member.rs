@@ -54,6 +54,7 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
         disk: disk_report(&status),
         memory: memory_report(&status),
         settings: status.settings.clone(),
+        kerberos: None,
         users_version: frontend.logins.credentials().users_version,
         session_passwords: session_passwords.into(),
         archive,

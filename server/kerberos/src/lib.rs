@@ -1,0 +1,1 @@
+//! Kerberos for clients.
