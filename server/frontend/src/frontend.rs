@@ -7,6 +7,7 @@ use crate::connection::{CloseReason, Phase};
 use crate::connections::Connections;
 use crate::consensus::{Consensus, WriteRequest};
 use crate::journal::Journal;
+use crate::keeper::KeeperWrites;
 use crate::load::LoadMeter;
 use crate::log_limit::LogLimits;
 use crate::login::Logins;
@@ -57,6 +58,8 @@ pub struct Frontend {
     pub admission: Admission,
     /// The passwords, and the limit on guessing them.
     pub logins: Logins,
+    /// Whether ClickHouse Keeper's writes are announced.
+    pub keeper_writes: KeeperWrites,
     /// The ids of new sessions.
     pub session_ids: SessionIds,
     /// Counters over all connections. They change with every request.
@@ -93,6 +96,7 @@ impl Frontend {
             logins: Logins::new(&config.auth),
             stats: CachePadded::default(),
             load: Arc::default(),
+            keeper_writes: KeeperWrites::default(),
             audit: Auditor::new(backends.audit_log),
             journal: backends.journal,
             consensus: backends.consensus,

@@ -34,6 +34,7 @@
 //! | `login`, `journal` | authentication; the record of which client each session is |
 //! | `credentials`, `login_limit` | the passwords in effect; the limit on failed logins |
 //! | `measurements`, `log_limit` | the metrics of requests; limits on log lines |
+//! | `keeper` | whether ClickHouse Keeper's writes are announced |
 //! | `replica` | [`Replica`]: the tree and the watches |
 //! | `connections`, `connection` | [`Connections`], by id and session; one [`Connection`] and its state |
 //! | `stats`, [`load`], [`audit`] | what the member reports: counters, the heaviest clients, the audit log |
@@ -104,6 +105,7 @@ mod frontend;
 mod handshake;
 mod hold;
 mod journal;
+mod keeper;
 mod lease;
 pub mod listen;
 pub mod load;
@@ -134,6 +136,7 @@ pub use credentials::Credentials;
 pub use frontend::{Backends, Frontend};
 pub use hold::Unanswered;
 pub use journal::{Journal, JournalWriter};
+pub use keeper::KeeperWrites;
 pub use log_limit::RefusalLogLimit;
 pub use login::{Logins, identities};
 pub use login_limit::LoginLimit;

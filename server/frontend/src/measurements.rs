@@ -4,7 +4,7 @@ use crate::connection::RequestQueue;
 use std::time::Instant;
 use zk_metrics::{METRICS, Sample, age_ms, ms, namespace};
 use zk_protocol::client::OpCode;
-use zk_protocol::client::watches::WatchedRead;
+use zk_protocol::client::watches::read_path;
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Txn, TxnEntry};
 
@@ -25,11 +25,8 @@ pub(crate) fn record_read(
     METRICS.readlatency.add_sample(sample, ms(now - arrived));
     // A refused read has no result. It must not add a label for a node that does not exist.
     if let result_bytes @ 1.. = reply_bytes.saturating_sub(REPLY_HEADER_BYTES)
-        && matches!(
-            op,
-            OpCode::EXISTS | OpCode::GET_DATA | OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2
-        )
-        && let Ok(WatchedRead { path, .. }) = WatchedRead::read(&mut Reader::new(body))
+        && op.is_node_read()
+        && let Ok(path) = read_path(&mut Reader::new(body))
         && let Some(label) = namespace(&path)
     {
         let bytes = (path.len() + result_bytes) as f64;

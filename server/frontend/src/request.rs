@@ -28,6 +28,8 @@ pub(crate) fn class_of_op(op: OpCode) -> Class {
         | OpCode::GET_DATA
         | OpCode::GET_CHILDREN
         | OpCode::GET_CHILDREN2
+        | OpCode::FILTERED_LIST
+        | OpCode::LIST_WITH_STATS_AND_DATA
         | OpCode::GET_ACL
         | OpCode::GET_ALL_CHILDREN_NUMBER
         | OpCode::GET_EPHEMERALS
@@ -42,6 +44,8 @@ pub(crate) fn class_of_op(op: OpCode) -> Class {
         | OpCode::CREATE2
         | OpCode::CREATE_CONTAINER
         | OpCode::CREATE_TTL
+        | OpCode::CREATE_IF_NOT_EXISTS
+        | OpCode::CHECK_STAT
         | OpCode::DELETE
         | OpCode::SET_DATA
         | OpCode::SET_ACL
@@ -81,7 +85,12 @@ pub(crate) fn short_name(op: OpCode) -> &'static str {
         OpCode::CREATE_SESSION => "SESS",
         OpCode::MULTI => "MULT",
         OpCode::MULTI_READ => "MLTR",
-        OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_TTL | OpCode::CREATE_CONTAINER => "CREA",
+        OpCode::CREATE
+        | OpCode::CREATE2
+        | OpCode::CREATE_TTL
+        | OpCode::CREATE_CONTAINER
+        | OpCode::CREATE_IF_NOT_EXISTS => "CREA",
+        OpCode::CHECK_STAT => "CHEC",
         OpCode::DELETE => "DELE",
         OpCode::SET_DATA => "SETD",
         OpCode::RECONFIG => "RECO",
@@ -94,7 +103,10 @@ pub(crate) fn short_name(op: OpCode) -> &'static str {
         OpCode::SET_WATCHES2 => "STW2",
         OpCode::ADD_WATCH => "ADDW",
         OpCode::GET_ACL => "GETA",
-        OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => "GETC",
+        OpCode::GET_CHILDREN
+        | OpCode::GET_CHILDREN2
+        | OpCode::FILTERED_LIST
+        | OpCode::LIST_WITH_STATS_AND_DATA => "GETC",
         OpCode::GET_ALL_CHILDREN_NUMBER => "GETACN",
         OpCode::CHECK_WATCHES => "CHKW",
         OpCode::REMOVE_WATCHES => "REMW",

@@ -116,6 +116,15 @@ impl<'a> Principal<'a> {
     pub fn of_user(user: &'a str) -> Self {
         Tenant::of_user(user).map_or(Principal::User(user), Principal::Tenant)
     }
+
+    /// Whether `path` is at or above the client's own nodes, so that the client knows it to exist.
+    #[must_use]
+    pub fn has_ancestor(self, path: &str) -> bool {
+        match self {
+            Principal::Tenant(tenant) => crate::paths::is_same_or_below(&tenant.path(), path),
+            _ => path == "/",
+        }
+    }
 }
 
 /// The limits and grants of a tenant, stored as JSON. An absent field is no limit. A tenant without

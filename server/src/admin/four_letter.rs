@@ -14,14 +14,15 @@ use tokio::sync::OwnedSemaphorePermit;
 use zk_frontend::ports::{WordAnswer, WordHandler};
 use zk_frontend::{ConnectionSummary, Frontend, Serving};
 use zk_metrics::PROPOSAL_SIZES;
+use zk_protocol::client::keeper::FEATURES;
 
 /// A list of paths.
 type Listing = Result<String, PageTooLong>;
 
-/// Source: `FourLetterCommands.java`.
-const WORDS: [&str; 18] = [
+/// Source: `FourLetterCommands.java`. `ftfl` is ClickHouse Keeper's.
+const WORDS: [&str; 19] = [
     "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "ruok", "stmk", "srst", "srvr", "stat",
-    "wchc", "wchp", "wchs", "mntr", "isro", "hash",
+    "wchc", "wchp", "wchs", "mntr", "isro", "hash", "ftfl",
 ];
 
 /// The four-letter word that a connection's input starts with. It can't be the length of a packet,
@@ -139,6 +140,12 @@ pub fn execute(context: &AdminContext, word: &str, argument: &[u8]) -> String {
         "wchs" => {
             let (connections, paths, total) = context.frontend.replica.watches().data_summary();
             format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
+        }
+        "ftfl" => {
+            let with_writes = context.frontend.keeper_writes.are_announced();
+            FEATURES
+                .map(|it| format!("{}\t{}\n", it.name, u8::from(it.is_announced(with_writes))))
+                .concat()
         }
         "hash" => {
             let digests: Vec<_> = context.frontend.replica.read().digest_log().collect();

@@ -12,6 +12,7 @@ use zk_frontend::Serving;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 use zk_storage::LogRange;
+use zk_tree::sessions::SessionPasswords;
 use zk_zab::wire::{BatchEncoder, FromLeader, FromLearner};
 use zk_zab::{Config, LeaderMessage, LearnerConn, Output, ZabState};
 
@@ -224,6 +225,7 @@ impl Engine {
         self.resume_session_closes()?;
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
+        self.update_keeper_writes();
         self.fence_held_writes()?;
         self.update_write_refusal();
         self.held_messages.reset_timeout();
@@ -311,6 +313,20 @@ impl Engine {
     pub(super) fn update_compatibility(&mut self) {
         let compatibility = self.programs.of_ensemble(&self.mode, self.sessions.presumed_program());
         self.writes.preparer.set_compatibility(compatibility);
+        self.update_keeper_writes();
+    }
+
+    /// Keeper's writes never reach Apache's leader: its role begins without open connections, and this
+    /// runs before the frontend accepts new ones.
+    fn update_keeper_writes(&self) {
+        if !self.serving {
+            return;
+        }
+        let passwords = SessionPasswords::of(&self.frontend.replica.read()).mode();
+        let are_ours = |zab| self.route.is_some() && self.programs.are_voters_ours(zab, passwords);
+        self.frontend
+            .keeper_writes
+            .set_announced(self.mode.zab().is_none_or(are_ours), &self.frontend.connections);
     }
 
     pub(super) fn update_write_refusal(&mut self) {

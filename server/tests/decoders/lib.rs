@@ -18,8 +18,9 @@ use zk_protocol::client::auth::AuthPacket;
 use zk_protocol::client::change::{PathVersion, ReconfigRequest, SetAclRequest, SetDataRequest};
 use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::client::create::{CreateMode, CreateRequest, CreateTtlRequest};
+use zk_protocol::client::multi::MultiRead;
 use zk_protocol::client::multi::{MultiRequest, WriteOp};
-use zk_protocol::client::watches::{SetWatches, WatchedRead};
+use zk_protocol::client::watches::SetWatches;
 use zk_protocol::client::{Acl, Id, OpCode, Stat};
 use zk_protocol::ids::{ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::{Reader, Record};
@@ -57,7 +58,7 @@ pub fn requests(input: &[u8]) {
         9 => round_trip::<Acl>(bytes),
         10 => round_trip::<Id>(bytes),
         11 => round_trip::<Stat>(bytes),
-        12 => drop(WatchedRead::read(&mut Reader::new(bytes))),
+        12 => drop(MultiRead::read(&mut Reader::new(bytes))),
         _ => {
             for persistent_too in [false, true] {
                 drop(SetWatches::read(&mut Reader::new(bytes), persistent_too));

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use zk_protocol::client::watches::WatchedRead;
+use zk_protocol::client::read::{NodeRead, Query};
 use zk_protocol::client::{Id, OpCode};
 use zk_protocol::jute::Reader;
 use zk_protocol::tenant::Access;
@@ -295,22 +295,30 @@ pub(crate) fn is_isolated(db: &Database, auth: &[Id], path: &str) -> bool {
 /// Whether the reply to a read may be long. A wait must not reveal another tenant's node.
 pub(crate) fn has_long_reply(db: &Database, auth: &[Id], op: OpCode, body: &[u8]) -> bool {
     match op {
-        OpCode::GET_DATA | OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => {
-            let request = WatchedRead::read(&mut Reader::new(body)).ok();
-            let request = request.filter(|it| !is_isolated(db, auth, &it.path));
-            let node = request.and_then(|it| db.tree.get(&it.path));
-            node.is_some_and(|node| subtract_result(SMALL_BYTES, op, &node).is_none())
-        }
+        op if op.is_node_read() => NodeRead::read(op, &mut Reader::new(body)).is_ok_and(|read| {
+            let node = db.tree.get(&read.path).filter(|_| !is_isolated(db, auth, &read.path));
+            node.is_some_and(|node| subtract_result(SMALL_BYTES, read.query, &node).is_none())
+        }),
         OpCode::MULTI_READ | OpCode::GET_EPHEMERALS | OpCode::GET_ACL => true,
         _ => false,
     }
 }
 
-/// What is left of `bytes` after the node's data, or the names of its children. `None` if they are longer.
-pub(crate) fn subtract_result(bytes: usize, op: OpCode, node: &NodeRef<'_>) -> Option<usize> {
-    if op == OpCode::GET_DATA {
-        return bytes.checked_sub(node.data().map_or(0, <[u8]>::len));
+/// What is left of `bytes` after the node's data or list. `None` if that is longer. Children that a
+/// filter omits count too, so that `bytes` also limits the work.
+pub(crate) fn subtract_result(bytes: usize, query: Query, node: &NodeRef<'_>) -> Option<usize> {
+    const STAT_BYTES: usize = 68;
+    let data_bytes = |node: &NodeRef<'_>| node.data().map_or(0, <[u8]>::len);
+    match query.op {
+        OpCode::EXISTS => Some(bytes),
+        OpCode::GET_DATA => bytes.checked_sub(data_bytes(node)),
+        _ => {
+            let bytes = bytes.checked_sub(node.num_children() * size_of::<i32>())?;
+            node.filtered_children(query.filter).try_fold(bytes, |left, child| {
+                let stat = if query.with_stats { STAT_BYTES } else { 0 };
+                let data = if query.with_data { size_of::<i32>() + data_bytes(&child) } else { 0 };
+                left.checked_sub(child.name().len() + stat + data)
+            })
+        }
     }
-    let bytes = bytes.checked_sub(node.num_children() * size_of::<i32>())?;
-    node.children().try_fold(bytes, |left, child| left.checked_sub(child.name().len()))
 }

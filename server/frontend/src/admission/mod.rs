@@ -104,7 +104,7 @@ pub(crate) const CONNECT_BYTES_MAX: usize = 1 << 10;
 /// With this much unsent output, no more requests of the connection are served. A reply may exceed
 /// it, since its size is known only once it is written.
 pub(crate) const OUTPUT_HIGH_WATER: usize = 256 << 10;
-/// The longest reply to a multiRead or getEphemerals.
+/// The longest reply to a multiRead, a getEphemerals, or a list that reads the children.
 pub(crate) const RESULTS_BYTES_MAX: usize = 64 << 20;
 
 /// Decides which connections and requests are served, and when.

@@ -8,6 +8,7 @@ use zk_protocol::ids::SessionId;
 use zk_protocol::txn::{Request, Txn};
 
 /// The audit log. Events are created only while it is on.
+#[derive(Clone)]
 pub struct Auditor(AuditLog);
 
 impl Auditor {

@@ -146,7 +146,7 @@ pub(super) fn write_events(
     };
     match (txn, error) {
         (None, _) if request.op == OpCode::MULTI => parts_of_multi(&request.body)
-            .filter(|(op, _)| *op != OpCode::CHECK)
+            .filter(|(op, _)| !matches!(*op, OpCode::CHECK | OpCode::CHECK_STAT))
             .map(|(op, path)| Event {
                 operation: operation_name(op),
                 znode: path,
@@ -234,6 +234,8 @@ pub fn path_in_request(op: OpCode, body: &[u8]) -> Option<String> {
         | OpCode::CREATE2
         | OpCode::CREATE_CONTAINER
         | OpCode::CREATE_TTL
+        | OpCode::CREATE_IF_NOT_EXISTS
+        | OpCode::CHECK_STAT
         | OpCode::DELETE
         | OpCode::SET_DATA
         | OpCode::SET_ACL
@@ -242,6 +244,8 @@ pub fn path_in_request(op: OpCode, body: &[u8]) -> Option<String> {
         | OpCode::GET_ACL
         | OpCode::GET_CHILDREN
         | OpCode::GET_CHILDREN2
+        | OpCode::FILTERED_LIST
+        | OpCode::LIST_WITH_STATS_AND_DATA
         | OpCode::GET_ALL_CHILDREN_NUMBER => {
             let path = read_path(&mut Reader::new(body)).ok()?;
             Some(cut(&path))

@@ -16,7 +16,7 @@ pub(crate) use output::{IDLE_CAPACITY, TryWrite};
 pub(crate) use queue::{Queued, RequestQueue};
 pub(crate) use share::{Budget, Namespace, Share, TenantRates, Total};
 pub use state::{CloseReason, Wait};
-pub(crate) use state::{ConnState, Lease, Phase, Standing, WatchRestore};
+pub(crate) use state::{ConnState, KeeperClient, Lease, Phase, Standing, WatchRestore};
 pub use summary::{ConnectionStats, ConnectionSummary};
 
 use crate::audit::{Author, Event};

@@ -142,7 +142,11 @@ impl RequestQueue {
             // A closeSession is never refused, and a sync has no transaction.
             OpCode::ERROR if matches!(*op, OpCode::CLOSE_SESSION | OpCode::SYNC) => false,
             OpCode::ERROR => header.cxid == *xid,
-            made => header.cxid == *xid && made == *op,
+            made => {
+                let stands_for_op = made == *op
+                    || (op.is_keeper_write() && matches!(made, OpCode::CREATE | OpCode::MULTI));
+                header.cxid == *xid && stands_for_op
+            }
         }
     }
 

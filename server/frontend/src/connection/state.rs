@@ -122,6 +122,16 @@ pub(crate) struct ConnState {
     pub sampler: Sampler,
     pub stats: ConnectionStats,
     pub is_on_secure_port: bool,
+    pub keeper: KeeperClient,
+}
+
+/// What a client has read of Keeper's system nodes.
+#[derive(Debug, Default)]
+pub(crate) struct KeeperClient {
+    /// It has asked for the flags, so it expects Keeper's replies to a multiRead.
+    pub has_read_flags: bool,
+    /// They announced writes then.
+    pub knows_writes: bool,
 }
 
 /// The result of the connect request.
@@ -209,6 +219,7 @@ impl ConnState {
             sampler: Sampler::new(id.0),
             stats: ConnectionStats::default(),
             is_on_secure_port: false,
+            keeper: KeeperClient::default(),
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod queries;
 mod read;
+mod results;
 mod turn;
 
 pub(crate) use read::{answer_queued_pings, answer_reads_before_write};
@@ -27,7 +28,7 @@ use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
 use turn::Turn;
 use zk_protocol::client::reply::PING_XID;
-use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::client::{ErrorCode, OpCode, keeper};
 use zk_protocol::ids::Zxid;
 use zk_protocol::txn::Request;
 use zk_tree::Database;
@@ -292,6 +293,12 @@ impl<'a> Dispatcher<'a> {
             self.turn.refuse_throttled(request.xid, request.op, ErrorCode::OVER_LIMIT);
         } else if self.is_read_only {
             self.refuse_read_only(request);
+        } else if !frontend.keeper_writes.are_announced()
+            && keeper::has_write(request.op, request.body)
+        {
+            let reason = "ClickHouse Keeper's writes need every voter to run this server";
+            frontend.report_limit(state.session.id, reason);
+            self.turn.refuse(request.xid, request.op, ErrorCode::UNIMPLEMENTED);
         } else if self.turn.reserve_large(request.body.len()) {
             self.enqueue_write(request, permit);
         }

@@ -1,23 +1,26 @@
 //! Writes the bodies of replies from this member's tree. Source: `FinalRequestProcessor.java`.
 
+use super::results::{Found, Lookup, VirtualNode};
 use crate::admission::watches::WatchLimits;
-use crate::admission::{MemoryLimit, RESULTS_BYTES_MAX, ReadBudget, is_isolated, subtract_result};
-use crate::connection::{Budget, ConnState, Share, Wait, user_name};
+use crate::admission::{RESULTS_BYTES_MAX, ReadBudget, is_isolated, subtract_result};
+use crate::connection::{Budget, ConnState, KeeperClient, Share, Wait, user_name};
+use crate::frontend::Frontend;
+use crate::log_limit::LogLimit;
 use crate::replica::{LazyWatches, WATCHES_AT_ONCE};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use zk_metrics::METRICS;
 use zk_protocol::client::describe::cut;
 use zk_protocol::client::multi::{MultiHeader, MultiRead};
-use zk_protocol::client::record;
-use zk_protocol::client::watches::{SetWatches, WatchedRead, read_path, read_watched_path};
-use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Perms, Stat};
+use zk_protocol::client::read::{NodeRead, Query};
+use zk_protocol::client::watches::{SetWatches, read_path, read_watched_path};
+use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Perms, keeper, record};
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::jute::{JuteError, Reader, Record, Writer};
-use zk_protocol::paths::is_same_or_below;
+use zk_protocol::paths::{canonical, is_same_or_below};
 use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, Usage};
 use zk_tree::{
-    Database, FrozenDatabase, NodeRef, PreviousWatches, WatchEvent, WatchMode, WatcherType,
-    Watches, WatchesFull, session_cost,
+    Database, FrozenDatabase, NodeRef, PreviousWatches, Tenants, WatchEvent, WatchMode,
+    WatcherType, Watches, WatchesFull, session_cost,
 };
 
 /// Why a read is refused or postponed.
@@ -57,33 +60,116 @@ impl From<WatchesFull> for ReadError {
     }
 }
 
-/// Building such a reply takes so long that its lines need no limit.
 #[cold]
 fn refuse_long_reply() -> ReadError {
+    static LOG: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
     METRICS.requests_over_limit.add(1);
-    tracing::warn!(
-        bytes_max = RESULTS_BYTES_MAX,
-        "refusing a multiRead or getEphemerals: its reply is too long"
-    );
+    if LOG.allows_now() {
+        tracing::warn!(
+            bytes_max = RESULTS_BYTES_MAX,
+            "refusing a multiRead, getEphemerals or filtered list: its reply is too long"
+        );
+    }
     ReadError::Bare(ErrorCode::MARSHALLING_ERROR)
 }
 
 const REPLY_EXCEEDS_SHARE: ReadError =
     ReadError::OverLimit("its reply exceeds its login's share of connectionMemoryMaxBytes");
 
-/// Subtracts a node's result from the bytes that a reply may still have, if they are limited.
-#[inline]
-fn spend_bytes(
-    left: Option<usize>,
-    op: OpCode,
-    node: &NodeRef<'_>,
-) -> Result<Option<usize>, ReadError> {
-    left.map(|left| subtract_result(left, op, node).ok_or(REPLY_EXCEEDS_SHARE)).transpose()
+/// The layout of a reply to reads of nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Layout {
+    Single,
+    Multi,
+    KeeperMulti,
+    /// Java fails at a null path, and if a multiRead has only writes. The reply then has an error
+    /// and the results so far.
+    MalformedMulti,
 }
 
-/// Writes a reply's body from a frozen view, without a lock.
-pub(super) type WriteBody =
-    Box<dyn FnOnce(&FrozenDatabase, &mut Writer) -> Result<(), ReadError> + Send>;
+impl Layout {
+    fn write(self, lookups: &[Lookup<'_, NodeRef<'_>>], out: &mut Writer) -> Result<(), ReadError> {
+        if let (Layout::Single, [only]) = (self, lookups) {
+            return Ok(only.write(out)?);
+        }
+        lookups.iter().for_each(|lookup| lookup.write_part(self == Layout::KeeperMulti, out));
+        MultiHeader::END.write(out);
+        match self {
+            Layout::MalformedMulti => Err(ReadError::WithBody(ErrorCode::MARSHALLING_ERROR)),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The checks that visit a node's children. A long read makes them without a lock.
+struct ResultChecks<'a> {
+    auth: &'a [Id],
+    tenants: Option<&'a Arc<Tenants>>,
+    skip_acl: bool,
+    share_bytes_max: Option<usize>,
+}
+
+impl ResultChecks<'_> {
+    /// Refuses the lists that would show a child that the client may not read, and returns the first
+    /// such child's path.
+    ///
+    /// # Errors
+    /// If the reply is too long: a request of a megabyte can name a large node tens of thousands of
+    /// times. Java runs out of memory then.
+    fn apply(
+        &self,
+        layout: Layout,
+        lookups: &mut [Lookup<'_, NodeRef<'_>>],
+    ) -> Result<Option<String>, ReadError> {
+        // A getChildren must work for any node, or nobody could delete the children.
+        let is_get_children =
+            layout == Layout::Single && !lookups.iter().any(|it| it.read.query.reads_children());
+        let (mut left, too_long): (_, fn() -> ReadError) = match self.share_bytes_max {
+            Some(max) if is_get_children || max <= RESULTS_BYTES_MAX => {
+                (max, || REPLY_EXCEEDS_SHARE)
+            }
+            None if is_get_children => return Ok(None),
+            _ => (RESULTS_BYTES_MAX, refuse_long_reply),
+        };
+        let mut refused = None;
+        for lookup in lookups {
+            let Some(node) = lookup.real_node() else { continue };
+            let rest = match self.find_unreadable_child(&lookup.read, &node) {
+                None => subtract_result(left, lookup.read.query, &node),
+                Some(child) => {
+                    refused.get_or_insert(child);
+                    lookup.found = Err(ErrorCode::NO_AUTH);
+                    // The search counts, so that its repetitions are limited too.
+                    left.checked_sub(node.num_children() * size_of::<i32>())
+                }
+            };
+            left = rest.ok_or_else(too_long)?;
+        }
+        Ok(refused)
+    }
+
+    fn find_unreadable_child(&self, read: &NodeRead<'_>, node: &NodeRef<'_>) -> Option<String> {
+        if !read.query.reads_children() {
+            return None;
+        }
+        let mut path = format!("{}/", canonical(&read.path));
+        let prefix_bytes = path.len();
+        node.children().find_map(|child| {
+            path.truncate(prefix_bytes);
+            // No rule for tenants depends on the end of a longer name.
+            path.push_str(&child.name()[..child.name().floor_char_boundary(NAME_BYTES_MAX)]);
+            let is_readable = (self.skip_acl || child.access_list().allows(Perms::READ, self.auth))
+                && self.tenants.is_none_or(|it| it.allows(self.auth, &path, Access::Read));
+            (!is_readable).then(|| cut(&path))
+        })
+    }
+}
+
+/// Writes a reply's body from a frozen view, without a lock. The last argument gets the first path
+/// that the client may not read.
+pub(super) type WriteBody = Box<
+    dyn FnOnce(&FrozenDatabase, &mut Writer, &mut Option<String>) -> Result<(), ReadError> + Send,
+>;
 
 pub(super) enum Answer {
     /// The reply's body is written.
@@ -98,7 +184,9 @@ pub(super) enum Answer {
 impl Answer {
     /// An answer that a background thread reads from a frozen view of the tree.
     fn in_background(
-        write: impl FnOnce(&FrozenDatabase, &mut Writer) -> Result<(), ReadError> + Send + 'static,
+        write: impl FnOnce(&FrozenDatabase, &mut Writer, &mut Option<String>) -> Result<(), ReadError>
+        + Send
+        + 'static,
     ) -> Result<Self, ReadError> {
         Ok(Answer::Long(Box::new(write)))
     }
@@ -106,6 +194,8 @@ impl Answer {
 
 /// Reading this many bytes of data or of a path costs as much as reading a node.
 const BYTES_PER_NODE: usize = 256;
+/// How much of a child's name a permission check copies.
+const NAME_BYTES_MAX: usize = 256;
 
 /// What one client's reads need while the database is locked.
 pub(super) struct ReadContext<'a, 'w, 't> {
@@ -116,7 +206,8 @@ pub(super) struct ReadContext<'a, 'w, 't> {
     pub(super) session: SessionId,
     pub(super) auth: &'a [Id],
     pub(super) share: Option<&'a Arc<Share>>,
-    pub(super) memory: &'a MemoryLimit,
+    pub(super) frontend: &'a Frontend,
+    pub(super) keeper: &'a mut KeeperClient,
     pub(super) skip_acl: bool,
     pub(super) has_set_watch: bool,
     /// The first path that the client may not read, for the audit log.
@@ -137,19 +228,18 @@ impl<'a> ReadContext<'a, '_, '_> {
         let mut input = Reader::new(body);
         match op {
             OpCode::PING => {}
+            op if op.is_node_read() => {
+                let lookup = self.look_up(NodeRead::read(op, &mut input)?);
+                if lookup.read.query.is_list() {
+                    return self.answer_lookups(Layout::Single, &mut [lookup], out);
+                }
+                self.keeper.has_read_flags |= keeper::is_discovery(&lookup.read.path);
+                self.watch(&lookup)?;
+                lookup.write(out)?;
+            }
             // Writes get here if their bytes can't be decoded.
             op if !record::is_well_formed(op, body) => {
                 return Err(ReadError::Bare(ErrorCode::MARSHALLING_ERROR));
-            }
-            OpCode::EXISTS => self.exists(&WatchedRead::read(&mut input)?, out)?,
-            OpCode::GET_DATA => {
-                let request = WatchedRead::read(&mut input)?;
-                self.get_data(&request.path, request.watch, out)?;
-            }
-            OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => {
-                let request = WatchedRead::read(&mut input)?;
-                let with_stat = op == OpCode::GET_CHILDREN2;
-                return self.get_children(&request.path, request.watch, with_stat, out);
             }
             OpCode::GET_ACL => self.get_acl(&read_path(&mut input)?, out)?,
             OpCode::GET_ALL_CHILDREN_NUMBER => {
@@ -237,128 +327,140 @@ impl<'a> ReadContext<'a, '_, '_> {
     }
 
     fn reply_bytes_max(&self) -> Option<usize> {
-        self.share.map(|_| self.memory.share_reply_bytes_max())
+        self.share.map(|_| self.frontend.admission.memory.share_reply_bytes_max())
     }
 
     fn allows(&self, node: &NodeRef<'_>, wanted: Perms) -> bool {
         self.skip_acl || node.access_list().allows(wanted, self.auth)
     }
 
-    fn check(&mut self, path: &str, node: &NodeRef<'_>, wanted: Perms) -> Result<(), ErrorCode> {
-        if self.allows(node, wanted) {
-            return Ok(());
+    /// Keeps the path for the audit log, if the error is a missing permission.
+    fn record_error(&mut self, path: &str, err: ErrorCode) -> ErrorCode {
+        if err == ErrorCode::NO_AUTH {
+            self.refused.get_or_insert_with(|| cut(path));
         }
-        self.refused.get_or_insert_with(|| cut(path));
-        Err(ErrorCode::NO_AUTH)
+        err
     }
 
     #[inline]
     fn check_isolation(&mut self, path: &str) -> Result<(), ErrorCode> {
         if is_isolated(self.db, self.auth, path) {
-            self.refused.get_or_insert_with(|| cut(path));
-            return Err(ErrorCode::NO_AUTH);
+            return Err(self.record_error(path, ErrorCode::NO_AUTH));
         }
         Ok(())
     }
 
     /// Every read finds its node here, so that no error reveals another tenant's nodes.
-    #[inline]
-    fn find(&mut self, path: &str) -> Result<Option<NodeRef<'a>>, ErrorCode> {
-        self.check_isolation(path)?;
-        Ok(self.db.tree.get(path))
+    #[inline(always)]
+    fn find(&self, path: &str, wanted: Perms) -> Result<NodeRef<'a>, ErrorCode> {
+        if is_isolated(self.db, self.auth, path) {
+            return Err(ErrorCode::NO_AUTH);
+        }
+        let node = self.db.tree.get(path).ok_or(ErrorCode::NO_NODE)?;
+        if self.allows(&node, wanted) { Ok(node) } else { Err(ErrorCode::NO_AUTH) }
     }
 
-    /// Whether the client knows anyway that the node exists.
-    fn is_known_ancestor(&self, path: &str) -> bool {
-        match Principal::of(self.auth) {
-            Principal::Tenant(tenant) => is_same_or_below(&tenant.path(), path),
-            _ => path == "/",
-        }
-    }
-
-    fn readable(&mut self, path: &str) -> Result<NodeRef<'a>, ReadError> {
-        self.find_readable(path).map_err(ReadError::Bare)
-    }
-
-    fn find_readable(&mut self, path: &str) -> Result<NodeRef<'a>, ErrorCode> {
-        let node = self.find(path)?.ok_or(ErrorCode::NO_NODE)?;
-        self.check(path, &node, Perms::READ)?;
-        Ok(node)
-    }
-
-    fn exists(&mut self, request: &WatchedRead<'_>, out: &mut Writer) -> Result<(), ReadError> {
-        if request.path.contains('\0') {
-            return Err(ReadError::Bare(ErrorCode::BAD_ARGUMENTS));
-        }
-        // Health checks ask for `/`, and clients without a chroot for each parent of a new node. The
-        // real stat would count other tenants.
-        if is_isolated(self.db, self.auth, &request.path) && self.is_known_ancestor(&request.path) {
-            Stat::default().write(out);
-            return Ok(());
-        }
-        let node = self.find(&request.path)?;
-        if let Some(node) = &node {
-            self.check(&request.path, node, Perms::READ)?;
-        }
-        // The watch is set even if there is no node: some clients wait for its creation.
-        if request.watch {
-            self.add_watch(&request.path, WatcherType::Data)?;
-        }
-        let node = node.ok_or(ReadError::Bare(ErrorCode::NO_NODE))?;
-        node.stat().write(out);
-        Ok(())
-    }
-
-    fn get_data(&mut self, path: &str, watch: bool, out: &mut Writer) -> Result<(), ReadError> {
-        let node = match self.find_readable(path) {
-            Ok(node) => node,
-            Err(ErrorCode::NO_NODE) => return self.get_usage(path, out),
-            Err(err) => return Err(err.into()),
+    #[inline(always)]
+    fn look_up<'p>(&mut self, read: NodeRead<'p>) -> Lookup<'p, NodeRef<'a>> {
+        let found = match self.find(&read.path, Perms::READ) {
+            Ok(node) => Ok(Found::Real(node)),
+            Err(err) => match self.find_virtual(read.query.op, &read.path, err) {
+                Ok(node) => Ok(Found::Virtual(Box::new(node))),
+                Err(err) => Err(self.record_error(&read.path, err)),
+            },
         };
-        if watch {
-            self.add_watch(path, WatcherType::Data)?;
-        }
-        write_data(&node, out);
-        Ok(())
+        Lookup { read, found }
     }
 
-    /// Answers the getData of a missing node, which may be a [`Tenant::usage_path`].
-    fn get_usage(&self, path: &str, out: &mut Writer) -> Result<(), ReadError> {
-        let tenant = self.db.tree.tenants().and_then(|_| Tenant::of_usage_path(path));
-        let Usage { nodes, bytes } = self.db.tree.usage(&tenant.ok_or(ErrorCode::NO_NODE)?.path());
-        out.string(&format!(r#"{{"nodes":{nodes},"bytes":{bytes}}}"#));
-        Stat::default().write(out);
-        Ok(())
-    }
-
-    fn get_children(
+    /// Answers a read for which the tree has the error `err`.
+    #[inline(never)]
+    fn find_virtual(
         &mut self,
+        op: OpCode,
         path: &str,
-        watch: bool,
-        with_stat: bool,
+        err: ErrorCode,
+    ) -> Result<VirtualNode, ErrorCode> {
+        let (tree, is_isolated) = (&self.db.tree, is_isolated(self.db, self.auth, path));
+        match op {
+            OpCode::EXISTS if path.contains('\0') => Err(ErrorCode::BAD_ARGUMENTS),
+            // Health checks ask for `/`, and clients without a chroot for each parent of a new node. The
+            // real stat would count other tenants.
+            OpCode::EXISTS if is_isolated && Principal::of(self.auth).has_ancestor(path) => {
+                Ok(VirtualNode::default())
+            }
+            // An application that wants this name creates the node only if it is missing.
+            OpCode::EXISTS if path == keeper::ROOT && !is_isolated => Err(err),
+            // A real node replaces the system nodes, except for clients that must not know about it.
+            _ if is_same_or_below(path, keeper::ROOT)
+                && (is_isolated || tree.get(keeper::ROOT).is_none()) =>
+            {
+                let with_writes = self.frontend.keeper_writes.are_announced();
+                self.keeper.knows_writes |= with_writes;
+                let bytes_max = self.frontend.config.client.jute_buffer_bytes_max;
+                VirtualNode::of_keeper(path, with_writes, bytes_max).ok_or(ErrorCode::NO_NODE)
+            }
+            OpCode::GET_DATA if err == ErrorCode::NO_NODE && tree.tenants().is_some() => {
+                let Usage { nodes, bytes } =
+                    tree.usage(&Tenant::of_usage_path(path).ok_or(err)?.path());
+                Ok(VirtualNode::with_data(format!(r#"{{"nodes":{nodes},"bytes":{bytes}}}"#)))
+            }
+            _ => Err(err),
+        }
+    }
+
+    /// Sets the watch that a read asks for.
+    #[inline(always)]
+    fn watch(&mut self, lookup: &Lookup<'_, NodeRef<'_>>) -> Result<(), ReadError> {
+        let NodeRead { path, watch: true, query } = &lookup.read else {
+            return Ok(());
+        };
+        match lookup.found {
+            Ok(Found::Real(_)) if query.is_list() => self.add_watch(path, WatcherType::Children),
+            Ok(Found::Real(_)) => self.add_watch(path, WatcherType::Data),
+            // The client waits for the node's creation.
+            Err(ErrorCode::NO_NODE)
+                if query.op == OpCode::EXISTS && !is_isolated(self.db, self.auth, path) =>
+            {
+                self.add_watch(path, WatcherType::Data)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Answers a list or a multiRead, either of which may be a long read.
+    fn answer_lookups(
+        &mut self,
+        layout: Layout,
+        lookups: &mut [Lookup<'_, NodeRef<'a>>],
         out: &mut Writer,
     ) -> Result<Answer, ReadError> {
-        let node = self.readable(path)?;
-        let is_short = self.budget.try_spend(node.num_children(), self.share)?;
-        let bytes_max = self.reply_bytes_max();
-        if watch {
-            self.add_watch(path, WatcherType::Children)?;
+        let costs = lookups.iter().map(|it| cost_of_node(it.read.query, it.real_node()));
+        // The caller counts one node for every request.
+        let is_short = self.budget.try_spend(sum_costs(costs).saturating_sub(1), self.share)?;
+        let (auth, tenants) = (self.auth, self.db.tree.tenants());
+        let (skip_acl, share_bytes_max) = (self.skip_acl, self.reply_bytes_max());
+        let checks = ResultChecks { auth, tenants, skip_acl, share_bytes_max };
+        if is_short && let Some(child) = checks.apply(layout, lookups)? {
+            self.refused.get_or_insert(child);
         }
+        lookups.iter().try_for_each(|lookup| self.watch(lookup))?;
         if is_short {
-            spend_bytes(bytes_max, OpCode::GET_CHILDREN, &node)?;
-            write_children(&node, with_stat, out);
-            return Ok(Answer::Written);
+            return layout.write(lookups, out).map(|()| Answer::Written);
         }
-        let slot = node.slot();
-        Answer::in_background(move |view, out| {
-            spend_bytes(bytes_max, OpCode::GET_CHILDREN, &view.at(slot))?;
-            write_children(&view.at(slot), with_stat, out);
-            Ok(())
+        let slots: Vec<_> = lookups.iter().map(|it| it.map(|node| node.slot())).collect();
+        let (auth, tenants) = (auth.to_vec(), tenants.cloned());
+        Answer::in_background(move |view, out, refused| {
+            let mut lookups: Vec<_> =
+                slots.into_iter().map(|it| it.map(|slot| view.at(slot))).collect();
+            let checks =
+                ResultChecks { auth: &auth, tenants: tenants.as_ref(), skip_acl, share_bytes_max };
+            *refused = checks.apply(layout, &mut lookups)?;
+            layout.write(&lookups, out)
         })
     }
 
     fn count_descendants(&mut self, path: &str, out: &mut Writer) -> Result<Answer, ReadError> {
-        let node = self.readable(path)?;
+        let node = self.find(path, Perms::READ).map_err(|err| self.record_error(path, err))?;
         if is_same_or_below(SETTINGS_ROOT, path) {
             // The count includes other tenants.
             self.check_isolation(SETTINGS_ROOT)?;
@@ -372,7 +474,7 @@ impl<'a> ReadContext<'a, '_, '_> {
                 let few = node.subtree().take(ReadBudget::NODES + 1).count();
                 if !self.budget.try_spend(few, self.share)? {
                     let slot = node.slot();
-                    return Answer::in_background(move |view, out| {
+                    return Answer::in_background(move |view, out, _| {
                         write_count(view.at(slot).subtree().count() - 1, out);
                         Ok(())
                     });
@@ -385,8 +487,8 @@ impl<'a> ReadContext<'a, '_, '_> {
     }
 
     fn get_acl(&mut self, path: &str, out: &mut Writer) -> Result<(), ReadError> {
-        let node = self.find(path)?.ok_or(ErrorCode::NO_NODE)?;
-        self.check(path, &node, Perms(Perms::READ.0 | Perms::ADMIN.0))?;
+        let wanted = Perms(Perms::READ.0 | Perms::ADMIN.0);
+        let node = self.find(path, wanted).map_err(|err| self.record_error(path, err))?;
         // Only clients that may change the list see the hashes in it.
         let whole = self.allows(&node, Perms::ADMIN);
         out.count(node.acl().len());
@@ -450,65 +552,44 @@ impl<'a> ReadContext<'a, '_, '_> {
             write(&self.db.freeze(), out)?;
             return Ok(Answer::Written);
         }
-        Answer::in_background(write)
+        Answer::in_background(move |view, out, _| write(view, out))
     }
 
-    /// Java fails at a null path, and if a request has only writes. The reply then has an error and
-    /// the results so far, as here.
     fn multi_read(
         &mut self,
         input: &mut Reader<'_>,
         out: &mut Writer,
     ) -> Result<Answer, ReadError> {
-        let invalid = ErrorCode::MARSHALLING_ERROR;
         let MultiRead::Reads(reads) = MultiRead::read(input)? else {
-            MultiHeader::END.write(out);
-            return Err(ReadError::WithBody(invalid));
+            return self.answer_lookups(Layout::MalformedMulti, &mut [], out);
         };
-        let whole = reads.iter().all(|(_, path)| path.is_some());
-        let mut found = Vec::with_capacity(reads.len());
-        let mut cost = 0;
-        for (op, path) in reads {
-            let Some(path) = path else { break };
-            let node = self.find_readable(&path);
-            cost += cost_of_node(op, node.as_ref().ok());
-            found.push((op, node));
-        }
-        let bytes_max = self.reply_bytes_max();
-        let end = move || match whole {
-            true => Ok(()),
-            false => Err(ReadError::WithBody(invalid)),
+        let layout = if reads.contains(&None) {
+            Layout::MalformedMulti
+        } else if self.keeper.has_read_flags {
+            Layout::KeeperMulti
+        } else {
+            Layout::Multi
         };
-        if self.budget.try_spend(cost, self.share)? {
-            write_results(found.iter().copied(), bytes_max, out)?;
-            return end().map(|()| Answer::Written);
-        }
-        let found: Vec<_> =
-            found.into_iter().map(|(op, node)| (op, node.map(|node| node.slot()))).collect();
-        Answer::in_background(move |view, out| {
-            let nodes = found.iter().copied();
-            let nodes = nodes.map(|(op, node)| (op, node.map(|slot| view.at(slot))));
-            write_results(nodes, bytes_max, out)?;
-            end()
-        })
+        let mut lookups = Vec::with_capacity(reads.len());
+        lookups.extend(reads.into_iter().map_while(|read| Some(self.look_up(read?))));
+        self.answer_lookups(layout, &mut lookups, out)
     }
 }
 
 /// What a read would cost now, in nodes. Access lists are ignored, because they may still change. But
 /// a wait must not reveal another tenant's node.
 pub(super) fn estimate_cost(db: &Database, auth: &[Id], op: OpCode, body: &[u8]) -> usize {
-    let cost = |op, path: &str| {
-        cost_of_node(op, db.tree.get(path).filter(|_| !is_isolated(db, auth, path)).as_ref())
-    };
+    let find = |path: &str| db.tree.get(path).filter(|_| !is_isolated(db, auth, path));
+    let cost = |read: NodeRead<'_>| cost_of_node(read.query, find(&read.path));
     let mut input = Reader::new(body);
     match op {
-        OpCode::GET_DATA | OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 | OpCode::GET_ACL => {
-            read_path(&mut input).map_or(1, |path| cost(op, &path))
+        OpCode::EXISTS => 1,
+        op if op.is_node_read() => NodeRead::read(op, &mut input).map_or(1, cost),
+        OpCode::GET_ACL => {
+            1 + read_path(&mut input).ok().and_then(|it| find(&it)).map_or(0, |it| it.acl().len())
         }
         OpCode::MULTI_READ => match MultiRead::read(&mut input) {
-            Ok(MultiRead::Reads(reads)) => (reads.iter().take(ReadBudget::NODES))
-                .map(|(op, path)| path.as_ref().map_or(1, |path| cost(*op, path)))
-                .sum(),
+            Ok(MultiRead::Reads(reads)) => sum_costs(reads.into_iter().flatten().map(cost)),
             _ => 1,
         },
         // An estimate would take as long as these rare reads themselves.
@@ -517,12 +598,25 @@ pub(super) fn estimate_cost(db: &Database, auth: &[Id], op: OpCode, body: &[u8])
     }
 }
 
-fn cost_of_node(op: OpCode, node: Option<&NodeRef<'_>>) -> usize {
-    1 + node.map_or(0, |node| match op {
-        OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => node.num_children(),
-        OpCode::GET_ACL => node.acl().len(),
-        _ => node.data().map_or(0, <[u8]>::len) / BYTES_PER_NODE,
+fn cost_of_node(query: Query, node: Option<NodeRef<'_>>) -> usize {
+    let of_data = |node: NodeRef<'_>| node.data().map_or(0, <[u8]>::len) / BYTES_PER_NODE;
+    1 + node.map_or(0, |node| match query.op {
+        OpCode::EXISTS => 0,
+        OpCode::GET_DATA => of_data(node),
+        _ if query.with_data => sum_costs(node.children().map(|child| 1 + of_data(child))),
+        _ => node.num_children(),
     })
+}
+
+/// Stops well past the budget of a turn, so that the sum itself is cheap.
+fn sum_costs(mut costs: impl Iterator<Item = usize>) -> usize {
+    let mut sum = 0;
+    while sum < 2 * ReadBudget::NODES
+        && let Some(cost) = costs.next()
+    {
+        sum += cost;
+    }
+    sum
 }
 
 /// Restores the first watches of a request and removes them from it. Returns the events
@@ -578,48 +672,4 @@ fn allows_watches(share: &Share, watches: &Watches, conn: ConnId, bytes: usize) 
 
 fn write_count(count: usize, out: &mut Writer) {
     out.int(i32::try_from(count).unwrap_or(i32::MAX));
-}
-
-fn write_data(node: &NodeRef<'_>, out: &mut Writer) {
-    out.buffer_or_null(node.data());
-    node.stat().write(out);
-}
-
-fn write_children(node: &NodeRef<'_>, with_stat: bool, out: &mut Writer) {
-    out.count(node.num_children());
-    for child in node.children() {
-        out.string(child.name());
-    }
-    if with_stat {
-        node.stat().write(out);
-    }
-}
-
-/// Writes the results of a multiRead, up to a limit: a request of a megabyte can name a large node
-/// tens of thousands of times. Java runs out of memory then.
-fn write_results<'n>(
-    nodes: impl Iterator<Item = (OpCode, Result<NodeRef<'n>, ErrorCode>)> + Clone,
-    bytes_max: Option<usize>,
-    out: &mut Writer,
-) -> Result<(), ReadError> {
-    let mut found = nodes.clone().filter_map(|(op, node)| Some((op, node.ok()?)));
-    found.try_fold(bytes_max, |left, (op, node)| spend_bytes(left, op, &node))?;
-    for (op, node) in nodes {
-        let (op, err) = match &node {
-            Ok(_) => (op, ErrorCode::OK),
-            Err(err) => (OpCode::ERROR, *err),
-        };
-        let (done, err) = (false, err.0);
-        MultiHeader { op, done, err }.write(out);
-        match node {
-            Ok(node) if op == OpCode::GET_CHILDREN => write_children(&node, false, out),
-            Ok(node) => write_data(&node, out),
-            Err(err) => out.int(err.0),
-        }
-        if out.len() > RESULTS_BYTES_MAX {
-            return Err(refuse_long_reply());
-        }
-    }
-    MultiHeader::END.write(out);
-    Ok(())
 }

@@ -55,7 +55,8 @@ impl Turn<'_> {
             session: state.session.id,
             auth,
             share: state.account.share(),
-            memory: &frontend.admission.memory,
+            frontend,
+            keeper: &mut state.keeper,
             skip_acl: frontend.config.auth.skip_acl,
             has_set_watch: false,
             refused: None,
@@ -216,15 +217,20 @@ impl Turn<'_> {
         let (rates, load) =
             (Arc::clone(&self.frontend.admission.rates), Arc::clone(&self.frontend.load));
         let client = connection.load_key(self.state);
+        let (audit, event) = (self.frontend.audit.clone(), connection.audit_event(self.state));
         let is_counted = rates.may_apply(self.state.share());
         let deliver = self.state.output.reserve_reply();
         let work = move || {
             let (sample, zxid, mut out) =
                 (LoadSample::start(1), view.last_processed(), Writer::new());
             let frame = Frame::begin_reply(&mut out, xid, zxid, ErrorCode::OK);
-            match write(&view, &mut out) {
+            let mut refused = None;
+            match write(&view, &mut out, &mut refused) {
                 Ok(()) => frame.end(&mut out),
                 Err(error) => end_with_error(frame, &error, xid, zxid, &mut out),
+            }
+            if refused.is_some() {
+                audit.record(|| event.refused(op, refused, ErrorCode::NO_AUTH));
             }
             RESPONSE_SIZES.add(out.len().saturating_sub(FRAME_PREFIX), true);
             let request = ClientRequest { xid, op, body: &body };

@@ -61,6 +61,11 @@ impl<'a> Turn<'a> {
     /// Refuses, in its turn, a request that exceeds a rate or has waited too long at the throttle.
     pub(super) fn refuse_throttled(&mut self, xid: Xid, op: OpCode, err: ErrorCode) {
         METRICS.throttled_ops.add(1);
+        self.refuse(xid, op, err);
+    }
+
+    /// Refuses a request in its turn.
+    pub(super) fn refuse(&mut self, xid: Xid, op: OpCode, err: ErrorCode) {
         if self.state.queue.is_empty() {
             self.reply_without_tree(xid, op, err);
             return;

@@ -3,7 +3,7 @@
 use super::create::{CreateMode, CreateRequest};
 use super::multi::MultiHeader;
 use super::watches::read_path;
-use super::{AclBytes, OpCode};
+use super::{AclBytes, OpCode, Stat};
 use crate::jute::{JuteError, Reader, Record as _};
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -75,6 +75,8 @@ pub enum Operation<'a> {
     SetData(SetData<'a>),
     /// A check.
     Check(Cow<'a, str>, i32),
+    /// A check that also compares the stat.
+    CheckStat(Cow<'a, str>, i32, Box<Stat>),
 }
 
 impl<'a> Operation<'a> {
@@ -90,7 +92,8 @@ impl<'a> Operation<'a> {
         }
     }
 
-    pub(super) fn read(op: OpCode, input: &mut Reader<'a>) -> Result<Self, JuteError> {
+    /// Reads the record of an operation of type `op`.
+    pub fn read(op: OpCode, input: &mut Reader<'a>) -> Result<Self, JuteError> {
         // Every operation starts with its path. Outside a multi, Java refuses the null path of a
         // setData as an invalid path. In a multi, a null path makes the whole request malformed.
         if input.clone().buffer_or_null()?.is_none() {
@@ -108,6 +111,10 @@ impl<'a> Operation<'a> {
             OpCode::DELETE => Operation::Delete(read_path(input)?, input.int()?),
             OpCode::SET_DATA => Operation::SetData(SetData::read(input)?),
             OpCode::CHECK => Operation::Check(read_path(input)?, input.int()?),
+            OpCode::CREATE_IF_NOT_EXISTS => Operation::Create(op, Create::read(op, input)?),
+            OpCode::CHECK_STAT => {
+                Operation::CheckStat(read_path(input)?, input.int()?, Box::new(Stat::read(input)?))
+            }
             OpCode(other) => {
                 return Err(JuteError::BadValue {
                     what: "an operation of a multi",
@@ -123,7 +130,8 @@ impl<'a> Operation<'a> {
             Operation::Create(_, Create { path, .. })
             | Operation::SetData(SetData { path, .. })
             | Operation::Delete(path, _)
-            | Operation::Check(path, _) => path,
+            | Operation::Check(path, _)
+            | Operation::CheckStat(path, ..) => path,
         }
     }
 
@@ -134,6 +142,7 @@ impl<'a> Operation<'a> {
             Operation::Delete(..) => OpCode::DELETE,
             Operation::SetData(_) => OpCode::SET_DATA,
             Operation::Check(..) => OpCode::CHECK,
+            Operation::CheckStat(..) => OpCode::CHECK_STAT,
         }
     }
 }

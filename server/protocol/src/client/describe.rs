@@ -47,19 +47,25 @@ pub fn identity_texts(ids: &[Id]) -> Vec<String> {
 /// Source: `AuditConstants.java` for changes, and for others the name of the client's method.
 pub fn operation_name(op: OpCode) -> &'static str {
     match op {
-        OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER | OpCode::CREATE_TTL => {
-            "create"
-        }
+        OpCode::CREATE
+        | OpCode::CREATE2
+        | OpCode::CREATE_CONTAINER
+        | OpCode::CREATE_TTL
+        | OpCode::CREATE_IF_NOT_EXISTS => "create",
         OpCode::DELETE => "delete",
         OpCode::SET_DATA => "setData",
         OpCode::SET_ACL => "setAcl",
         OpCode::MULTI => "multiOperation",
+        OpCode::CHECK_STAT => "check",
         OpCode::RECONFIG => "reconfig",
         OpCode::CLOSE_SESSION => "closeSession",
         OpCode::EXISTS => "exists",
         OpCode::GET_DATA => "getData",
         OpCode::GET_ACL => "getAcl",
-        OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => "getChildren",
+        OpCode::GET_CHILDREN
+        | OpCode::GET_CHILDREN2
+        | OpCode::FILTERED_LIST
+        | OpCode::LIST_WITH_STATS_AND_DATA => "getChildren",
         OpCode::GET_ALL_CHILDREN_NUMBER => "getAllChildrenNumber",
         OpCode::MULTI_READ => "multiRead",
         OpCode::SYNC => "sync",

@@ -1,21 +1,22 @@
 //! Requests with several operations. Source: `MultiOperationRecord.java`, `zookeeper.jute`
 //! MultiHeader.
 
-use super::OpCode;
 use super::borrowed::Operation;
 use super::change::{PathVersion, SetDataRequest};
 use super::create::{CreateRequest, CreateTtlRequest};
+use super::read::NodeRead;
 use super::record;
 use super::watches::read_path;
-use crate::jute::{JuteError, Reader, Record, Writer, text};
+use super::{OpCode, Stat};
+use crate::jute::{JuteError, Reader, Record, Writer};
 use bytes::Bytes;
 use std::borrow::Cow;
 
 /// A multiRead request. Source: `MultiOperationRecord.java` deserialize.
 #[derive(Debug, PartialEq, Eq)]
 pub enum MultiRead<'a> {
-    /// getData and getChildren with their paths; `None` for null.
-    Reads(Vec<(OpCode, Option<Cow<'a, str>>)>),
+    /// `None` for a null path. Apache's server takes only getData and getChildren, without watches.
+    Reads(Vec<Option<NodeRead<'a>>>),
     /// A well-formed request with writes only.
     Writes,
 }
@@ -33,10 +34,8 @@ impl<'a> MultiRead<'a> {
             if header.done {
                 break;
             }
-            if matches!(header.op, OpCode::GET_DATA | OpCode::GET_CHILDREN) {
-                let path = input.buffer_or_null()?.map(text);
-                let _watch = input.boolean()?;
-                reads.push((header.op, path));
+            if header.op.is_node_read() {
+                reads.push(NodeRead::read_or_null(header.op, input)?);
             } else {
                 if read_path(&mut input.clone()).is_ok() {
                     Operation::read(header.op, input)?;
@@ -91,7 +90,7 @@ impl Record for MultiHeader {
 /// One write of a multi.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteOp {
-    /// create, create2 or createContainer.
+    /// create, create2, createContainer or createIfNotExists.
     Create(OpCode, CreateRequest),
     /// createTTL.
     CreateTtl(CreateTtlRequest),
@@ -101,6 +100,8 @@ pub enum WriteOp {
     SetData(SetDataRequest),
     /// check.
     Check(PathVersion),
+    /// checkStat.
+    CheckStat(PathVersion, Stat),
 }
 
 impl WriteOp {
@@ -113,6 +114,7 @@ impl WriteOp {
             WriteOp::Delete(_) => OpCode::DELETE,
             WriteOp::SetData(_) => OpCode::SET_DATA,
             WriteOp::Check(_) => OpCode::CHECK,
+            WriteOp::CheckStat(..) => OpCode::CHECK_STAT,
         }
     }
 }
@@ -140,6 +142,10 @@ impl Record for MultiRequest {
                 WriteOp::CreateTtl(create) => create.write(out),
                 WriteOp::Delete(it) | WriteOp::Check(it) => it.write(out),
                 WriteOp::SetData(set) => set.write(out),
+                WriteOp::CheckStat(check, stat) => {
+                    check.write(out);
+                    stat.write(out);
+                }
             }
         }
         MultiHeader::END.write(out);
@@ -164,6 +170,9 @@ impl From<Operation<'_>> for WriteOp {
                 version: set.version,
             }),
             Operation::Check(path, version) => WriteOp::Check(path_version(path, version)),
+            Operation::CheckStat(path, version, stat) => {
+                WriteOp::CheckStat(path_version(path, version), *stat)
+            }
         }
     }
 }
@@ -216,7 +225,7 @@ mod tests {
             MultiHeader::END.write(&mut out);
             out.as_slice().to_vec()
         };
-        let reads = MultiRead::Reads(vec![(OpCode::GET_DATA, None)]);
+        let reads = MultiRead::Reads(vec![None]);
         assert_eq!(MultiRead::read(&mut Reader::new(&whole(&[&read]))), Ok(reads));
         let writes = whole(&[&write]);
         assert_eq!(MultiRead::read(&mut Reader::new(&writes)), Ok(MultiRead::Writes));

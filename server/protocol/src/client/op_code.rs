@@ -40,4 +40,30 @@ impl OpCode {
     pub const CREATE_SESSION: OpCode = OpCode(-10);
     pub const CLOSE_SESSION: OpCode = OpCode(-11);
     pub const ERROR: OpCode = OpCode(-1);
+
+    // Only requests have these types. Source: ClickHouse's `ZooKeeperConstants.h`.
+    pub const FILTERED_LIST: OpCode = OpCode(500);
+    pub const CREATE_IF_NOT_EXISTS: OpCode = OpCode(502);
+    pub const CHECK_STAT: OpCode = OpCode(504);
+    pub const LIST_WITH_STATS_AND_DATA: OpCode = OpCode(506);
+
+    /// Whether it reads one node, may watch it, and may be a part of a multiRead.
+    #[must_use]
+    pub fn is_node_read(self) -> bool {
+        matches!(
+            self,
+            OpCode::EXISTS
+                | OpCode::GET_DATA
+                | OpCode::GET_CHILDREN
+                | OpCode::GET_CHILDREN2
+                | OpCode::FILTERED_LIST
+                | OpCode::LIST_WITH_STATS_AND_DATA
+        )
+    }
+
+    /// Whether it is a write of ClickHouse Keeper. Its transaction is a create, or a multi with a check.
+    #[must_use]
+    pub fn is_keeper_write(self) -> bool {
+        matches!(self, OpCode::CREATE_IF_NOT_EXISTS | OpCode::CHECK_STAT)
+    }
 }

@@ -3,9 +3,10 @@
 //! Java refuses a malformed one with MARSHALLINGERROR before it assigns a zxid.
 //! Source: `PrepRequestProcessor.java` pRequestHelper.
 
-use super::OpCode;
 use super::create::CreateMode;
 use super::multi::MultiHeader;
+use super::read::NodeRead;
+use super::{OpCode, Stat};
 use crate::jute::{JuteError, Reader, Record, text};
 use std::borrow::Cow;
 
@@ -26,9 +27,7 @@ pub fn paths_in_request(op: OpCode, body: &[u8]) -> impl Iterator<Item = Cow<'_,
             let header = MultiHeader::read(&mut input).ok().filter(|it| !it.done)?;
             let next = rest.insert(input.clone());
             match header.op {
-                OpCode::GET_DATA | OpCode::GET_CHILDREN => {
-                    next.buffer_or_null().and_then(|_| next.boolean()).ok()?;
-                }
+                op if op.is_node_read() => drop(NodeRead::read_or_null(op, next).ok()?),
                 op => skip_multi_op(op, next).ok()?,
             }
         }
@@ -38,7 +37,11 @@ pub fn paths_in_request(op: OpCode, body: &[u8]) -> impl Iterator<Item = Cow<'_,
 
 fn skip(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError> {
     match op {
-        OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER | OpCode::CREATE_TTL => {
+        OpCode::CREATE
+        | OpCode::CREATE2
+        | OpCode::CREATE_CONTAINER
+        | OpCode::CREATE_TTL
+        | OpCode::CREATE_IF_NOT_EXISTS => {
             input.buffer_or_null()?;
             input.buffer_or_null()?;
             skip_acl(input)?;
@@ -50,6 +53,11 @@ fn skip(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError> {
         OpCode::DELETE => {
             input.buffer_or_null()?;
             input.int()?;
+        }
+        OpCode::CHECK_STAT => {
+            input.buffer_or_null()?;
+            input.int()?;
+            Stat::read(input)?;
         }
         OpCode::SET_DATA => {
             input.buffer_or_null()?;
@@ -108,6 +116,8 @@ pub fn skip_multi_op(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError
         | OpCode::CREATE2
         | OpCode::CREATE_CONTAINER
         | OpCode::CREATE_TTL
+        | OpCode::CREATE_IF_NOT_EXISTS
+        | OpCode::CHECK_STAT
         | OpCode::DELETE
         | OpCode::SET_DATA => skip(op, input),
         OpCode::CHECK => skip(OpCode::DELETE, input),

@@ -29,25 +29,6 @@ pub fn read_watched_path<'a>(input: &mut Reader<'a>) -> Result<Cow<'a, str>, Jut
     Ok(path.map_or(Cow::Borrowed(NULL_PATH), text))
 }
 
-/// The body of exists, getData, getChildren and getChildren2.
-#[derive(Debug)]
-pub struct WatchedRead<'a> {
-    /// The node's path.
-    pub path: Cow<'a, str>,
-    /// Whether to set a watch.
-    pub watch: bool,
-}
-
-impl<'a> WatchedRead<'a> {
-    /// Reads a request's body.
-    ///
-    /// # Errors
-    /// [`JuteError`] if the request is malformed.
-    pub fn read(input: &mut Reader<'a>) -> Result<Self, JuteError> {
-        Ok(WatchedRead { path: read_path(input)?, watch: input.boolean()? })
-    }
-}
-
 /// setWatches and setWatches2: restore a client's watches on a new connection.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct SetWatches {

@@ -79,7 +79,7 @@ fn creates_ephemeral(op: OpCode, body: &[u8]) -> bool {
     };
     let mut input = Reader::new(body);
     match op {
-        OpCode::CREATE | OpCode::CREATE2 => {
+        OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_IF_NOT_EXISTS => {
             Create::read(op, &mut input).is_ok_and(|create| is_ephemeral(&create))
         }
         OpCode::MULTI => Operation::read_all(&mut input).is_ok_and(|parts| {

@@ -6,6 +6,7 @@ use super::node::{Node, OwnedList, Slot, StatPersisted};
 use super::slab::Slab;
 use super::store::Tree;
 use std::sync::Arc;
+use zk_protocol::client::read::Filter;
 use zk_protocol::client::{Acl, Stat};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::SessionId;
@@ -129,6 +130,13 @@ impl<'a> NodeRef<'a> {
             let child = nodes.at(next.to_option()?);
             next = child.node.next;
             Some(child)
+        })
+    }
+
+    /// The children that pass the filter.
+    pub fn filtered_children(&self, filter: Filter) -> impl Iterator<Item = NodeRef<'a>> + use<'a> {
+        self.children().filter(move |child| {
+            filter == Filter::All || child.kind().is_session() == (filter == Filter::Ephemeral)
         })
     }
 

@@ -7,13 +7,19 @@ use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::jute::{Reader, Record, Writer};
 
-/// Appends the body of a reply: nothing where its header has an error. Only a multi needs the body
-/// of its `request`, because its transaction has the same type for create and create2.
+/// Appends the body of a reply: nothing where its header has an error. The body of the `request` is
+/// needed where requests of several types have the same transaction.
 pub fn write_reply(op: OpCode, request: &[u8], applied: &Applied, out: &mut Writer) {
     if applied.err != ErrorCode::OK {
         return;
     }
-    write_outcome(op, request, &applied.outcome, out);
+    match op {
+        OpCode::CREATE_IF_NOT_EXISTS => {
+            out.string(&Reader::new(request).text().unwrap_or_default())
+        }
+        OpCode::CHECK_STAT => {}
+        _ => write_outcome(op, request, &applied.outcome, out),
+    }
 }
 
 fn write_outcome(op: OpCode, request: &[u8], outcome: &Outcome, out: &mut Writer) {
@@ -30,12 +36,13 @@ fn write_outcome(op: OpCode, request: &[u8], outcome: &Outcome, out: &mut Writer
             stat.write(out);
         }
         Outcome::Multi(parts) => {
-            let requested = match parts.iter().any(|part| part.op == OpCode::CREATE) {
+            let is_ambiguous = |part: &OpResult| matches!(part.op, OpCode::CREATE | OpCode::CHECK);
+            let requested = match parts.iter().any(is_ambiguous) {
                 true => Operation::read_all(&mut Reader::new(request)).unwrap_or_default(),
                 false => Vec::new(),
             };
             for (index, part) in parts.iter().enumerate() {
-                write_part(part, requested.get(index).map(Operation::op), out);
+                write_part(part, requested.get(index), out);
             }
             MultiHeader::END.write(out);
         }
@@ -47,7 +54,7 @@ fn write_outcome(op: OpCode, request: &[u8], outcome: &Outcome, out: &mut Writer
     }
 }
 
-fn write_part(part: &OpResult, requested: Option<OpCode>, out: &mut Writer) {
+fn write_part(part: &OpResult, requested: Option<&Operation<'_>>, out: &mut Writer) {
     // A part that is not an error transaction fails only in a replay, which sends no replies.
     if part.op == OpCode::ERROR || part.err != ErrorCode::OK {
         let header = MultiHeader { op: OpCode::ERROR, done: false, err: part.err.0 };
@@ -56,13 +63,16 @@ fn write_part(part: &OpResult, requested: Option<OpCode>, out: &mut Writer) {
         return;
     }
     // Creates that return a stat have the type create2. Source: `OpResult.java` CreateResult.
-    let op = match part.op {
-        OpCode::CREATE if requested == Some(OpCode::CREATE2) => OpCode::CREATE2,
-        OpCode::CREATE_TTL | OpCode::CREATE_CONTAINER => OpCode::CREATE2,
-        OpCode::DELETE_CONTAINER => OpCode::DELETE,
-        op => op,
+    let op = match (part.op, requested) {
+        (OpCode::CREATE | OpCode::CHECK, Some(requested)) => requested.op(),
+        (OpCode::CREATE_TTL | OpCode::CREATE_CONTAINER, _) => OpCode::CREATE2,
+        (OpCode::DELETE_CONTAINER, _) => OpCode::DELETE,
+        (op, _) => op,
     };
     let header = MultiHeader { op, done: false, err: 0 };
     header.write(out);
-    write_outcome(op, &[], &part.outcome, out);
+    match requested {
+        Some(create) if op == OpCode::CREATE_IF_NOT_EXISTS => out.string(create.path()),
+        _ => write_outcome(op, &[], &part.outcome, out),
+    }
 }

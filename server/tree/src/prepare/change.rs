@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use zk_protocol::client::borrowed::SetData;
 use zk_protocol::client::restore::RestoreOptions;
 use zk_protocol::client::watches::read_path;
-use zk_protocol::client::{AclBytes, ErrorCode, Perms};
+use zk_protocol::client::{AclBytes, ErrorCode, Perms, Stat, keeper};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::SessionId;
 use zk_protocol::jute::Reader;
@@ -178,12 +178,25 @@ impl<'r> PrepareContext<'_, 'r> {
         Ok(Txn::SetAcl { path, acl, version })
     }
 
-    pub(super) fn check(&mut self, path: Cow<'r, str>, version: i32) -> Prepared<'r> {
+    pub(super) fn check(
+        &mut self,
+        path: Cow<'r, str>,
+        version: i32,
+        stat: Option<&Stat>,
+    ) -> Prepared<'r> {
         self.check_session()?;
         validate_path(&path)?;
         let node = self.state_for(&path, Access::Read)?;
         self.check_acl(&node, Perms::READ)?;
         let version = next_version(node.stat().version, version)?;
+        if let Some(expected) = stat {
+            let kind = EphemeralKind::of(node.stat().ephemeral_owner, self.settings.extended_types);
+            let actual =
+                node.stat().to_client(kind.is_session(), node.data_length, node.num_children);
+            if !keeper::stat_matches(expected, &actual) {
+                return Err(ErrorCode::BAD_VERSION);
+            }
+        }
         Ok(Txn::Check { path, version })
     }
 }

@@ -13,7 +13,7 @@ use zk_protocol::ephemeral::{CONTAINER_OWNER, EphemeralKind, ttl_owner};
 use zk_protocol::ids::SessionId;
 use zk_protocol::jute::Reader;
 use zk_protocol::paths;
-use zk_protocol::tenant::Access;
+use zk_protocol::tenant::{Access, Principal};
 use zk_protocol::txn::{SessionCheck, Txn};
 
 impl<'r> PrepareContext<'_, 'r> {
@@ -21,6 +21,34 @@ impl<'r> PrepareContext<'_, 'r> {
         let mut input = Reader::new(&self.request.body);
         let request = Create::read(op, &mut input).map_err(marshalling_error)?;
         self.create(op, request, None)
+    }
+
+    /// For an existing node, a check orders the reply with the session's other writes.
+    pub(super) fn create_if_not_exists(&mut self, request: Create<'r>) -> Prepared<'r> {
+        let mode = CreateMode::from_flags(request.flags);
+        if !matches!(mode, Some(CreateMode::Persistent | CreateMode::Ephemeral)) {
+            return Err(ErrorCode::BAD_ARGUMENTS);
+        }
+        let path = request.path.clone();
+        let result = self.create(OpCode::CREATE, request, None);
+        let node = match result {
+            Err(ErrorCode::NODE_EXISTS) => self.state(&path).ok(),
+            // Keeper refuses this. But ClickHouse sends a multi for all ancestors of a table, whereas
+            // without the flag it needs no permission for existing ones.
+            Err(ErrorCode::NO_AUTH) if self.request.op == OpCode::MULTI => self.find_visible(&path),
+            _ => None,
+        };
+        node.map_or(result, |node| {
+            Ok(Txn::Check { path, version: node.stat().version.wrapping_add(1) })
+        })
+    }
+
+    /// The node, if the client's exists would succeed.
+    fn find_visible(&self, path: &str) -> Option<NodeState> {
+        self.state(path).ok().filter(|node| match self.check_isolation(path, Access::Read) {
+            Ok(()) => self.check_acl(node, Perms::READ).is_ok(),
+            Err(_) => Principal::of(&self.request.auth).has_ancestor(path),
+        })
     }
 
     /// Only a multi has `options`, which can raise the parent's counter: Java, too, stores

@@ -151,6 +151,9 @@ impl Preparer {
         let err = match prepared {
             Ok(txn) => {
                 session::set_step_header(&mut header, &txn);
+                if request.op.is_keeper_write() {
+                    header.op = multi::stored_op(request.op, &txn);
+                }
                 let entry = TxnEntry { header, txn, digest: self.digest(db) };
                 if request.op == OpCode::CLOSE_SESSION || self.compatibility.is_readable(&entry) {
                     return entry;
@@ -305,6 +308,7 @@ impl<'r> PrepareContext<'_, 'r> {
             OpCode::SET_ACL => self.set_acl(),
             OpCode::RECONFIG => self.reconfig(),
             OpCode::CREATE_SESSION => self.create_session(),
+            op if op.is_keeper_write() => self.prepare_keeper_write(op),
             _ => Err(ErrorCode::UNIMPLEMENTED),
         }
     }

@@ -8,6 +8,18 @@ use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::Txn;
 
+/// The type of the transaction for an operation of a multi, or for a write of Keeper.
+pub(super) fn stored_op(requested: OpCode, txn: &Txn) -> OpCode {
+    match txn {
+        // Apache's releases before 3.7.2 and 3.8.2 silently drop the rest of a multi at a create2,
+        // and one of them may read this log later. Source: `DataTree.java` processTxn, of 3.6.3.
+        Txn::Create { .. } => OpCode::CREATE,
+        Txn::Check { .. } => OpCode::CHECK,
+        Txn::Multi { .. } => OpCode::MULTI,
+        _ => requested,
+    }
+}
+
 impl<'r> PrepareContext<'_, 'r> {
     /// Each operation sees the changes of those before it. If one fails, all changes are rolled
     /// back, and it and all later ones become errors. Those before it stay in the transaction, but
@@ -22,16 +34,14 @@ impl<'r> PrepareContext<'_, 'r> {
         let mut failed = false;
         let budget_before = self.small_writes.unwrap_or_default();
         for part in parts {
-            // Apache's releases before 3.7.2 and 3.8.2 silently drop the rest of a multi at a create2,
-            // and one of them may read this log later. Source: `DataTree.java` processTxn, of 3.6.3.
-            let op = if part.op() == OpCode::CREATE2 { OpCode::CREATE } else { part.op() };
+            let op = part.op();
             let error = |err| (OpCode::ERROR, Txn::Error { err });
             if failed {
                 txns.push(error(ErrorCode::RUNTIME_INCONSISTENCY));
                 continue;
             }
             match self.prepare_part(part, options.get(txns.len())) {
-                Ok(txn) => txns.push((op, txn)),
+                Ok(txn) => txns.push((stored_op(op, &txn), txn)),
                 // Java throws here, which refuses the whole multi.
                 Err(ErrorCode::MARSHALLING_ERROR) => {
                     self.roll_back(budget_before);
@@ -52,18 +62,32 @@ impl<'r> PrepareContext<'_, 'r> {
         Ok(Txn::Multi { txns })
     }
 
+    /// Prepares a createIfNotExists or checkStat outside a multi.
+    pub(super) fn prepare_keeper_write(&mut self, op: OpCode) -> Prepared<'r> {
+        let part = Operation::read(op, &mut Reader::new(&self.request.body));
+        Ok(match self.prepare_part(part.map_err(marshalling_error)?, None)? {
+            // Java reads a check only inside a multi.
+            check @ Txn::Check { .. } => Txn::Multi { txns: vec![(OpCode::CHECK, check)] },
+            create => create,
+        })
+    }
+
     /// Undoes the parts so far. Returns the bytes that they had spent of the budget for small writes.
     fn roll_back(&mut self, budget_before: SmallWriteBudget) -> usize {
         self.changes.roll_back(self.zxid);
         self.small_writes.as_mut().map_or(0, |it| it.refund(budget_before))
     }
 
+    #[inline(always)]
     fn prepare_part(
         &mut self,
         part: Operation<'r>,
         options: Option<&RestoreOptions>,
     ) -> Prepared<'r> {
         match part {
+            Operation::Create(OpCode::CREATE_IF_NOT_EXISTS, request) => {
+                self.create_if_not_exists(request)
+            }
             Operation::Create(op, request) => self.create(op, request, options),
             Operation::Delete(path, version) => {
                 self.check_expected(&path, options)?;
@@ -73,7 +97,8 @@ impl<'r> PrepareContext<'_, 'r> {
                 self.check_expected(&request.path, options)?;
                 self.set_data(request, options)
             }
-            Operation::Check(path, version) => self.check(path, version),
+            Operation::Check(path, version) => self.check(path, version, None),
+            Operation::CheckStat(path, version, stat) => self.check(path, version, Some(&stat)),
         }
     }
 }
