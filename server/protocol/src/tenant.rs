@@ -121,7 +121,7 @@ impl<'a> Principal<'a> {
     #[must_use]
     pub fn has_ancestor(self, path: &str) -> bool {
         match self {
-            Principal::Tenant(tenant) => crate::paths::is_same_or_below(&tenant.path(), path),
+            Principal::Tenant(tenant) => paths::is_same_or_below(&tenant.path(), path),
             _ => path == "/",
         }
     }

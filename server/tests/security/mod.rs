@@ -10,6 +10,7 @@ mod audit;
 mod certificates;
 mod cves;
 mod guessing;
+mod keeper;
 mod noninterference;
 mod revocation;
 pub(crate) mod sasl;

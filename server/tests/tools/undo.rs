@@ -3,7 +3,8 @@
 use crate::tools::terminal::Terminal;
 use crate::tools::{PROGRAM, SUPERUSER_CONFIG, run, start, tool};
 use harness::http::Response;
-use harness::wire::{code, create_mode, op};
+use harness::keeper::{CREATE_IF_NOT_EXISTS, Operation};
+use harness::wire::{ALL, code, create_mode, op};
 use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Server, wait_for, wait_until};
 use harness::{frame, read_frame};
 use serde_json::{Value, json};
@@ -815,4 +816,20 @@ fn an_unreadable_beginning_of_the_history_is_reported() {
     script(&ensemble, "create /a; delete /a; create /a");
     fs::write(take_snapshot(&ensemble.members[0]).with_extension("0"), "damaged").unwrap();
     assert_has(&exit_with(3, &mut command(&ensemble, "history /a")), "snapshot.0 is damaged");
+}
+
+#[test]
+fn a_create_if_not_exists_is_a_change_only_if_it_creates() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a");
+    let moment = last_change(&ensemble);
+    let (op, mode) = (CREATE_IF_NOT_EXISTS, create_mode::PERSISTENT);
+    let ensure = Operation::Create { op, data: "", permissions: ALL, mode };
+    let mut client = connect(&ensemble.members[0]);
+    for path in ["/a", "/a/new", "/a/new"] {
+        assert_eq!(ensure.ask(&mut client, path).unwrap().error, code::OK);
+    }
+    assert_eq!(zk_json(&ensemble, "history /a").len(), 2);
+    zk(&ensemble, &format!("restore /a --at {moment} --yes"));
+    assert_eq!(client.create("/a/new", b"", mode).unwrap(), code::OK);
 }
