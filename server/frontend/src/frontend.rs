@@ -7,7 +7,6 @@ use crate::connection::{CloseReason, Phase};
 use crate::connections::Connections;
 use crate::consensus::{Consensus, WriteRequest};
 use crate::journal::Journal;
-use crate::keeper::KeeperWrites;
 use crate::load::LoadMeter;
 use crate::log_limit::LogLimits;
 use crate::login::Logins;
@@ -18,7 +17,7 @@ use crate::stats::Stats;
 use crossbeam_utils::CachePadded;
 use parking_lot::RwLock;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use zk_config::ClientConfig;
 use zk_protocol::ids::WallMs;
@@ -58,8 +57,6 @@ pub struct Frontend {
     pub admission: Admission,
     /// The passwords, and the limit on guessing them.
     pub logins: Logins,
-    /// Whether ClickHouse Keeper's writes are announced.
-    pub keeper_writes: KeeperWrites,
     /// The ids of new sessions.
     pub session_ids: SessionIds,
     /// Counters over all connections. They change with every request.
@@ -72,6 +69,8 @@ pub struct Frontend {
     pub journal: Option<Journal>,
     pub(crate) consensus: Arc<dyn Consensus>,
     pub(crate) log_limits: LogLimits,
+    /// [`Frontend::announces_keeper_writes`].
+    pub(crate) keeper_writes: AtomicBool,
     started: Instant,
     /// [`Serving::code`]; 0 while not serving.
     serving: AtomicU8,
@@ -96,7 +95,7 @@ impl Frontend {
             logins: Logins::new(&config.auth),
             stats: CachePadded::default(),
             load: Arc::default(),
-            keeper_writes: KeeperWrites::default(),
+            keeper_writes: AtomicBool::new(false),
             audit: Auditor::new(backends.audit_log),
             journal: backends.journal,
             consensus: backends.consensus,

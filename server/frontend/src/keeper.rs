@@ -1,36 +1,42 @@
-//! Which of [Keeper's extensions](zk_protocol::client::keeper) this member announces.
+//! Whether this member announces the writes among [Keeper's extensions](zk_protocol::client::keeper).
 
 use crate::connection::CloseReason;
-use crate::connections::Connections;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use crate::frontend::Frontend;
+use std::sync::atomic::Ordering::SeqCst;
 use tracing::{info, warn};
 
-/// Whether Keeper's writes are announced and accepted. At first they are not.
-#[derive(Debug, Default)]
-pub struct KeeperWrites(AtomicBool);
-
-impl KeeperWrites {
-    /// The current state.
-    pub fn are_announced(&self) -> bool {
-        self.0.load(SeqCst)
+impl Frontend {
+    /// Whether Keeper's writes are announced and accepted. At first they are not.
+    pub fn announces_keeper_writes(&self) -> bool {
+        self.keeper_writes.load(SeqCst)
     }
 
     /// Clients read the flags once for each connection. So a withdrawal closes the connections that
-    /// have read them.
-    pub fn set_announced(&self, are_announced: bool, connections: &Connections) {
-        match (self.0.swap(are_announced, SeqCst), are_announced) {
-            (false, true) => info!("announcing ClickHouse Keeper's writing flags"),
-            (true, false) => {
-                // A read holds its connection's lock. So it gets the new flags, or this finds its mark.
-                let mut readers = connections.all();
-                readers.retain(|connection| connection.lock().keeper.knows_writes);
-                readers.iter().for_each(|connection| connection.close(CloseReason::NotServing));
-                warn!(
-                    closed_connections = readers.len(),
-                    "withdrawing ClickHouse Keeper's writing flags: a voter runs Apache's server, or is down and may run it"
-                );
-            }
-            _ => {}
+    /// have read them. New flags close none, because ClickHouse would give up its session.
+    pub fn announce_keeper_writes(&self, are_announced: bool) {
+        if self.keeper_writes.swap(are_announced, SeqCst) == are_announced {
+            return;
+        }
+        // A read holds its connection's lock. So it gets the new flags, or this finds its mark.
+        let mut outdated = self.connections.all();
+        outdated.retain(|connection| {
+            let client = &connection.lock().keeper;
+            client.has_read_flags && client.knows_writes != are_announced
+        });
+        let connections = outdated.len();
+        if connections == 0 {
+            info!(are_announced, "ClickHouse Keeper's writing flags have changed");
+        } else if are_announced {
+            warn!(
+                connections,
+                "announcing ClickHouse Keeper's writing flags: connected clients get them only after a reconnect"
+            );
+        } else {
+            warn!(
+                connections,
+                "closing the connections that have read ClickHouse Keeper's writing flags: a voter runs Apache's server, or is down and may run it"
+            );
+            outdated.iter().for_each(|connection| connection.close(CloseReason::NotServing));
         }
     }
 }

@@ -27,6 +27,7 @@
 //! | [`ports`], [`listen`] | sockets, TLS, and the task of each connection |
 //! | `hold` | open connections during an election or a stop |
 //! | `handshake`, `apply`, `serve` | what a [`Frontend`] does: opens sessions, applies transactions, serves requests |
+//! | `keeper` | whether ClickHouse Keeper's writes are announced |
 //! | `lease` | until when each connection may answer its client |
 //! | `revocation` | applies changed passwords, and disconnects the clients of the old ones |
 //! | `frontend` | [`Frontend`], which holds the parts below and knows whether the member serves |
@@ -34,7 +35,6 @@
 //! | `login`, `journal` | authentication; the record of which client each session is |
 //! | `credentials`, `login_limit` | the passwords in effect; the limit on failed logins |
 //! | `measurements`, `log_limit` | the metrics of requests; limits on log lines |
-//! | `keeper` | whether ClickHouse Keeper's writes are announced |
 //! | `replica` | [`Replica`]: the tree and the watches |
 //! | `connections`, `connection` | [`Connections`], by id and session; one [`Connection`] and its state |
 //! | `stats`, [`load`], [`audit`] | what the member reports: counters, the heaviest clients, the audit log |
@@ -136,7 +136,6 @@ pub use credentials::Credentials;
 pub use frontend::{Backends, Frontend};
 pub use hold::Unanswered;
 pub use journal::{Journal, JournalWriter};
-pub use keeper::KeeperWrites;
 pub use log_limit::RefusalLogLimit;
 pub use login::{Logins, identities};
 pub use login_limit::LoginLimit;

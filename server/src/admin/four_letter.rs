@@ -142,7 +142,7 @@ pub fn execute(context: &AdminContext, word: &str, argument: &[u8]) -> String {
             format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
         }
         "ftfl" => {
-            let with_writes = context.frontend.keeper_writes.are_announced();
+            let with_writes = context.frontend.announces_keeper_writes();
             FEATURES
                 .map(|it| format!("{}\t{}\n", it.name, u8::from(it.is_announced(with_writes))))
                 .concat()

@@ -134,8 +134,7 @@ impl Engine {
         let (Some(Hold { lost, .. }), Some(zab)) = (&self.hold, self.mode.zab()) else {
             return;
         };
-        let are_all_ours =
-            zab.config().membership.voters().iter().all(|id| self.programs.is_ours(*id));
+        let are_all_ours = self.programs.are_voters_ours(zab, Program::Apache);
         let reason = match self.current_route() {
             None => "the leader is Apache's server",
             Some(new) if new.epoch > lost.epoch.next() && !are_all_ours => {

@@ -265,7 +265,11 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
             send(&mut leader, LeaderMessage::NewLeader { zxid, config_text });
             assert_eq!(receive(&mut leader), PacketType::ACK);
             send(&mut leader, LeaderMessage::Ping { stamp: 0 });
-            let lease = FromLeader::Lease { length_ms: i64::MAX, refused: Vec::new() };
+            let lease = FromLeader::Lease {
+                length_ms: i64::MAX,
+                refused: Vec::new(),
+                are_voters_ours: true,
+            };
             leader.write_all(&lease.into_vec()).unwrap();
             send(&mut leader, LeaderMessage::UpToDate);
             // The member serves, or first closes the connection and reads its disk. It may

@@ -12,7 +12,6 @@ use zk_frontend::Serving;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 use zk_storage::LogRange;
-use zk_tree::sessions::SessionPasswords;
 use zk_zab::wire::{BatchEncoder, FromLeader, FromLearner};
 use zk_zab::{Config, LeaderMessage, LearnerConn, Output, ZabState};
 
@@ -316,17 +315,16 @@ impl Engine {
         self.update_keeper_writes();
     }
 
-    /// Keeper's writes never reach Apache's leader: its role begins without open connections, and this
-    /// runs before the frontend accepts new ones.
+    /// The leader decides, and sends the result with each lease. Keeper's writes never reach Apache's
+    /// leader: a role under it begins without open connections, and this runs before the first one.
     fn update_keeper_writes(&self) {
-        if !self.serving {
-            return;
+        if self.may_propose() {
+            let are_ours =
+                |zab| self.programs.are_voters_ours(zab, self.sessions.presumed_program());
+            self.frontend.announce_keeper_writes(self.mode.zab().is_none_or(are_ours));
+        } else if self.serving && self.route.is_none() {
+            self.frontend.announce_keeper_writes(false);
         }
-        let passwords = SessionPasswords::of(&self.frontend.replica.read()).mode();
-        let are_ours = |zab| self.route.is_some() && self.programs.are_voters_ours(zab, passwords);
-        self.frontend
-            .keeper_writes
-            .set_announced(self.mode.zab().is_none_or(are_ours), &self.frontend.connections);
     }
 
     pub(super) fn update_write_refusal(&mut self) {

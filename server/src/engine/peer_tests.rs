@@ -254,7 +254,11 @@ impl Leader {
 
     fn grant_lease(&mut self) {
         self.receive(|it| matches!(it, FromLearner::Ping { .. }).then_some(()));
-        self.send(FromLeader::Lease { length_ms: 600_000, refused: Vec::new() });
+        self.send(FromLeader::Lease {
+            length_ms: 600_000,
+            refused: Vec::new(),
+            are_voters_ours: true,
+        });
     }
 
     /// Waits for a forwarded request, and returns its xid.

@@ -10,11 +10,7 @@ use zk_protocol::ids::ServerId;
 use zk_protocol::program::Program;
 use zk_protocol::server_list::Role;
 use zk_tree::prepare::Compatibility;
-use zk_tree::sessions::KeyingMode;
 use zk_zab::{Zab, ZabState};
-
-/// A server sends its notifications before a reconfiguration adds it, and may send none afterwards.
-const KNOWN_MAX: usize = 1024;
 
 pub(super) struct Programs {
     me: ServerId,
@@ -51,14 +47,10 @@ impl Programs {
         member == self.me || self.known.get(&member) == Some(&Program::Ours)
     }
 
-    /// Whether every voter runs this server. Any mode of session passwords but Apache's shows that a
-    /// leader has found so. That counts where this member has no notification, and for an observer,
-    /// which gets none from a voter that restarts.
-    pub(super) fn are_voters_ours(&self, zab: &Zab, passwords: KeyingMode) -> bool {
-        zab.config().membership.voters().iter().all(|id| {
-            let is_unknown = zab.role() == Role::Observer || !self.known.contains_key(id);
-            self.is_ours(*id) || (is_unknown && passwords != KeyingMode::Apache)
-        })
+    /// Whether every voter runs this server. One that has sent nothing counts as `presumed`.
+    pub(super) fn are_voters_ours(&self, zab: &Zab, presumed: Program) -> bool {
+        let is_ours = |id| self.known.get(id).unwrap_or(&presumed) == &Program::Ours;
+        zab.config().membership.voters().iter().all(|id| *id == self.me || is_ours(id))
     }
 
     /// What a learner may forward.
@@ -77,16 +69,14 @@ impl Programs {
     }
 
     /// What a leader may propose. A member that has sent nothing since this server started counts as
-    /// `presumed`. Beyond [`KNOWN_MAX`], forgets servers that are neither members nor learners.
+    /// `presumed`. Forgets servers that are neither members nor learners.
     pub(super) fn of_ensemble(&mut self, mode: &Mode, presumed: Program) -> Compatibility {
         let Some(member) = mode.member() else {
             return Compatibility::default();
         };
         let learners = member.zab.learners().map(|learner| learner.id);
         let ids: BTreeSet<_> = member.peers.member_ids().chain(learners).collect();
-        if self.known.len() > KNOWN_MAX {
-            self.known.retain(|id, _| ids.contains(id));
-        }
+        self.known.retain(|id, _| ids.contains(id));
         let others = ids.iter().filter(|id| **id != self.me);
         let programs = others.map(|id| self.known.get(id).copied().unwrap_or(presumed));
         let program = programs.min().unwrap_or_default();

@@ -425,7 +425,11 @@ impl Engine {
             FromLeader::SessionMoved { session } => {
                 self.sessions.disconnect_moved_session(&self.mode, session)
             }
-            FromLeader::Lease { length_ms, refused } => {
+            FromLeader::Lease { length_ms, refused, are_voters_ours } => {
+                // A leader that does not serve yet has not decided.
+                if are_voters_ours || self.serving {
+                    self.frontend.announce_keeper_writes(are_voters_ours);
+                }
                 self.sessions.receive_lease(&self.mode, length_ms, refused);
             }
             FromLeader::DigestRequest => {

@@ -304,8 +304,14 @@ pub(crate) fn has_long_reply(db: &Database, auth: &[Id], op: OpCode, body: &[u8]
     }
 }
 
-/// What is left of `bytes` after the node's data or list. `None` if that is longer. Children that a
-/// filter omits count too, so that `bytes` also limits the work.
+/// What a list counts whatever its result is, so that a limit on bytes also limits the work.
+pub(crate) fn list_base_bytes(query: Query, node: &NodeRef<'_>) -> usize {
+    const CHECKED_CHILD_BYTES: usize = 32;
+    node.num_children()
+        * if query.reads_children() { CHECKED_CHILD_BYTES } else { size_of::<i32>() }
+}
+
+/// What is left of `bytes` after the node's data or list. `None` if that is longer.
 pub(crate) fn subtract_result(bytes: usize, query: Query, node: &NodeRef<'_>) -> Option<usize> {
     const STAT_BYTES: usize = 68;
     let data_bytes = |node: &NodeRef<'_>| node.data().map_or(0, <[u8]>::len);
@@ -313,7 +319,7 @@ pub(crate) fn subtract_result(bytes: usize, query: Query, node: &NodeRef<'_>) ->
         OpCode::EXISTS => Some(bytes),
         OpCode::GET_DATA => bytes.checked_sub(data_bytes(node)),
         _ => {
-            let bytes = bytes.checked_sub(node.num_children() * size_of::<i32>())?;
+            let bytes = bytes.checked_sub(list_base_bytes(query, node))?;
             node.filtered_children(query.filter).try_fold(bytes, |left, child| {
                 let stat = if query.with_stats { STAT_BYTES } else { 0 };
                 let data = if query.with_data { size_of::<i32>() + data_bytes(&child) } else { 0 };

@@ -72,7 +72,9 @@ pub(crate) mod watches;
 
 pub(crate) use long_reads::ReadBudget;
 pub use memory::MemoryLimit;
-pub(crate) use memory::{SMALL_BYTES, has_long_reply, is_isolated, subtract_result};
+pub(crate) use memory::{
+    SMALL_BYTES, has_long_reply, is_isolated, list_base_bytes, subtract_result,
+};
 pub use wait_state::WaitState;
 
 use crate::config::FrontendConfig;

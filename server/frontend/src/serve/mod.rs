@@ -293,8 +293,7 @@ impl<'a> Dispatcher<'a> {
             self.turn.refuse_throttled(request.xid, request.op, ErrorCode::OVER_LIMIT);
         } else if self.is_read_only {
             self.refuse_read_only(request);
-        } else if !frontend.keeper_writes.are_announced()
-            && keeper::has_write(request.op, request.body)
+        } else if !frontend.announces_keeper_writes() && keeper::has_write(request.op, request.body)
         {
             let reason = "ClickHouse Keeper's writes need every voter to run this server";
             frontend.report_limit(state.session.id, reason);

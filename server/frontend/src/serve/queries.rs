@@ -2,7 +2,9 @@
 
 use super::results::{Found, Lookup, VirtualNode};
 use crate::admission::watches::WatchLimits;
-use crate::admission::{RESULTS_BYTES_MAX, ReadBudget, is_isolated, subtract_result};
+use crate::admission::{
+    RESULTS_BYTES_MAX, ReadBudget, is_isolated, list_base_bytes, subtract_result,
+};
 use crate::connection::{Budget, ConnState, KeeperClient, Share, Wait, user_name};
 use crate::frontend::Frontend;
 use crate::log_limit::LogLimit;
@@ -67,7 +69,7 @@ fn refuse_long_reply() -> ReadError {
     if LOG.allows_now() {
         tracing::warn!(
             bytes_max = RESULTS_BYTES_MAX,
-            "refusing a multiRead, getEphemerals or filtered list: its reply is too long"
+            "refusing a multiRead or getEphemerals: its reply is too long"
         );
     }
     ReadError::Bare(ErrorCode::MARSHALLING_ERROR)
@@ -129,6 +131,10 @@ impl ResultChecks<'_> {
                 (max, || REPLY_EXCEEDS_SHARE)
             }
             None if is_get_children => return Ok(None),
+            // ClickHouse would end its session after MARSHALLING_ERROR.
+            _ if matches!(layout, Layout::Single | Layout::KeeperMulti) => {
+                (RESULTS_BYTES_MAX, || ReadError::OverLimit("its reply exceeds 64 MiB"))
+            }
             _ => (RESULTS_BYTES_MAX, refuse_long_reply),
         };
         let mut refused = None;
@@ -139,8 +145,7 @@ impl ResultChecks<'_> {
                 Some(child) => {
                     refused.get_or_insert(child);
                     lookup.found = Err(ErrorCode::NO_AUTH);
-                    // The search counts, so that its repetitions are limited too.
-                    left.checked_sub(node.num_children() * size_of::<i32>())
+                    left.checked_sub(list_base_bytes(lookup.read.query, &node))
                 }
             };
             left = rest.ok_or_else(too_long)?;
@@ -196,6 +201,8 @@ impl Answer {
 const BYTES_PER_NODE: usize = 256;
 /// How much of a child's name a permission check copies.
 const NAME_BYTES_MAX: usize = 256;
+/// A multiRead sets all its watches while the locks are held once.
+const MULTI_WATCHES_MAX: usize = 10_000;
 
 /// What one client's reads need while the database is locked.
 pub(super) struct ReadContext<'a, 'w, 't> {
@@ -365,7 +372,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         let found = match self.find(&read.path, Perms::READ) {
             Ok(node) => Ok(Found::Real(node)),
             Err(err) => match self.find_virtual(read.query.op, &read.path, err) {
-                Ok(node) => Ok(Found::Virtual(Box::new(node))),
+                Ok(node) => Ok(Found::Virtual(Arc::new(node))),
                 Err(err) => Err(self.record_error(&read.path, err)),
             },
         };
@@ -394,7 +401,7 @@ impl<'a> ReadContext<'a, '_, '_> {
             _ if is_same_or_below(path, keeper::ROOT)
                 && (is_isolated || tree.get(keeper::ROOT).is_none()) =>
             {
-                let with_writes = self.frontend.keeper_writes.are_announced();
+                let with_writes = self.frontend.announces_keeper_writes();
                 self.keeper.knows_writes |= with_writes;
                 let bytes_max = self.frontend.config.client.jute_buffer_bytes_max;
                 VirtualNode::of_keeper(path, with_writes, bytes_max).ok_or(ErrorCode::NO_NODE)
@@ -414,17 +421,15 @@ impl<'a> ReadContext<'a, '_, '_> {
         let NodeRead { path, watch: true, query } = &lookup.read else {
             return Ok(());
         };
-        match lookup.found {
-            Ok(Found::Real(_)) if query.is_list() => self.add_watch(path, WatcherType::Children),
-            Ok(Found::Real(_)) => self.add_watch(path, WatcherType::Data),
-            // The client waits for the node's creation.
-            Err(ErrorCode::NO_NODE)
-                if query.op == OpCode::EXISTS && !is_isolated(self.db, self.auth, path) =>
-            {
-                self.add_watch(path, WatcherType::Data)
-            }
-            _ => Ok(()),
-        }
+        let is_watched = match lookup.found {
+            Ok(Found::Real(_)) => true,
+            _ if is_isolated(self.db, self.auth, path) => false,
+            // These watches fire when a real node is created.
+            Ok(Found::Virtual(_)) => true,
+            Err(err) => (query.op, err) == (OpCode::EXISTS, ErrorCode::NO_NODE),
+        };
+        let kind = if query.is_list() { WatcherType::Children } else { WatcherType::Data };
+        if is_watched { self.add_watch(path, kind) } else { Ok(()) }
     }
 
     /// Answers a list or a multiRead, either of which may be a long read.
@@ -563,6 +568,9 @@ impl<'a> ReadContext<'a, '_, '_> {
         let MultiRead::Reads(reads) = MultiRead::read(input)? else {
             return self.answer_lookups(Layout::MalformedMulti, &mut [], out);
         };
+        if reads.iter().flatten().filter(|read| read.watch).count() > MULTI_WATCHES_MAX {
+            return Err(ReadError::OverLimit("a multiRead may set at most 10,000 watches"));
+        }
         let layout = if reads.contains(&None) {
             Layout::MalformedMulti
         } else if self.keeper.has_read_flags {

@@ -1,13 +1,14 @@
 //! The results of reads of nodes, from the locked tree or from a frozen view.
 
+use std::sync::Arc;
 use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::client::read::{Filter, NodeRead, Query};
 use zk_protocol::client::{ErrorCode, OpCode, Stat, keeper};
 use zk_protocol::jute::{Record, Writer};
 use zk_tree::NodeRef;
 
-/// A node that a member computes for a read. It is in no tree, and has no watches.
-#[derive(Clone, Default)]
+/// A node that a member computes for a read. It is in no tree.
+#[derive(Default)]
 pub(super) struct VirtualNode {
     name: &'static str,
     data: Vec<u8>,
@@ -44,7 +45,7 @@ impl VirtualNode {
 #[derive(Clone)]
 pub(super) enum Found<N> {
     Real(N),
-    Virtual(Box<VirtualNode>),
+    Virtual(Arc<VirtualNode>),
 }
 
 /// A read with its node or error.

@@ -130,7 +130,7 @@ impl Sessions {
         match origin {
             ReportOrigin::Own { active, .. } => self.grant_leases(&active, Vec::new(), end_ms),
             ReportOrigin::Observer(conn) => {
-                send_lease(mode, conn, end_ms - self.clock.now_ms(), Vec::new());
+                self.send_lease(mode, conn, end_ms - self.clock.now_ms(), Vec::new());
             }
         }
     }
@@ -153,7 +153,7 @@ impl Sessions {
                 }
                 self.grant_leases(&active, refused, self.reports.granted_end_ms);
             }
-            Some(ReportOrigin::Observer(conn)) => send_lease(mode, conn, length_ms, refused),
+            Some(ReportOrigin::Observer(conn)) => self.send_lease(mode, conn, length_ms, refused),
             None => {}
         }
     }
@@ -217,14 +217,26 @@ impl Sessions {
         let lease_end_ms = start_ms + self.lease.length_ms;
         let report = Report { from, until_ms: stamp, lease_end_ms };
         let refused = self.tracker.report(report, touched, now_ms);
-        send_lease(mode, conn, lease_end_ms.min(self.lease.end_ms).saturating_sub(now_ms), refused);
+        self.send_lease(
+            mode,
+            conn,
+            lease_end_ms.min(self.lease.end_ms).saturating_sub(now_ms),
+            refused,
+        );
     }
-}
 
-fn send_lease(mode: &Mode, conn: LearnerConn, length_ms: i64, mut refused: Vec<SessionId>) {
-    if mode.is_learner_ours(conn) {
-        // Session 0 is only a mark.
-        refused.retain(|session| *session != SessionId(0));
-        mode.send_to_learner(conn, FromLeader::Lease { length_ms, refused });
+    fn send_lease(
+        &self,
+        mode: &Mode,
+        conn: LearnerConn,
+        length_ms: i64,
+        mut refused: Vec<SessionId>,
+    ) {
+        if mode.is_learner_ours(conn) {
+            // Session 0 is only a mark.
+            refused.retain(|session| *session != SessionId(0));
+            let are_voters_ours = self.frontend.announces_keeper_writes();
+            mode.send_to_learner(conn, FromLeader::Lease { length_ms, refused, are_voters_ours });
+        }
     }
 }

@@ -115,6 +115,8 @@ pub enum FromLeader {
         length_ms: i64,
         /// The reported sessions that get no lease.
         refused: Vec<SessionId>,
+        /// Whether every voter runs this server.
+        are_voters_ours: bool,
     },
 }
 
@@ -348,10 +350,12 @@ impl FromLeader {
             FromLeader::DigestResult { differs } => {
                 packet(PacketType::DIGEST_RESULT, differs.into(), None)
             }
-            FromLeader::Lease { length_ms, refused } => {
+            FromLeader::Lease { length_ms, refused, are_voters_ours } => {
                 // Packets without data don't wait for a learner's log.
                 let data = refused.iter().flat_map(|session| session.0.to_be_bytes());
-                packet(PacketType::LEASE, length_ms, (!refused.is_empty()).then(|| data.collect()))
+                let kind =
+                    if are_voters_ours { PacketType::LEASE } else { PacketType::MIXED_LEASE };
+                packet(kind, length_ms, (!refused.is_empty()).then(|| data.collect()))
             }
         };
         send(packet);
@@ -416,12 +420,16 @@ impl FromLeader {
             PacketType::DIGEST_RESULT => {
                 return Ok(Some(FromLeader::DigestResult { differs: zxid.0 != 0 }));
             }
-            PacketType::LEASE => {
+            kind @ (PacketType::LEASE | PacketType::MIXED_LEASE) => {
                 let mut refused = Vec::new();
                 while !input.is_empty() {
                     refused.push(SessionId(input.long()?));
                 }
-                return Ok(Some(FromLeader::Lease { length_ms: zxid.0, refused }));
+                return Ok(Some(FromLeader::Lease {
+                    length_ms: zxid.0,
+                    refused,
+                    are_voters_ours: kind == PacketType::LEASE,
+                }));
             }
             _ => return Ok(None),
         })))
@@ -571,8 +579,12 @@ mod tests {
             FromLeader::Sync,
             FromLeader::DigestRequest,
             FromLeader::DigestResult { differs: true },
-            FromLeader::Lease { length_ms: 9, refused: Vec::new() },
-            FromLeader::Lease { length_ms: 0, refused: vec![SessionId(5), SessionId(-6)] },
+            FromLeader::Lease { length_ms: 9, refused: Vec::new(), are_voters_ours: true },
+            FromLeader::Lease {
+                length_ms: 0,
+                refused: vec![SessionId(5), SessionId(-6)],
+                are_voters_ours: false,
+            },
             FromLeader::SessionMoved { session: SessionId(5) },
         ];
         for said in all {

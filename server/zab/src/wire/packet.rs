@@ -38,6 +38,8 @@ impl PacketType {
     pub const DIGEST_RESULT: PacketType = PacketType(103);
     pub const CONFIRM: PacketType = PacketType(104);
     pub const HEARTBEAT: PacketType = PacketType(105);
+    /// A lease while a voter may run Apache's server.
+    pub const MIXED_LEASE: PacketType = PacketType(106);
 }
 
 /// A packet. It has no length prefix: its end follows from its fields.
