@@ -19,6 +19,11 @@ pub(crate) fn create_environment(project: &Project, progress: &Progress) -> Resu
     install(project, progress, "xtask/requirements.txt", name)
 }
 
+/// Creates an environment with ClickHouse's engine, and returns the path of its Python.
+pub(crate) fn install_clickhouse(project: &Project, progress: &Progress) -> Result<PathBuf> {
+    install(project, progress, "xtask/requirements-clickhouse.txt", "ClickHouse")
+}
+
 /// Creates an environment unless it is in the cache, and returns the path of its Python. The file
 /// `requirements` lists the packages with exact versions and hashes.
 pub(crate) fn install(

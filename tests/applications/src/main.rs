@@ -2,8 +2,10 @@
 //!
 //! `ZOOKEEPER_SERVER` names this project's binary, `APPLICATION_JARS` the directory with the jars of a
 //! `pom.xml`, and `EXAMPLE_COMMANDS` has the book's commands for `examples/`. The cases `by_hand::*`
-//! need the jars of their own POMs. Paths in this package are relative to its directory.
+//! need the jars of their own POMs, and `clickhouse::*` need `S3_SERVER` and `ZOOKEEPER_CLASSPATH`.
+//! Paths in this package are relative to its directory.
 
+mod clickhouse;
 mod examples;
 mod process;
 
@@ -20,27 +22,37 @@ const OPEN_PACKAGES: [&str; 4] = ["java.lang", "java.lang.reflect", "java.nio", 
 
 type Case = fn(&mut Ensemble) -> Outcome;
 
-const CASES: [(&str, Case); 7] = [
-    ("recipes", |ensemble| run_java(ensemble, "Recipes")),
-    ("c_client", run_c_client),
-    ("examples", examples::run),
-    ("by_hand::kafka", |ensemble| run_java(ensemble, "Kafka")),
-    ("by_hand::bookkeeper", |ensemble| run_java(ensemble, "BookKeeper")),
-    ("by_hand::solr", |ensemble| run_java(ensemble, "Solr")),
-    ("by_hand::hbase", |ensemble| run_java(ensemble, "HBase")),
+/// Each case has a name, and the layout of its ensemble.
+const CASES: [(&str, &str, Case); 11] = [
+    ("recipes", "SSS", |ensemble| run_java(ensemble, "Recipes")),
+    ("c_client", "SSS", run_c_client),
+    ("examples", "SSS", examples::run),
+    ("clickhouse::on_a_follower", "SSS", |ensemble| clickhouse::run_on(ensemble, "follower", &[])),
+    ("clickhouse::on_the_leader_with_a_chroot_and_a_login", "SSS", |ensemble| {
+        clickhouse::run_on(ensemble, "leader", &["--root=/team", "--identity=team:secret"])
+    }),
+    ("clickhouse::with_apaches_leader", "SSJ", clickhouse::run_mixed),
+    ("clickhouse::with_apaches_follower", "SJS", clickhouse::run_mixed),
+    ("by_hand::kafka", "SSS", |ensemble| run_java(ensemble, "Kafka")),
+    ("by_hand::bookkeeper", "SSS", |ensemble| run_java(ensemble, "BookKeeper")),
+    ("by_hand::solr", "SSS", |ensemble| run_java(ensemble, "Solr")),
+    ("by_hand::hbase", "SSS", |ensemble| run_java(ensemble, "HBase")),
 ];
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // Two ensembles at a time would disturb each other's timing.
     arguments.test_threads = Some(1);
-    let trials = CASES.map(|(name, case)| Trial::test(name, move || Ok(run_case(case)?)));
+    let trials =
+        CASES.map(|(name, layout, case)| Trial::test(name, move || Ok(run_case(layout, case)?)));
     suite::run(&arguments, "Java, C and Python", trials.into())
 }
 
-fn run_case(case: Case) -> Outcome {
+fn run_case(layout: &str, case: Case) -> Outcome {
     let server = env::var("ZOOKEEPER_SERVER").context("ZOOKEEPER_SERVER")?;
-    let mut ensemble = Ensemble::start(&Programs::ours(server), "SSS", CONFIG)?;
+    let programs =
+        Programs { server: server.into(), classpath: env::var("ZOOKEEPER_CLASSPATH").ok() };
+    let mut ensemble = Ensemble::start(&programs, layout, CONFIG)?;
     case(&mut ensemble).inspect_err(|_| {
         for member in &ensemble.members {
             eprintln!("{}", member.log_tail(20));

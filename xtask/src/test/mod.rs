@@ -91,7 +91,7 @@ enum Stage {
     Backup,
     /// The test suites of the clients kazoo and go-zookeeper
     Suites,
-    /// Curator's recipes, the C client and the examples, while leaders are killed
+    /// Curator's recipes, the C client, ClickHouse and the examples, while leaders are killed
     Applications,
     /// Compare the CPU instructions of each step of a request with the recorded ones
     Instructions,

@@ -320,6 +320,9 @@ impl Session<'_> {
             .args(["--ignored", "--skip=by_hand::"])
             .current_dir(self.project.root.join("tests/applications"))
             .env("APPLICATION_JARS", jars)
+            .env("CLICKHOUSE_PYTHON", python::install_clickhouse(self.project, self.progress)?)
+            .env("S3_SERVER", S3_SERVER.install(self.project, self.progress)?)
+            .env("ZOOKEEPER_CLASSPATH", java::classpath(self.project, self.progress)?)
             .env("EXAMPLE_COMMANDS", commands.join("\n"))
             .env("CARGO_TARGET_DIR", target);
         command::run_logged(&mut tests, log)
