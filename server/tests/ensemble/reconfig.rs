@@ -453,9 +453,11 @@ async fn a_list_with_a_wildcard_gets_a_version_and_no_other_member_stores_the_wi
     ensemble.members.iter().try_for_each(Server::list_itself_by_wildcard).unwrap();
     ensemble.start_all().unwrap();
     let leader = &ensemble.members[ensemble.leader().unwrap()];
+    let follower = ensemble.members.iter().find(|member| member.id != leader.id).unwrap();
+    let remote = [server_line(follower, "participant").replacen("127.0.0.1", "192.0.2.1", 1)];
     let update = EnsembleUpdate::Incremental {
-        joinings: [].iter().copied(),
-        leavings: ["9"].iter().copied(),
+        joinings: remote.iter().map(String::as_str),
+        leavings: [].iter().map(String::as_str),
     };
     let refused = connect(leader.client).await.update_ensemble(update, None).await;
     assert!(matches!(refused, Err(Error::BadArguments(_))), "{refused:?}");
@@ -475,6 +477,8 @@ async fn a_list_with_a_wildcard_gets_a_version_and_no_other_member_stores_the_wi
     };
     let refused = connect(leader.client).await.update_ensemble(update, None).await;
     assert!(matches!(refused, Err(Error::BadArguments(_))), "{refused:?}");
+    // On one machine, the wildcard may stay.
+    reconfigure(&ensemble.connect_string(), &[], &["9".to_owned()]).await;
     let config = reconfigure(&ensemble.connect_string(), &named, &[]).await;
     assert!(!config.contains("0.0.0.0"), "{config}");
     ensemble.wait_until_all_serve().unwrap();

@@ -85,7 +85,9 @@ impl<'r> PrepareContext<'_, 'r> {
         if !view.is_quorum_synced(&next) {
             return Err(ErrorCode::NEW_CONFIG_NO_QUORUM);
         }
-        if next.voter_with_local_host().is_some() {
+        // Voters on one machine reach each other at `0.0.0.0` as well as at `localhost`.
+        let is_remote = |voter: &Member| HostScope::of(&voter.address().host) == HostScope::Network;
+        if next.voter_with_local_host().is_some() && next.voters().any(is_remote) {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
         if !are_secure_ports_usable(&view.ensemble, &next, self.compatibility.program) {
