@@ -1,34 +1,50 @@
 #!/usr/bin/env python3
-"""Runs the unchanged test suites of two ZooKeeper clients, kazoo and go-zookeeper, against this
-project's server.
+"""Runs the unchanged test suites of kazoo, go-zookeeper and Curator against this project's server.
 
-The suites start Java's servers by the commands `java` and `zkServer.sh`. This program puts commands
-of the same names into `PATH` that start this project's server. With `--java CLASSPATH` the suites
-start Java, which shows the tests that fail there too.
+The first two start Java's servers by the commands `java` and `zkServer.sh`. This program puts commands
+of the same names into `PATH` that start this project's server. For Curator, it replaces the class that
+starts a server. With `--java CLASSPATH` the suites start Java, which shows the tests that fail there too.
 
 `<suite>-excluded.txt` lists the tests that may fail, with reasons. A test that is listed as `not
-built yet` must fail, so that the list stays current.
+built yet` or `needs Java's server` must fail, so that the list stays current.
 """
 
 import argparse
 import concurrent.futures
+import contextlib
 import itertools
 import json
 import os
 import pathlib
+import queue
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import xml.etree.ElementTree as ElementTree
 
 HERE = pathlib.Path(__file__).resolve().parent
 
+SUITES = ("kazoo", "go", "curator")
+
 GO_MODULE = "github.com/go-zookeeper/zk@v1.0.4"
 GO_SUM = "h1:DPzxraQx7OrPyXq2phlGlNSIyWEsAox0RJmjTseMV6I="
 
-KINDS = ("fails on Java too", "not built yet", "depends on the machine")
+MUST_FAIL = ("not built yet", "needs Java's server")
+KINDS = ("fails on Java too", "depends on the machine", *MUST_FAIL)
+
+# The tests in Curator's jars, without those that its authors have disabled.
+CURATOR_TESTS = 579
+
+# Each of Curator's test classes runs in its own JVM, as in Curator's build. They sleep most of the time.
+CURATOR_JVMS = 12
+
+# Above the ports of tests/harness and Linux's ephemeral ports.
+CURATOR_FIRST_PORT = 61000
+CURATOR_PORTS_PER_JVM = 200
 
 # Each of kazoo's test files runs in its own process, with its own ensembles and ports. The processes
 # mostly wait for elections, so there may be more of them than processors.
@@ -49,9 +65,12 @@ KAZOO_SLOW_FILES = (
 # Timeouts in seconds.
 FILE_TIMEOUT = 240
 TEST_TIMEOUT = 60
+CLASS_TIMEOUT = 600
 
 # How much is printed of the end of a failed test's output.
 FAILURE_CHARACTERS_MAX = 2000
+
+INTERRUPTED = threading.Event()
 
 
 def exclusions(suite):
@@ -151,22 +170,11 @@ def run_kazoo_file(python, file, port, timeout_factor, environment, scratch):
     log = scratch / f"{name}.log"
     environment = dict(environment, ZOOKEEPER_PORT_OFFSET=str(port))
     began = time.monotonic()
-    with log.open("w") as out:
-        # The process group also contains the test's servers.
-        process = subprocess.Popen(
-            [python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "junit_family=xunit1"]
-            + [f"--timeout={TEST_TIMEOUT * timeout_factor}", f"--junitxml={report}", "--pyargs", f"kazoo.tests.{name}"],
-            env=environment,
-            cwd=scratch,
-            stdout=out,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-        )
-        try:
-            process.wait(timeout=FILE_TIMEOUT * timeout_factor)
-        except subprocess.TimeoutExpired:
-            pass
-        kill_group(process)
+    run_group(
+        [python, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-o", "junit_family=xunit1"]
+        + [f"--timeout={TEST_TIMEOUT * timeout_factor}", f"--junitxml={report}", "--pyargs", f"kazoo.tests.{name}"],
+        environment, log, FILE_TIMEOUT * timeout_factor,
+    )
     results = {}
     if report.exists():
         for case in ElementTree.parse(report).iter("testcase"):
@@ -186,15 +194,26 @@ def run_kazoo_file(python, file, port, timeout_factor, environment, scratch):
     return results
 
 
-def kill_group(process):
-    """Ends the process group of a suite: its process and the servers that it left running."""
-    for signal in (15, 9):
-        try:
-            os.killpg(process.pid, signal)
-        except ProcessLookupError:
-            break
-        time.sleep(0.2)
+def run_group(command, environment, log, timeout):
+    """Runs tests in the log's directory, and ends the servers that they left running.
+
+    Returns the exit code, or None after the timeout.
+    """
+    with log.open("w") as out:
+        process = subprocess.Popen(
+            command, env=environment, cwd=log.parent, stdout=out, stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
+    deadline = time.monotonic() + timeout
+    while process.poll() is None and time.monotonic() < deadline and not INTERRUPTED.wait(0.1):
+        pass
+    code = process.poll()
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
     process.wait()
+    if INTERRUPTED.is_set():
+        sys.exit("interrupted")
+    return code
 
 
 def run_kazoo(arguments, environment, scratch):
@@ -265,19 +284,10 @@ def run_go(arguments, environment, scratch):
     # Tests pick ports at random, which would sometimes collide in parallel.
     for test in tests:
         began = time.monotonic()
-        with (scratch / f"{test}.log").open("w") as out:
-            process = subprocess.Popen(
-                [binary, "-test.v", "-test.run", f"^{test}$", f"-test.timeout={TEST_TIMEOUT}s"],
-                env=environment, cwd=scratch, stdout=out, stderr=subprocess.STDOUT,
-                start_new_session=True,
-            )
-            try:
-                process.wait(timeout=TEST_TIMEOUT + 10)
-            except subprocess.TimeoutExpired:
-                pass
-            code = process.poll()
-            kill_group(process)
-        text = (scratch / f"{test}.log").read_text(errors="replace")
+        log = scratch / f"{test}.log"
+        command = [binary, "-test.v", "-test.run", f"^{test}$", f"-test.timeout={TEST_TIMEOUT}s"]
+        code = run_group(command, environment, log, TEST_TIMEOUT + 10)
+        text = log.read_text(errors="replace")
         if code == 0 and f"--- PASS: {test}" in text:
             results[test] = "passed"
         elif code == 0 and f"--- SKIP: {test}" in text:
@@ -288,6 +298,75 @@ def run_go(arguments, environment, scratch):
         seconds = time.monotonic() - began
         if seconds > 5 or results[test] == "failed":
             print(f"  go {test}: {results[test]}, {seconds:.0f} s", flush=True)
+    return results
+
+
+def prepare_curator(arguments, scratch):
+    """Builds the classes that precede Curator's jars. Returns a function that makes a command of Suite.java."""
+    classes = scratch / "classes"
+    classpath = f"{classes}:{arguments.curator_jars.resolve()}/*"
+    sources = [HERE / "curator" / "Suite.java"]
+    java = ["java", "-ea", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]
+    java += ["-cp", classpath, f"-Djava.io.tmpdir={scratch}", "-Dorg.slf4j.simpleLogger.showDateTime=true"]
+    if arguments.server:
+        sources.append(HERE / "curator" / "ZooKeeperServerEmbeddedAdapter.java")
+        java.append(f"-Dsuite.server={arguments.server.resolve()}")
+
+    def command(*words, options=()):
+        return [*java, *options, "org.apache.curator.test.Suite", *words]
+
+    subprocess.run(["javac", "-proc:none", "-cp", classpath, "-d", classes, *sources], check=True)
+    subprocess.run(command("prepare", classes), check=True)
+    return command
+
+
+def run_curator_class(command, class_name, tests, ports, timeout, scratch):
+    """Runs one of Curator's test classes and returns {test: outcome}."""
+    name = class_name.rpartition(".")[2]
+    report = scratch / f"{class_name}.txt"
+    log = scratch / f"{class_name}.log"
+    report.touch()
+    began = time.monotonic()
+    port = ports.get()
+    try:
+        options = [f"-Dsuite.firstPort={port}", f"-Dsuite.ports={CURATOR_PORTS_PER_JVM}"]
+        code = run_group(command("run", class_name, report, options=options), os.environ, log, timeout)
+    finally:
+        ports.put(port)
+    results = dict(line.split() for line in report.read_text().splitlines())
+    text = log.read_text(errors="replace")
+    for failure in text.split("\nFAILED ")[1:]:
+        print(f"{name}.{failure[:FAILURE_CHARACTERS_MAX]}", flush=True)
+    if code != 0 or set(results) != set(tests):
+        results["the-whole-class"] = "failed"
+        print(text[-FAILURE_CHARACTERS_MAX:], flush=True)
+    print(f"  curator {name}: {len(results)} tests, {time.monotonic() - began:.0f} s", flush=True)
+    return {f"{name}.{test}": outcome for test, outcome in results.items()}
+
+
+def run_curator(arguments, scratch):
+    """Runs Curator's tests and returns {test: outcome}."""
+    command = prepare_curator(arguments, scratch)
+    classes = {}
+    for jar in sorted(arguments.curator_jars.resolve().glob("curator-*-tests.jar")):
+        for line in subprocess.check_output(command("list", jar), text=True).splitlines():
+            name, *tests = line.split()
+            if (arguments.only or "") in name:
+                classes[name] = tests
+    ports = queue.SimpleQueue()
+    for jvm in range(CURATOR_JVMS):
+        ports.put(CURATOR_FIRST_PORT + jvm * CURATOR_PORTS_PER_JVM)
+    timeout = CLASS_TIMEOUT * arguments.timeout_factor
+    results = {}
+    with concurrent.futures.ThreadPoolExecutor(CURATOR_JVMS) as pool:
+        runs = [
+            pool.submit(run_curator_class, command, name, classes[name], ports, timeout, scratch)
+            for name in sorted(classes, key=lambda name: -len(classes[name]))
+        ]
+        for done, run in enumerate(concurrent.futures.as_completed(runs), 1):
+            results.update(run.result())
+            # xtask reads the progress from this line.
+            print(f"{done}/{len(runs)}", end="\r", file=sys.stderr, flush=True)
     return results
 
 
@@ -308,13 +387,15 @@ def check_results(suite, results, is_complete, java):
         if test not in excluded:
             problems.append(f"{test} failed")
     for test in passed:
-        if excluded.get(test) == "not built yet":
+        if excluded.get(test) in MUST_FAIL:
             problems.append(f"{test} passed: remove it from {suite}-excluded.txt")
     if is_complete:
         for test in sorted(set(excluded) - set(results)):
             problems.append(f"{test} is in {suite}-excluded.txt but not in the suite")
         if not passed:
             problems.append("no test passed: the suite did not run")
+        if suite == "curator" and len(passed + failed) != CURATOR_TESTS:
+            problems.append(f"{len(passed + failed)} tests ran instead of {CURATOR_TESTS}")
     print(f"{counts}, of the failed {sum(test in excluded for test in failed)} excluded")
     for line in problems:
         print(f"  {suite}: {line}")
@@ -325,8 +406,9 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("server", type=pathlib.Path, nargs="?", help="the zookeeper-server binary")
     parser.add_argument("--java", metavar="CLASSPATH", help="run against Java's server instead")
-    parser.add_argument("--suite", choices=("kazoo", "go"), action="append", help="run only this suite")
-    parser.add_argument("--only", metavar="PART", help="run only kazoo's files and Go's tests whose names contain this")
+    parser.add_argument("--suite", choices=SUITES, action="append", help="run only this suite")
+    parser.add_argument("--only", metavar="PART", help="run only files, Go tests and classes whose names contain this")
+    parser.add_argument("--curator-jars", type=pathlib.Path, help="directory with the jars of curator/pom.xml")
     parser.add_argument("--jobs", type=int, default=4, help="number of kazoo's files that run in parallel (4)")
     parser.add_argument("--ports", type=int, default=20000, help="first port of kazoo's servers (20000)")
     parser.add_argument("--patience", dest="timeout_factor", type=int, default=1, help="factor of all timeouts (1)")
@@ -337,6 +419,12 @@ def main():
         parser.error("name either the server's binary or --java")
     if arguments.server and not os.access(arguments.server, os.X_OK):
         parser.error(f"{arguments.server} is no program; build it first")
+    selected = arguments.suite or SUITES
+    if "curator" in selected and not arguments.curator_jars:
+        parser.error("Curator's suite needs --curator-jars")
+    # The tests have their own process groups, which these signals do not reach.
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: INTERRUPTED.set())
 
     arguments.cache = arguments.cache.resolve()
     arguments.cache.mkdir(parents=True, exist_ok=True)
@@ -353,10 +441,13 @@ def main():
         environment = dict(
             os.environ, TMPDIR=str(scratch), PATH=f"{arguments.commands}:{os.environ['PATH']}"
         )
-        suites = [s for s in (("kazoo", run_kazoo), ("go", run_go)) if s[0] in (arguments.suite or ("kazoo", "go"))]
-        with concurrent.futures.ThreadPoolExecutor(len(suites)) as pool:
+        suites = [s for s in (("kazoo", run_kazoo), ("go", run_go)) if s[0] in selected]
+        with concurrent.futures.ThreadPoolExecutor() as pool:
             runs = [(name, pool.submit(run, arguments, environment, scratch)) for name, run in suites]
             results = [(name, run.result()) for name, run in runs]
+        # Curator runs alone, because its JVMs would delay the other suites' clients.
+        if "curator" in selected:
+            results.append(("curator", run_curator(arguments, scratch)))
         is_good = all([check_results(n, r, not arguments.only, arguments.java) for n, r in results])
         passed = sum(o == "passed" for _, r in results for o in r.values())
         failed = sum(o == "failed" for _, r in results for o in r.values())

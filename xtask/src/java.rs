@@ -36,6 +36,11 @@ pub(crate) fn curator_jars(project: &Project, progress: &Progress) -> Result<Pat
     jars(project, progress, "tests/applications/pom.xml", &[], "Curator")
 }
 
+/// The directory of the jars of Curator's own tests.
+pub(crate) fn curator_test_jars(project: &Project, progress: &Progress) -> Result<PathBuf> {
+    jars(project, progress, "tests/suites/curator/pom.xml", &[], "Curator's tests")
+}
+
 /// The class path of Solr.
 pub(crate) fn solr_classpath(project: &Project, progress: &Progress) -> Result<PathBuf> {
     Ok(jars(project, progress, "tests/applications/solr/pom.xml", &[], "Solr")?.join("*"))

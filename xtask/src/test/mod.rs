@@ -89,7 +89,7 @@ enum Stage {
     Sessions,
     /// Archives on an S3 server, restored into this server and into Apache ZooKeeper
     Backup,
-    /// The test suites of the clients kazoo and go-zookeeper
+    /// The test suites of the clients kazoo, go-zookeeper and Curator
     Suites,
     /// Curator's recipes, the C client, ClickHouse and the examples, while leaders are killed
     Applications,

@@ -116,7 +116,7 @@ impl Session<'_> {
                 run(tests)
             }
             Stage::Histories => run(self.histories(log)?),
-            Stage::Suites => self.suites(log),
+            Stage::Suites => self.suites(log, step),
             Stage::Applications => {
                 self.applications(log)?;
                 run(self.example_logins(log)?)
@@ -285,10 +285,10 @@ impl Session<'_> {
         Ok(tests)
     }
 
-    fn suites(&self, log: &Path) -> Result<()> {
+    fn suites(&self, log: &Path, step: &Step) -> Result<()> {
         // This installs Python's module venv, with which run.py creates the environments of the suites.
         let python = python::create_environment(self.project, self.progress)?;
-        self.ensure_installed(&[GO])?;
+        self.ensure_installed(&[GO, debian("javac", "default-jdk-headless")])?;
         // The suites have time limits for bulk work, which a debug build misses on a busy machine.
         let server = image::build_server(self.project, self.progress)?;
         let mut suites = Command::new(python);
@@ -296,8 +296,15 @@ impl Session<'_> {
             .arg(self.project.root.join("tests/suites/run.py"))
             .arg("--cache")
             .arg(self.project.cache.join("suites"))
+            .arg("--curator-jars")
+            .arg(java::curator_test_jars(self.project, self.progress)?)
             .arg(server);
-        command::run_logged(&mut suites, log)
+        command::run_observed(&mut suites, log, |line| {
+            let (done, total) = line.trim().split_once('/').unwrap_or_default();
+            if let (Ok(done), Ok(total)) = (done.parse(), total.parse()) {
+                step.count(done, total, "test classes of Curator");
+            }
+        })
     }
 
     fn applications(&self, log: &Path) -> Result<()> {

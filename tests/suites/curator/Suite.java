@@ -1,0 +1,103 @@
+package org.apache.curator.test;
+
+import java.io.FileOutputStream;
+import java.io.IOException;
+import java.io.PrintStream;
+import java.net.BindException;
+import java.net.ServerSocket;
+import java.nio.file.Path;
+import java.util.Set;
+import javassist.ClassPool;
+import org.junit.platform.engine.TestExecutionResult;
+import org.junit.platform.engine.discovery.DiscoverySelectors;
+import org.junit.platform.launcher.TestExecutionListener;
+import org.junit.platform.launcher.TestIdentifier;
+import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
+import org.junit.platform.launcher.core.LauncherFactory;
+
+/** Runs Curator's tests for run.py: `Suite prepare DIRECTORY`, `Suite list JAR` or `Suite run CLASS REPORT`. */
+public class Suite {
+    private static int portsTried;
+
+    public static void main(String[] arguments) throws Exception {
+        switch (arguments[0]) {
+            case "prepare" -> prepare(arguments[1]);
+            case "list" -> list(Path.of(arguments[1]));
+            case "run" -> run(arguments[1], new PrintStream(new FileOutputStream(arguments[2])));
+            default -> throw new IllegalArgumentException(arguments[0]);
+        }
+        // Some tests leave threads running.
+        System.exit(0);
+    }
+
+    /** Writes patched classes into a directory that precedes the jars in the class path. */
+    private static void prepare(String directory) throws Exception {
+        var spec = ClassPool.getDefault().get("org.apache.curator.test.InstanceSpec");
+        spec.getDeclaredMethod("getRandomPort").setBody("return org.apache.curator.test.Suite.nextPort();");
+        spec.writeFile(directory);
+        if (System.getProperty("suite.server") != null) {
+            // The client's jar contains Apache's server. No test may pass by using that one.
+            var server = ClassPool.getDefault().get("org.apache.zookeeper.server.ZooKeeperServer");
+            for (var constructor : server.getDeclaredConstructors()) {
+                constructor.setBody("throw new Error(\"the test started Apache's server\");");
+            }
+            server.writeFile(directory);
+        }
+    }
+
+    /** A free port of this JVM's range. The kernel would hand out the port of a server that is stopped or starting. */
+    static synchronized int nextPort() throws IOException {
+        int count = Integer.getInteger("suite.ports");
+        for (int tries = 0; tries < count; tries++) {
+            try (var socket = new ServerSocket(Integer.getInteger("suite.firstPort") + portsTried++ % count)) {
+                return socket.getLocalPort();
+            } catch (BindException inUse) {
+                // Some tests leave servers running.
+            }
+        }
+        throw new BindException("all ports of this JVM are in use");
+    }
+
+    /** Prints a line for each class: its name and its tests. */
+    private static void list(Path jar) {
+        var selectors = DiscoverySelectors.selectClasspathRoots(Set.of(jar));
+        var request = LauncherDiscoveryRequestBuilder.request().selectors(selectors).build();
+        var plan = LauncherFactory.create().discover(request);
+        for (var type : plan.getChildren(plan.getRoots().iterator().next())) {
+            System.out.print(type.getLegacyReportingName());
+            plan.getChildren(type).forEach(test -> System.out.print(" " + name(test)));
+            System.out.println();
+        }
+    }
+
+    /** Runs each test once, and reports its name and outcome in a line. */
+    private static void run(String type, PrintStream report) {
+        var request = LauncherDiscoveryRequestBuilder.request().selectors(DiscoverySelectors.selectClass(type)).build();
+        LauncherFactory.create().execute(request, new TestExecutionListener() {
+            @Override
+            public void executionStarted(TestIdentifier test) {
+                System.out.println("STARTED " + name(test));
+            }
+
+            @Override
+            public void executionSkipped(TestIdentifier test, String reason) {
+                report.println(name(test) + " skipped");
+            }
+
+            @Override
+            public void executionFinished(TestIdentifier test, TestExecutionResult result) {
+                if (result.getStatus() != TestExecutionResult.Status.SUCCESSFUL) {
+                    report.println(name(test) + " failed");
+                    System.out.print("FAILED " + name(test) + ": ");
+                    result.getThrowable().ifPresent(error -> error.printStackTrace(System.out));
+                } else if (test.isTest()) {
+                    report.println(name(test) + " passed");
+                }
+            }
+        });
+    }
+
+    private static String name(TestIdentifier test) {
+        return test.getLegacyReportingName().split("[( ]")[0];
+    }
+}
