@@ -9,6 +9,7 @@ mod client;
 mod ensemble;
 mod four_letter_words;
 pub mod http;
+mod kdc;
 mod metrics;
 pub mod pki;
 mod ports;
@@ -24,6 +25,7 @@ pub use client::{
 };
 pub use ensemble::Ensemble;
 pub use four_letter_words::{four_letter_word, mode};
+pub use kdc::Kdc;
 pub use metrics::{MetricsPort, Scrape};
 pub use ports::free_ports;
 pub use s3::S3;

@@ -237,7 +237,20 @@ impl Session<'_> {
         release::manifest::generate(self.project, &helm, true)
     }
 
+    /// Installs what `harness::Kdc` runs.
+    fn install_kerberos(&self) -> Result<()> {
+        self.ensure_installed(&[
+            debian("/usr/sbin/krb5kdc", "krb5-kdc"),
+            debian("/usr/sbin/kadmin.local", "krb5-admin-server"),
+            debian("kinit", "krb5-user"),
+            debian("/usr/share/doc/python3-kerberos", "python3-kerberos"),
+            debian("/usr/lib/python3/dist-packages/puresasl", "python3-pure-sasl"),
+            debian("/usr/lib/python3/dist-packages/kazoo", "python3-kazoo"),
+        ])
+    }
+
     fn interop(&self) -> Result<Command> {
+        self.install_kerberos()?;
         let others = [
             DISKS,
             SESSIONS,
