@@ -41,7 +41,7 @@ pub(crate) fn missing_settings(
         ),
         (
             !auth.sasl_enabled && uses("sasl"),
-            "SASL users (sasl.usersFile): otherwise its sasl: access lists admit nobody",
+            "SASL users (sasl.usersFile) or Kerberos: otherwise its sasl: access lists admit nobody",
         ),
         (
             !auth.x509_enabled && uses("x509"),

@@ -15,8 +15,16 @@ use local_cluster::progress::Progress;
 use local_cluster::project::{Project, create_empty_dir};
 
 /// The binaries in `server/fuzz/Cargo.toml`.
-const TARGETS: [&str; 7] =
-    ["requests", "transactions", "quorum", "snapshots", "logs", "credentials", "configuration"];
+const TARGETS: [&str; 8] = [
+    "requests",
+    "transactions",
+    "quorum",
+    "snapshots",
+    "logs",
+    "credentials",
+    "configuration",
+    "kerberos",
+];
 
 /// The flags of `cargo fuzz build --sanitizer none`.
 const FLAGS: [&str; 8] = [
@@ -33,8 +41,8 @@ const FLAGS: [&str; 8] = [
 /// The number of inputs for each target in [`check`]. They depend only on the committed corpus, so a change can't
 /// fail because of an old bug that a new random input finds.
 const CHECK_INPUTS: u32 = 50_000;
-/// An input of the target `configuration` takes about twenty times as long as the slowest others.
-const CHECK_CONFIGURATION_INPUTS: u32 = 6_000;
+/// An input of the targets `configuration` and `kerberos` takes up to twenty times as long as the slowest others.
+const CHECK_SLOW_INPUTS: u32 = 6_000;
 
 /// The options of `fuzz`.
 #[derive(Debug, Clone, Args)]
@@ -113,7 +121,7 @@ impl Fuzz {
         create_empty_dir(&found)?;
         let mut program = self.program(target)?;
         let inputs = match target {
-            "configuration" => CHECK_CONFIGURATION_INPUTS,
+            "configuration" | "kerberos" => CHECK_SLOW_INPUTS,
             _ => CHECK_INPUTS,
         };
         program.arg("-seed=1").arg(format!("-runs={inputs}"));

@@ -1,4 +1,4 @@
-//! Parses JAAS configuration files, as far as they contain names and passwords.
+//! Parses JAAS configuration files, as far as they contain names, passwords and keytabs.
 //!
 //! ```text
 //! Server {
@@ -53,10 +53,28 @@ pub struct Section {
 }
 
 impl Section {
-    /// Whether it uses Kerberos, which is not supported.
+    /// Whether it uses Kerberos.
     #[must_use]
     pub fn uses_kerberos(&self) -> bool {
         self.modules.iter().any(Module::is_kerberos)
+    }
+
+    /// The options `keyTab` and `principal`. The others are about getting tickets, and a server
+    /// needs none.
+    ///
+    /// # Errors
+    /// What the section must have instead.
+    pub fn keytab_and_principal(&self) -> Result<(&str, &str), &'static str> {
+        let mut modules = self.modules.iter().filter(|module| module.is_kerberos());
+        let (Some(module), None) = (modules.next(), modules.next()) else {
+            return Err("use one Krb5LoginModule; principal=\"*\" accepts several principals");
+        };
+        let uses_keytab =
+            module.option("useKeyTab").is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        let options = module.option("keyTab").zip(module.option("principal"));
+        options
+            .filter(|_| uses_keytab)
+            .ok_or("Krb5LoginModule needs useKeyTab=true, keyTab and principal")
     }
 
     /// The users who may log in: the options `user_NAME="password"` of all modules.

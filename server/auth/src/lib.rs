@@ -1,6 +1,6 @@
 //! Authentication of clients and members. This crate does no I/O: callers provide messages, nonces
-//! and the text of files. Kerberos (GSSAPI), the other SASL mechanism of Java's server, is not
-//! supported.
+//! and the text of files. Kerberos (GSSAPI), the other SASL mechanism of Java's server, is in
+//! `zk-kerberos`.
 //!
 //! | module | content |
 //! | --- | --- |

@@ -14,8 +14,8 @@ const FILE_KEYS: &str = "autopurge.* clientPort* connectToLearnerMasterLimit dat
     sslQuorum standaloneEnabled syncLimit tickTime version weight*";
 
 /// System properties without the prefix, which zoo.cfg therefore can't set.
-const BARE_PROPERTIES: &str =
-    "java.security.auth.login.config jute.maxbuffer readonlymode.enabled znode.container.*";
+const BARE_PROPERTIES: &str = "java.security.auth.login.config java.security.krb5.* \
+    jute.maxbuffer readonlymode.enabled znode.container.*";
 
 /// Properties that are read as decimal numbers. The others can be octal or hexadecimal, as for
 /// `Integer.getInteger`.

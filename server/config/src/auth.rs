@@ -1,7 +1,8 @@
 //! Authentication and authorisation of clients.
 
 use crate::error::ConfigError;
-use crate::jaas_file::{find_section, read_jaas_file};
+use crate::jaas_file::read_jaas_file;
+use crate::kerberos::{self, KerberosConfig, KerberosKeys};
 use crate::key::{computed, flag, named, number, path, protection, section, text, words, yes_no};
 use crate::peer_auth;
 use crate::peer_auth::PeerAuthConfig;
@@ -55,6 +56,8 @@ section! {
         /// File with more users, a `NAME=PASSWORD` on each line. The server reads it every second,
         /// and disconnects the clients of users who were removed or have a new password.
         sasl_users_file: Option<PathBuf> = path("sasl.usersFile").not_empty().optional().only_here();
+        /// `None`: clients cannot log in by Kerberos.
+        kerberos: Option<KerberosConfig> = computed(None);
         /// Users of SASL who are superusers.
         sasl_super_users: Vec<String> = computed(Vec::new());
         /// Schemes of which a client must use one before the server answers it. `None`: no login is
@@ -82,7 +85,7 @@ section! {
     struct Logins {
         /// JAAS file with the users of SASL: clients and other members.
         jaas_file: Option<String> = text("java.security.auth.login.config", "").not_empty().optional();
-        /// Section of the JAAS file with the clients' users.
+        /// Section of the JAAS file with the clients' users, or the keytab for Kerberos.
         jaas_section: String = text("sasl.serverconfig", "Server");
         /// Password of the SASL user `super`.
         super_password: Option<String> =
@@ -140,9 +143,12 @@ pub(crate) fn read(
     }
     check_users_file(settings, &auth)?;
     let jaas = read_jaas_file(logins.jaas_file.as_deref())?;
-    let section = find_section(settings, &jaas, &logins.jaas_section)?;
+    // Source: `ServerCnxnFactory.java` configureSaslLogin.
+    let section = jaas.iter().find(|section| section.name == logins.jaas_section);
+    auth.kerberos = kerberos::read(settings, section)?;
     auth.sasl_users = section.map(Section::users);
-    auth.sasl_enabled = has_provider(SASL_PROVIDER) || auth.sasl_users_file.is_some();
+    auth.sasl_enabled =
+        has_provider(SASL_PROVIDER) || auth.sasl_users_file.is_some() || auth.kerberos.is_some();
     for (name, setting) in settings.take_prefix("sasl.user.") {
         let users = auth.sasl_users.get_or_insert_default();
         users.insert(name, setting.value);
@@ -165,7 +171,7 @@ pub(crate) fn read(
 
 /// Documents the section's keys.
 pub(crate) fn keys() -> Vec<crate::KeyInfo> {
-    [AuthConfig::keys(), Logins::keys()].concat()
+    [AuthConfig::keys(), Logins::keys(), KerberosKeys::keys()].concat()
 }
 
 /// The Java classes that the `authProvider.N` keys name. Warns about those that don't exist here.

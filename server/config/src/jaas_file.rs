@@ -18,8 +18,7 @@ pub(crate) fn read_jaas_file(path: Option<&str>) -> Result<Vec<Section>, ConfigE
     })
 }
 
-/// The section `name` of the JAAS file, which must not use Kerberos.
-/// Source: `ServerCnxnFactory.java` configureSaslLogin.
+/// A section for logins between members, which must not use Kerberos.
 pub(crate) fn find_section<'a>(
     settings: &RawSettings,
     jaas: &'a [Section],
@@ -29,7 +28,7 @@ pub(crate) fn find_section<'a>(
     if section.is_some_and(Section::uses_kerberos) {
         return Err(settings.wrong(
             "java.security.auth.login.config",
-            format!("section {name} uses Kerberos, which this server does not support; use DigestLoginModule"),
+            format!("section {name} uses Kerberos, which this server does not support between members; use sslQuorum or DigestLoginModule"),
         ));
     }
     Ok(section)

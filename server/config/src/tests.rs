@@ -189,11 +189,6 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
              in the file that java.security.auth.login.config names",
         ),
         (
-            "quorum.auth.kerberos.servicePrincipal=zk/_HOST",
-            "DIR/zoo.cfg:2: quorum.auth.kerberos.servicePrincipal: asks for Kerberos between members, \
-             which this server does not support; use DigestLoginModule",
-        ),
-        (
             "sslQuorum=true",
             "DIR/zoo.cfg:2: sslQuorum: needs ssl.quorum.keyStore.location: members identify each other by certificates",
         ),
@@ -377,6 +372,29 @@ fn tls_auth_and_metrics_keys_are_read_and_debug_output_hides_passwords() {
     assert_eq!(config.client.four_letter_words, ["ruok", "srvr"]);
     assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
     assert!(config.warnings[0].contains("org.example.Auth"));
+}
+
+#[test]
+fn kerberos_takes_the_realm_and_the_skew_from_krb5_conf_and_its_includes() {
+    let dir = ConfigDir::new();
+    let jaas =
+        "Server { a.Krb5LoginModule required useKeyTab=true keyTab=\"/dev/null\" principal=*; };";
+    dir.write("jaas", jaas);
+    dir.write("more.conf", "[libdefaults]\n clockskew = 2m\n");
+    dir.write(
+        "krb5.ini",
+        "includedir DIR\n[other]\n default_realm = A\n[libdefaults]\n B = {\n default_realm = B\n }\n\
+         # default_realm = C\n default_realm = D\n clockskew = 7\n",
+    );
+    let start = "dataDir=DIR\nclientPort=1\njava.security.auth.login.config=DIR/jaas\n\
+                 java.security.krb5.conf=DIR/krb5.ini\n";
+    let read = |more| dir.read(&format!("{start}{more}")).unwrap().auth.kerberos.unwrap();
+    assert_eq!((read("").naming.default_realm.unwrap(), read("").skew_s), ("D".into(), 120));
+    assert_eq!(read("java.security.krb5.realm=E").naming.default_realm.unwrap(), "E");
+    let refused = dir.read_error(&format!("{start}security.auth_to_local=RULE:[1:$1]/L"));
+    assert!(refused.contains("security.auth_to_local: at `/L`: expected"), "{refused}");
+    dir.write("jaas", &jaas.replace('*', "zk"));
+    assert!(dir.read_error(start).contains("/dev/null is not a complete keytab"));
 }
 
 #[test]

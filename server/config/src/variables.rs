@@ -111,7 +111,9 @@ pub fn script_properties(script: &str) -> Vec<String> {
         .filter(|line| !line.trim_start().starts_with('#'))
         .flat_map(|line| system_properties(&line.replace(['"', '\'', '='], " ")))
         .map(|(key, _)| key)
-        .filter(|key| has_prefix(key, &["zookeeper.", "jute.", "java.security.auth."]))
+        .filter(|key| {
+            has_prefix(key, &["zookeeper.", "jute.", "java.security.auth.", "java.security.krb5."])
+        })
         .filter(|key| !has_prefix(key, &["zookeeper.log.", "zookeeper.root.logger"]))
         .collect()
 }

@@ -1,12 +1,14 @@
-//! The superuser's digest and the users' passwords, whose files may change while a server runs.
+//! The superuser's digest, the users' passwords and the keytab. Their files may change at any time.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
-use tracing::warn;
+use tracing::{info, warn};
+use zk_admin_api::kerberos::{KerberosReport, KeyReport};
 use zk_auth::users::file_version;
 use zk_auth::{Users, serial};
 use zk_config::AuthConfig;
+use zk_kerberos::Keytab;
 use zk_protocol::client::Id;
 
 /// As for any file that the configuration names.
@@ -15,11 +17,12 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The content of a file, or why it is unreadable. `None` if no file is configured.
 type Content = Option<Result<Vec<u8>, String>>;
 
-/// One reading of the superuser's file and `sasl.usersFile`.
+/// One reading of the superuser's file, `sasl.usersFile` and the keytab.
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct CredentialFiles {
     superuser: Content,
     users: Content,
+    keytab: Content,
 }
 
 impl CredentialFiles {
@@ -29,6 +32,7 @@ impl CredentialFiles {
         CredentialFiles {
             superuser: config.superuser_file().map(read),
             users: config.sasl_users_file.as_deref().map(read),
+            keytab: config.kerberos.as_ref().map(|kerberos| read(&kerberos.keytab)),
         }
     }
 }
@@ -57,6 +61,8 @@ pub struct Credentials {
     pub(crate) super_digest: Option<String>,
     /// `None`: SASL is off.
     pub(crate) users: Option<Users>,
+    pub(crate) keytab: Keytab,
+    keytab_error: Option<String>,
     pub(crate) files: CredentialFiles,
 }
 
@@ -71,6 +77,8 @@ impl Credentials {
                 .clone()
                 .filter(|_| config.super_digest_file.is_none()),
             users: config.sasl_users.clone().or(without_users),
+            keytab: Keytab::default(),
+            keytab_error: None,
             files: CredentialFiles::default(),
         };
         configured.with_files(config, CredentialFiles::read(config))
@@ -93,10 +101,48 @@ impl Credentials {
             }
             None => (self.users.clone(), self.users_version),
         };
-        Credentials { users_version, generation: self.generation + 1, super_digest, users, files }
+        let (keytab, keytab_error) = match self.parse_changed_keytab(config, &files) {
+            None => (self.keytab.clone(), self.keytab_error.clone()),
+            Some(Ok(keytab)) => {
+                info!(keys = keytab.entries.len(), "loaded the keytab");
+                (keytab, None)
+            }
+            Some(Err(error)) => {
+                warn!(%error, "can't use the keytab: any previous keys stay valid");
+                (self.keytab.clone(), Some(error))
+            }
+        };
+        let generation = self.generation + 1;
+        Credentials { users_version, generation, super_digest, users, keytab, keytab_error, files }
     }
 
-    /// The password or digest that an identity depends on.
+    fn parse_changed_keytab(
+        &self,
+        config: &AuthConfig,
+        files: &CredentialFiles,
+    ) -> Option<Result<Keytab, String>> {
+        let kerberos = config.kerberos.as_ref().filter(|_| files.keytab != self.files.keytab)?;
+        Some(files.keytab.clone()?.and_then(|bytes| {
+            Keytab::parse(&bytes, &kerberos.principal)
+                .map_err(|error| format!("{} {error}", kerberos.keytab.display()))
+        }))
+    }
+
+    /// `None` if clients cannot log in by Kerberos.
+    #[must_use]
+    pub fn kerberos_report(&self) -> Option<KerberosReport> {
+        self.files.keytab.as_ref()?;
+        let keys = self.keytab.entries.iter().map(|entry| KeyReport {
+            principal: entry.principal.to_string(),
+            version: entry.version,
+            cipher: entry.cipher.to_string(),
+            supported: entry.cipher.is_supported(),
+        });
+        Some(KerberosReport { keys: keys.collect(), error: self.keytab_error.clone() })
+    }
+
+    /// The password or digest that an identity depends on. One from Kerberos has none, until a new
+    /// user gets its name.
     pub(crate) fn secret_of(&self, config: &AuthConfig, id: &Id) -> Option<&str> {
         let user = match id.scheme.as_str() {
             "digest" => return self.super_digest.as_deref().filter(|digest| *digest == id.id),

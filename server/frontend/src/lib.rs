@@ -29,6 +29,7 @@
 //! | `handshake`, `apply`, `serve` | what a [`Frontend`] does: opens sessions, applies transactions, serves requests |
 //! | `keeper` | whether ClickHouse Keeper's writes are announced |
 //! | `lease` | until when each connection may answer its client |
+//! | `sasl` | DIGEST-MD5 and Kerberos side by side |
 //! | `revocation` | applies changed passwords, and disconnects the clients of the old ones |
 //! | `frontend` | [`Frontend`], which holds the parts below and knows whether the member serves |
 //! | `admission` | [`Admission`]: **all limits for clients**, with a list and how to add one |
@@ -117,6 +118,7 @@ pub mod ports;
 mod replica;
 mod request;
 mod revocation;
+mod sasl;
 mod serve;
 mod serving;
 mod session_ids;

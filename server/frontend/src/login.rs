@@ -2,20 +2,22 @@
 //! `AuthenticationHelper.java`, and the providers named at each scheme.
 
 use crate::audit::{Login, Outcome};
-use crate::connection::{CloseReason, ConnState, Connection, Wait, host_address, user_name};
+use crate::connection::{
+    CloseReason, ConnState, Connection, Standing, Wait, host_address, user_name,
+};
 use crate::credentials::Credentials;
 use crate::login_limit::LoginLimit;
 use crate::request::ClientRequest;
+use crate::sasl::{Exchange, Reply, Verifier};
 use parking_lot::RwLock;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use tracing::{info, warn};
-use zk_auth::digest_md5::{CLIENT_REALM, Exchange, LoginError, Reply};
 use zk_auth::person;
 use zk_config::AuthConfig;
+use zk_kerberos::ReplayCache;
 use zk_metrics::METRICS;
-use zk_os::random_nonce;
 use zk_protocol::client::auth::AuthPacket;
 use zk_protocol::client::describe::cut;
 use zk_protocol::client::reply::Frame;
@@ -31,6 +33,7 @@ pub struct Logins {
     /// The limit on failed ones.
     pub limit: LoginLimit,
     credentials: RwLock<Arc<Credentials>>,
+    replays: ReplayCache,
 }
 
 impl Logins {
@@ -38,6 +41,7 @@ impl Logins {
         Logins {
             limit: LoginLimit::new(config.failed_logins_per_second),
             credentials: RwLock::new(Arc::new(Credentials::load(config))),
+            replays: ReplayCache::default(),
         }
     }
 
@@ -276,7 +280,7 @@ fn authenticate(
     Some(Login::new(&packet.scheme, outcome))
 }
 
-/// Processes a `sasl` request. If no users are configured, the reply has no token, as in Java.
+/// Processes a `sasl` request. If SASL is off, the reply has no token, as in Java.
 fn authenticate_sasl(
     config: &AuthConfig,
     logins: &Logins,
@@ -294,10 +298,18 @@ fn authenticate_sasl(
         sasl_reply(state, xid, ErrorCode::OK, None);
         return None;
     };
+    let has_tenants = state.standing != Standing::Unshared;
+    let verifier = Verifier {
+        config,
+        credentials: &credentials,
+        users,
+        replays: &logins.replays,
+        has_tenants,
+    };
     let exchange = match &mut state.identities.sasl {
         Some(exchange) => exchange,
-        none => match random_nonce() {
-            Ok(nonce) => none.insert(Box::new(Exchange::new(CLIENT_REALM, nonce))),
+        none => match Exchange::new(token) {
+            Ok(exchange) => none.insert(Box::new(exchange)),
             Err(error) => {
                 warn!(%error, "closing a client's connection: no random numbers for a SASL challenge");
                 state.close(CloseReason::AuthFailed);
@@ -305,21 +317,21 @@ fn authenticate_sasl(
             }
         },
     };
-    let outcome = match exchange.respond(users, token) {
+    let outcome = match verifier.respond(exchange, token) {
         Ok(Reply::Challenge(challenge)) => {
             sasl_reply(state, xid, ErrorCode::OK, Some(&challenge));
             return None;
         }
-        Ok(Reply::Authenticated { user, message }) => {
+        Ok(Reply::Authenticated { user, principal, message }) => {
             info!(peer = %connection.peer, session = %state.session.id, user = %user.escape_debug(),
-                "a client has logged in by SASL");
+                principal = principal.map(tracing::field::display), "a client has logged in by SASL");
             let is_super = config.sasl_super_users.contains(&user);
             let mut ids = vec![Id::new("sasl", user)];
             if is_super {
                 ids.push(Id::new("super", ""));
             }
             if state.identities.try_add(ids, config.identity_bytes_max) {
-                sasl_reply(state, xid, ErrorCode::OK, Some(&message));
+                sasl_reply(state, xid, ErrorCode::OK, message.as_deref());
                 Outcome::Success
             } else {
                 fail_authentication(state, xid, ErrorCode::AUTH_FAILED);
@@ -329,7 +341,7 @@ fn authenticate_sasl(
         Err(refused) => {
             logins.limit.charge(connection.peer.ip());
             refuse_sasl(config, connection, state, xid, &refused);
-            Outcome::Failure(cut(&refused.to_string()))
+            Outcome::Failure(cut(&refused))
         }
     };
     Some(Login::new("sasl", outcome))
@@ -340,13 +352,13 @@ fn refuse_sasl(
     connection: &Connection,
     state: &mut ConnState,
     xid: Xid,
-    refused: &LoginError,
+    refused: &str,
 ) {
     let required = config
         .enforced_schemes
         .as_ref()
         .is_some_and(|schemes| schemes.iter().any(|scheme| scheme == "sasl"));
-    warn!(peer = %connection.peer, session = %state.session.id, reason = %cut(&refused.to_string()).escape_debug(),
+    warn!(peer = %connection.peer, session = %state.session.id, reason = %cut(refused).escape_debug(),
         "a client has failed to log in by SASL");
     if config.allow_sasl_failed_clients && !required {
         sasl_reply(state, xid, ErrorCode::OK, None);

@@ -1,4 +1,4 @@
-//! Applies changed files of passwords, and disconnects the clients of the old passwords.
+//! Applies changed passwords and keytabs, and disconnects the clients of the old passwords.
 //!
 //! Their sessions stay: a client may rely on its locks until its session would have expired.
 
@@ -19,7 +19,10 @@ const SETTLE_TIME: Duration = Duration::from_millis(200);
 /// Applies changes until it is dropped. Returns at once if no file is configured.
 pub async fn watch_credentials(frontend: Arc<Frontend>) {
     let config = &frontend.config.auth;
-    if config.sasl_users_file.is_none() && config.superuser_file().is_none() {
+    if config.sasl_users_file.is_none()
+        && config.superuser_file().is_none()
+        && config.kerberos.is_none()
+    {
         return;
     }
     loop {

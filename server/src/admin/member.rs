@@ -54,7 +54,7 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
         disk: disk_report(&status),
         memory: memory_report(&status),
         settings: status.settings.clone(),
-        kerberos: None,
+        kerberos: frontend.logins.credentials().kerberos_report(),
         users_version: frontend.logins.credentials().users_version,
         session_passwords: session_passwords.into(),
         archive,

@@ -311,3 +311,35 @@ pub fn configuration(input: &[u8]) {
         _ => drop(Member::parse(ServerId(1), &text, true)),
     }
 }
+
+/// Keytabs, rules, and the tokens of a login by Kerberos, including their encrypted parts.
+pub fn kerberos(input: &[u8]) {
+    use std::sync::LazyLock;
+    use zk_kerberos::testing::{Client, initial_token, log_in};
+    use zk_kerberos::{Keytab, Naming};
+    /// The time in the corpus.
+    const NOW_S: i64 = 1_800_000_000;
+    static VALID: LazyLock<[[Vec<u8>; 2]; 2]> = LazyLock::new(|| {
+        let client = Client::new(&["zoë", "host"], NOW_S);
+        [client.parts(), client.tokens()]
+    });
+    let Some((choice, bytes)) = input.split_first() else {
+        return;
+    };
+    let [[ticket, authenticator], mut tokens] = VALID.clone();
+    let mut naming = Naming::default();
+    match choice % 6 {
+        0 => return drop(Keytab::parse(bytes, "*")),
+        1 => tokens[0] = bytes.to_vec(),
+        2 => tokens[0] = initial_token(bytes, &authenticator).unwrap(),
+        3 => tokens[0] = initial_token(&ticket, bytes).unwrap(),
+        4 => tokens[1] = bytes.to_vec(),
+        _ => match String::from_utf8_lossy(bytes).parse() {
+            Ok(rules) => naming.rules = rules,
+            Err(_) => return,
+        },
+    }
+    if let Err(refusal) = log_in(&naming, NOW_S, &tokens) {
+        assert!(!refusal.to_string().contains(char::is_control));
+    }
+}

@@ -9,7 +9,7 @@ use std::path::Path;
 
 type Decoder = fn(&[u8]);
 
-const TARGETS: [(&str, Decoder); 7] = [
+const TARGETS: [(&str, Decoder); 8] = [
     ("requests", crate::requests),
     ("transactions", crate::transactions),
     ("quorum", crate::quorum),
@@ -17,6 +17,7 @@ const TARGETS: [(&str, Decoder); 7] = [
     ("logs", crate::logs),
     ("credentials", crate::credentials),
     ("configuration", crate::configuration),
+    ("kerberos", crate::kerberos),
 ];
 
 fn corpus(target: &str) -> Vec<Vec<u8>> {

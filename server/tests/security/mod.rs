@@ -11,6 +11,7 @@ mod certificates;
 mod cves;
 mod guessing;
 mod keeper;
+mod kerberos;
 mod noninterference;
 mod revocation;
 pub(crate) mod sasl;

@@ -278,7 +278,7 @@ fn an_invalid_jaas_file_or_scheme_is_refused_with_its_place() {
         (
             "Server { com.sun.security.auth.module.Krb5LoginModule required; };",
             jaas,
-            "section Server uses Kerberos, which this server does not support",
+            "section Server: Krb5LoginModule needs useKeyTab=true, keyTab and principal",
         ),
         ("", "sessionRequireClientSASLAuth=true", "the scheme sasl is not active"),
         ("", "enforce.auth.enabled=true", "enforce.auth.schemes: must name a scheme"),

@@ -242,6 +242,7 @@ impl Session<'_> {
         self.ensure_installed(&[
             debian("/usr/sbin/krb5kdc", "krb5-kdc"),
             debian("/usr/sbin/kadmin.local", "krb5-admin-server"),
+            debian("faketime", "faketime"),
             debian("kinit", "krb5-user"),
             debian("/usr/share/doc/python3-kerberos", "python3-kerberos"),
             debian("/usr/lib/python3/dist-packages/puresasl", "python3-pure-sasl"),

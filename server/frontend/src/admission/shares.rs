@@ -136,6 +136,11 @@ impl Shares {
         }
         let login = match Principal::of(state.identities.all()) {
             Principal::Superuser => None,
+            // The client has logged in before the ensemble was shared.
+            Principal::Tenant(tenant) if state.identities.is_from_kerberos(&tenant.to_string()) => {
+                self.report(connection, "its Kerberos identity is the name of a tenant");
+                return state.abort(CloseReason::AuthFailed);
+            }
             Principal::Tenant(tenant) => Some(tenant),
             Principal::User(name) => Some(Tenant { namespace: OWNER, name }),
             Principal::Anonymous => Some(ANONYMOUS),

@@ -1,9 +1,9 @@
 //! The identities that a connection's client has proven.
 
+use crate::sasl::Exchange;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
-use zk_auth::digest_md5::Exchange;
 use zk_protocol::client::Id;
 use zk_protocol::tenant::Principal;
 
@@ -17,7 +17,7 @@ pub(crate) struct Identities {
     person: Option<Arc<str>>,
     /// Memory that they take; 0 while there is only the client's address.
     pub bytes: usize,
-    /// The SASL login in progress.
+    /// The SASL login, also after its end.
     pub(crate) sasl: Option<Box<Exchange>>,
     /// The generation of the credentials that the first login was checked against.
     pub(crate) first_generation: Option<u32>,
@@ -58,6 +58,12 @@ impl Identities {
             self.person = Some(name.into());
             self.are_in_journal = false;
         }
+    }
+
+    /// Whether this name is from a login by Kerberos.
+    pub(crate) fn is_from_kerberos(&self, name: &str) -> bool {
+        matches!(self.sasl.as_deref(), Some(Exchange::Kerberos(_)))
+            && self.all.contains(&Id::new("sasl", name))
     }
 
     /// Those that the session journal records.

@@ -1,0 +1,127 @@
+//! Verifies a client's `AP-REQ`. Source: RFC 4120 sections 3.2.3, 5.3 and 5.5.
+
+use crate::asn1::{self, Fields, Message};
+use crate::key::{Key, Usage};
+use crate::refusal::{Refusal, Result};
+use crate::{Keytab, Naming, Principal, ReplayCache};
+
+pub(crate) const VERSION: u32 = 5;
+pub(crate) const FLAG_INVALID: u32 = 1 << (31 - 7);
+pub(crate) const FLAG_TRANSITED_CHECKED: u32 = 1 << (31 - 12);
+/// An authenticator's checksum of this type has the client's flags. Source: RFC 4121 section 4.1.1.
+pub(crate) const GSS_CHECKSUM: u32 = 0x8003;
+pub(crate) const GSS_FLAGS_OFFSET: usize = 20;
+pub(crate) const GSS_FLAG_MUTUAL: u8 = 2;
+const US_PER_S: i64 = 1_000_000;
+
+/// What a login is checked against.
+pub struct Acceptor<'a> {
+    /// The service's keys.
+    pub keytab: &'a Keytab,
+    /// How principals become identities.
+    pub naming: &'a Naming,
+    /// The same for all logins.
+    pub replays: &'a ReplayCache,
+    /// Seconds since 1970.
+    pub now_s: i64,
+    /// By how much the clocks of clients and the KDC may differ from `now_s`.
+    pub skew_s: u32,
+}
+
+/// The result of a valid request.
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) client: Principal,
+    pub(crate) identity: String,
+    /// Protects the further messages.
+    pub(crate) key: Key,
+    /// Whether the server has chosen the key.
+    pub(crate) is_mutual: bool,
+    pub(crate) sequence: u32,
+}
+
+impl Acceptor<'_> {
+    /// Also returns an `AP-REP` if the client asks for one. It has a key made of `random`, so a
+    /// recording of such a login is useless at any server.
+    pub(crate) fn accept(
+        &self,
+        request: &[u8],
+        random: &[u8; 32],
+    ) -> Result<(Context, Option<Vec<u8>>)> {
+        let request = Message::ApReq.decode(request)?;
+        if (request.integer(0)?, request.integer(1)?) != (VERSION, Message::ApReq as u32) {
+            return Err(Refusal::Malformed);
+        }
+        let (ticket, service) =
+            self.keytab.decrypt(&Message::Ticket.decode(request.encoded(3)?)?)?;
+        let ticket = Message::EncTicketPart.decode(&ticket)?;
+        let (session_key, client) = (Key::decode(&ticket, 1)?, Principal::decode(&ticket, 2)?);
+
+        let no_proof = || Refusal::NoProof(client.to_string());
+        let encrypted = request.fields(4)?.bytes(2)?;
+        let plain = session_key.decrypt(Usage::Authenticator, encrypted).ok_or_else(no_proof)?;
+        let authenticator = Message::Authenticator.decode(&plain)?;
+        if Principal::decode(&authenticator, 1)? != client {
+            return Err(no_proof());
+        }
+        let is_mutual = gss_flags(&authenticator)? & GSS_FLAG_MUTUAL != 0;
+        let (micros, time_s) = (authenticator.integer(4)?, authenticator.time(5)?);
+        let subkey = authenticator.optional(6, Key::decode)?;
+        let sequence = authenticator.optional(7, Fields::integer)?.unwrap_or(0);
+
+        self.check_ticket(&ticket, &client, time_s)?;
+        let checksum = *encrypted.last_chunk().ok_or(Refusal::Malformed)?;
+        let entry = (time_s * US_PER_S + i64::from(micros) % US_PER_S, checksum);
+        let oldest_us = (self.now_s - i64::from(self.skew_s)) * US_PER_S;
+        self.replays.insert(&client.to_string(), entry, oldest_us)?;
+
+        let (key, reply) = if is_mutual {
+            let key = session_key.with_bytes(random);
+            let part = Message::EncApRepPart.encode(&[
+                (0, asn1::time(time_s)?),
+                (1, asn1::integer(micros)?),
+                (2, key.encode()?),
+                (3, asn1::integer(sequence)?),
+            ])?;
+            let reply = Message::ApRep.encode(&[
+                (0, asn1::integer(VERSION)?),
+                (1, asn1::integer(Message::ApRep as u32)?),
+                (2, session_key.encrypt(Usage::ApRep, &part)?),
+            ])?;
+            (key, Some(reply))
+        } else {
+            (subkey.unwrap_or(session_key), None)
+        };
+        let identity = self.naming.identity(&client, &service.realm);
+        Ok((Context { client, identity, key, is_mutual, sequence }, reply))
+    }
+
+    fn check_ticket(&self, ticket: &Fields<'_>, client: &Principal, client_s: i64) -> Result<()> {
+        let (flags, skew_s) = (ticket.flags(0)?, i64::from(self.skew_s));
+        let start_s = ticket.optional(6, Fields::time)?.unwrap_or(ticket.time(5)?);
+        let has_transited = !ticket.fields(4)?.bytes(1)?.is_empty();
+        if ticket.time(7)? < self.now_s - skew_s {
+            Err(Refusal::Expired(client.to_string()))
+        } else if (client_s - self.now_s).abs() > skew_s {
+            Err(Refusal::Skew(client.to_string(), client_s - self.now_s))
+        } else if start_s > self.now_s + skew_s || flags & FLAG_INVALID != 0 {
+            Err(Refusal::NotYetValid(client.to_string()))
+        } else if has_transited && flags & FLAG_TRANSITED_CHECKED == 0 {
+            // Otherwise one trusted realm could issue tickets for the users of another.
+            Err(Refusal::Transited(client.to_string()))
+        } else if client.name == "WELLKNOWN" {
+            // Anybody can get one. Source: RFC 8062.
+            Err(Refusal::Unsupported("an anonymous ticket"))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn gss_flags(authenticator: &Fields<'_>) -> Result<u8> {
+    let checksum = authenticator.fields(3)?;
+    match (checksum.integer(0)?, checksum.bytes(1)?.get(GSS_FLAGS_OFFSET)) {
+        (GSS_CHECKSUM, Some(flags)) => Ok(*flags),
+        _ => Err(Refusal::Malformed),
+    }
+}

@@ -1,0 +1,127 @@
+//! The keys of a service. Source: MIT Kerberos, "Keytab file format", version 2.
+
+use crate::asn1::Fields;
+use crate::key::{Cipher, Key, Usage};
+use crate::{Principal, Refusal};
+use std::cmp::Reverse;
+
+/// Bounds the work for a stranger's ticket.
+const KEYS_TRIED_MAX: usize = 3;
+
+/// What is wrong with a keytab.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum KeytabError {
+    /// It has another format, or ends within an entry.
+    #[error("is not a complete keytab")]
+    Malformed,
+    /// No login could succeed with it.
+    #[error("has no aes256-cts-hmac-sha1-96 or aes128-cts-hmac-sha1-96 key for the principal {0}")]
+    NoKey(String),
+}
+
+/// One key of a principal.
+#[derive(Clone, Debug)]
+pub struct KeytabEntry {
+    /// The service.
+    pub principal: Principal,
+    /// The key version number.
+    pub version: u32,
+    /// The encryption type.
+    pub cipher: Cipher,
+    /// `None` if the cipher is not supported.
+    key: Option<Key>,
+}
+
+/// The keys of the principals that the server accepts tickets for.
+#[derive(Clone, Debug, Default)]
+pub struct Keytab {
+    /// In the order of the file.
+    pub entries: Vec<KeytabEntry>,
+}
+
+impl Keytab {
+    /// Reads the keys of `principal`. Its realm is optional, and `*` stands for all principals.
+    ///
+    /// # Errors
+    /// [`KeytabError`] unless the file has a usable key.
+    pub fn parse(bytes: &[u8], principal: &str) -> Result<Self, KeytabError> {
+        let mut entries = read_entries(bytes).ok_or(KeytabError::Malformed)?;
+        entries.retain(|entry| {
+            let name = entry.principal.to_string();
+            let forms = ["*", &name, name.split('@').next().unwrap_or_default()];
+            forms.iter().any(|form| form.eq_ignore_ascii_case(principal))
+        });
+        if entries.iter().all(|entry| entry.key.is_none()) {
+            return Err(KeytabError::NoKey(principal.to_owned()));
+        }
+        Ok(Keytab { entries })
+    }
+
+    /// Returns the encrypted part of a ticket, and the service whose key fits.
+    ///
+    /// Anybody can change the name and the version in a ticket, so they only select keys. Active
+    /// Directory ignores the case of names, and its keytabs often have a wrong version.
+    pub(crate) fn decrypt(&self, ticket: &Fields<'_>) -> Result<(Vec<u8>, &Principal), Refusal> {
+        let service = Principal::decode(ticket, 1)?.to_string();
+        let part = ticket.fields(3)?;
+        let (cipher, encrypted) = (Cipher(part.integer(0)?), part.bytes(2)?);
+        let version = part.optional(1, Fields::integer)?;
+        let is_named = |it: &&KeytabEntry| it.principal.to_string().eq_ignore_ascii_case(&service);
+        let mut entries: Vec<_> = self.entries.iter().filter(is_named).collect();
+        if entries.is_empty() {
+            return Err(Refusal::UnknownPrincipal(service));
+        }
+        if !cipher.is_supported() {
+            return Err(Refusal::UnsupportedCipher(cipher));
+        }
+        entries.retain(|entry| entry.cipher == cipher);
+        // Old tools write only the lowest 8 bits.
+        let fits = |entry: &KeytabEntry| version.is_none_or(|it| it as u8 == entry.version as u8);
+        entries.sort_by_key(|entry| Reverse((fits(entry), entry.version)));
+        let decrypted = entries.iter().take(KEYS_TRIED_MAX).find_map(|entry| {
+            Some((entry.key.as_ref()?.decrypt(Usage::Ticket, encrypted)?, &entry.principal))
+        });
+        decrypted.ok_or_else(|| match (entries.first(), version) {
+            (None, _) => Refusal::MissingCipher(service, cipher),
+            (Some(newest), Some(ticket)) if !fits(newest) => {
+                Refusal::KeyVersion { service, ticket, keytab: newest.version }
+            }
+            _ => Refusal::WrongKey(service),
+        })
+    }
+}
+
+fn read_entries(bytes: &[u8]) -> Option<Vec<KeytabEntry>> {
+    let (mut rest, mut entries) = (bytes.strip_prefix(&[5, 2])?, Vec::new());
+    while !rest.is_empty() {
+        let length = number(&mut rest, 4)? as i32;
+        let record = &mut rest.split_off(..length.unsigned_abs() as usize)?;
+        match length {
+            0 => break,
+            // A deleted entry.
+            ..0 => continue,
+            1.. => {}
+        }
+        let (count, realm) = (number(record, 2)?, counted(record)?);
+        let components = (0..count).map(|_| counted(record)).collect::<Option<Vec<_>>>()?;
+        let _name_type_and_time = record.split_off(..8)?;
+        let short_version = number(record, 1)?;
+        let cipher = Cipher(number(record, 2)?);
+        let key = Key::new(cipher, counted(record)?).ok();
+        let version = number(record, 4).filter(|it| *it != 0).unwrap_or(short_version);
+        // A machine's keytab can have names of other forms, for other services.
+        if let Ok(principal) = Principal::new(&components, realm) {
+            entries.push(KeytabEntry { principal, version, cipher, key });
+        }
+    }
+    Some(entries)
+}
+
+fn number(rest: &mut &[u8], bytes: usize) -> Option<u32> {
+    Some(rest.split_off(..bytes)?.iter().fold(0, |high, low| high << 8 | u32::from(*low)))
+}
+
+fn counted<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = number(rest, 2)?;
+    rest.split_off(..length as usize)
+}

@@ -1,0 +1,57 @@
+//! Why a login fails.
+
+use crate::Cipher;
+
+/// The cause of a failed login, for the log. The server does not send it to the client.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages document the variants")]
+pub enum Refusal {
+    #[error("malformed Kerberos token")]
+    Malformed,
+    #[error("the client uses {0}, which is not supported")]
+    Unsupported(&'static str),
+    #[error(
+        "unknown principal: the ticket is for {0}; check the client's connect string, the keytab \
+         and the principal in the JAAS file"
+    )]
+    UnknownPrincipal(String),
+    #[error(
+        "unsupported cipher {0}: give the server's principal only keys of the types \
+         aes256-cts-hmac-sha1-96 and aes128-cts-hmac-sha1-96"
+    )]
+    UnsupportedCipher(Cipher),
+    #[error("missing cipher: the keytab has no key of the type {1} for {0}; export it again")]
+    MissingCipher(String, Cipher),
+    #[error(
+        "old key version: the ticket for {service} has version {ticket} and the keytab has \
+         {keytab}; {}",
+        if .ticket < .keytab { "the client needs a new ticket" } else { "install the new keytab" }
+    )]
+    KeyVersion { service: String, ticket: u32, keytab: u32 },
+    #[error("wrong key: the ticket for {0} is damaged, or from another KDC than the keytab")]
+    WrongKey(String),
+    #[error("no proof that the client owns the ticket of {0}")]
+    NoProof(String),
+    #[error("expired ticket of {0}")]
+    Expired(String),
+    #[error("postdated ticket of {0}: it is not valid yet")]
+    NotYetValid(String),
+    #[error("unchecked path of realms in the ticket of {0}: set capaths on the KDC")]
+    Transited(String),
+    #[error("clock skew: the clock of {0} differs from the server's by {1} s; synchronise them")]
+    Skew(String, i64),
+    #[error("replayed login of {0}")]
+    Replay(String),
+    #[error("replay cache full: it cannot check the login of {0}")]
+    ReplayCacheFull(String),
+    #[error("the login is finished; reconnect to log in again")]
+    Finished,
+}
+
+impl From<der::Error> for Refusal {
+    fn from(_: der::Error) -> Self {
+        Refusal::Malformed
+    }
+}
+
+pub(crate) type Result<T> = std::result::Result<T, Refusal>;

@@ -1,0 +1,76 @@
+//! Remembers authenticators for as long as their time would be accepted.
+//!
+//! A full cache forgets the older half of the principal that has the most entries, and refuses that
+//! principal's authenticators of the forgotten time. So it never accepts a replay, and a flood of
+//! logins harms only its own principal.
+
+use crate::refusal::{Refusal, Result};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+
+pub(crate) const ENTRIES_MAX: usize = 1 << 16;
+const PRUNE_INTERVAL_US: u64 = 60_000_000;
+
+/// An authenticator's time in microseconds, and the end of its checksum.
+type Entry = (i64, [u8; 8]);
+
+/// The authenticators that this process has accepted.
+#[derive(Debug, Default)]
+pub struct ReplayCache(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    clients: BTreeMap<String, Used>,
+    count: usize,
+    pruned_before_us: i64,
+}
+
+#[derive(Debug, Default)]
+struct Used {
+    entries: BTreeSet<Entry>,
+    forgotten_before: Entry,
+}
+
+impl ReplayCache {
+    /// Records an authenticator. The caller refuses those before `oldest_us`.
+    pub(crate) fn insert(&self, client: &str, entry: Entry, oldest_us: i64) -> Result<()> {
+        let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // Another thread may have read the clock a little earlier.
+        let expired_us = oldest_us - PRUNE_INTERVAL_US as i64;
+        if table.pruned_before_us.abs_diff(expired_us) >= PRUNE_INTERVAL_US {
+            table.prune(expired_us);
+        }
+        if table.count >= ENTRIES_MAX {
+            table.halve_largest();
+        }
+        let is_forgotten = table.clients.get(client).is_some_and(|it| entry < it.forgotten_before);
+        if is_forgotten || table.count >= ENTRIES_MAX {
+            return Err(Refusal::ReplayCacheFull(client.to_owned()));
+        }
+        if !table.clients.entry(client.to_owned()).or_default().entries.insert(entry) {
+            return Err(Refusal::Replay(client.to_owned()));
+        }
+        table.count += 1;
+        Ok(())
+    }
+}
+
+impl Table {
+    fn prune(&mut self, before_us: i64) {
+        self.clients.retain(|_, used| {
+            used.entries = used.entries.split_off(&(before_us, [0; 8]));
+            !used.entries.is_empty()
+        });
+        self.count = self.clients.values().map(|used| used.entries.len()).sum();
+        self.pruned_before_us = before_us;
+    }
+
+    fn halve_largest(&mut self) {
+        if let Some(used) = self.clients.values_mut().max_by_key(|used| used.entries.len())
+            && let Some(&middle) = used.entries.iter().nth(used.entries.len() / 2)
+        {
+            self.count -= used.entries.len() / 2;
+            *used = Used { entries: used.entries.split_off(&middle), forgotten_before: middle };
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! Logins by Kerberos. The ignored tests use MIT's KDC and real clients.
+
+use crate::security::access::{Access, OPEN};
+use crate::security::sasl;
+use crate::security::server::connect;
+use harness::wire::{code, op};
+use harness::{
+    Client, Encoder, Ensemble, Kdc, PATIENCE, Programs, free_ports, is_closed, wait_until,
+};
+use serde_json::Value;
+use std::fs;
+use std::path::Path;
+use zk_kerberos::testing;
+
+const REALM: &str = "EXAMPLE.COM";
+const SERVICE: &str = "zookeeper/localhost";
+const ALICE: &str = "sasl:alice@EXAMPLE.COM";
+const SHORT_NAMES: &str =
+    "kerberos.removeHostFromPrincipal=true\nkerberos.removeRealmFromPrincipal=true\n";
+
+fn programs() -> Programs {
+    let classpath = std::env::var("ZOOKEEPER_CLASSPATH").ok();
+    Programs { server: env!("CARGO_BIN_EXE_zookeeper-server").into(), classpath }
+}
+
+/// Starts servers with the files and options of a Hadoop distribution. `dir` has `server.keytab` and
+/// `krb5.conf`.
+fn start(layout: &str, dir: &Path, principal: &str, config: &str) -> Ensemble {
+    let dir = dir.display();
+    let sections = ["Server", "Client", "QuorumServer", "QuorumLearner"].map(|name| {
+        format!(
+            "{name} {{ com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true \
+             keyTab=\"{dir}/server.keytab\" storeKey=true useTicketCache=false \
+             principal=\"{principal}\"; }};\n"
+        )
+    });
+    fs::write(format!("{dir}/jaas.conf"), sections.concat()).unwrap();
+    let config = format!(
+        "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
+         jaasLoginRenew=3600000\nquorum.auth.kerberos.servicePrincipal={SERVICE}\n\
+         minSessionTimeout=600000\nmaxSessionTimeout=600000\n{config}"
+    );
+    let mut ensemble = Ensemble::configure(&programs(), layout, &config).unwrap();
+    for member in &mut ensemble.members {
+        member.options = vec![
+            format!("-Djava.security.auth.login.config={dir}/jaas.conf"),
+            format!("-Djava.security.krb5.conf={dir}/krb5.conf"),
+        ];
+    }
+    ensemble.start_all().unwrap();
+    ensemble
+}
+
+fn send(client: &mut Client, token: &[u8]) -> i32 {
+    client.request(op::SASL, Encoder::default().buffer(token)).error
+}
+
+fn expect_cause(server: &Ensemble, cause: &str) {
+    server.members[0].wait_for_line(&["failed to log in", cause]).unwrap();
+}
+
+fn wait_for_report(server: &Ensemble, holds: impl Fn(&Value) -> bool) {
+    let has_changed =
+        || server.members[0].admin_page("/member").is_some_and(|it| holds(&it.json()));
+    wait_until("a change of /member", PATIENCE, has_changed).unwrap();
+}
+
+/// A server for [`log_in`]. The directory has its keytab.
+fn start_without_kdc(config: &str) -> (Ensemble, tempfile::TempDir) {
+    let dir = harness::scratch().unwrap();
+    fs::write(dir.path().join("server.keytab"), testing::keytab()).unwrap();
+    fs::write(dir.path().join("krb5.conf"), "").unwrap();
+    (start("S", dir.path(), "*", &format!("{SHORT_NAMES}{config}")), dir)
+}
+
+/// Logs in with a ticket as large as Active Directory's can be.
+fn log_in(server: &Ensemble, name: &str) -> Result<Client, i32> {
+    let (mut client, name) = (connect(server), [name]);
+    let mut login = testing::Client::new(&name, zk_os::now().0 / 1000);
+    login.pac_bytes = 64 << 10;
+    let mut errors = login.tokens().into_iter().map(|token| send(&mut client, &token));
+    errors.find(|error| *error != code::OK).map_or(Ok(client), Err)
+}
+
+#[test]
+fn a_principal_never_has_the_name_of_a_user_with_a_password() {
+    let (server, _dir) = start_without_kdc("sasl.usersFile=DIR/users");
+    let [mut alice, mut bob] = ["alice", "bob"].map(|name| log_in(&server, name).unwrap());
+    fs::write(server.members[0].dir.join("users"), "bob=secret\n").unwrap();
+    assert!(is_closed(&mut bob.stream).unwrap());
+    assert_eq!(log_in(&server, "bob").err(), Some(code::AUTH_FAILED));
+    expect_cause(&server, "bob@R would become `bob`, the name of a user with a password");
+    assert_eq!(sasl::log_in(&mut connect(&server), "bob", "secret").error, code::OK);
+    assert_eq!(alice.who_am_i(), ["sasl:alice"]);
+    assert_eq!(server.members[0].metric("zk_auth_failed_count"), Ok(1));
+}
+
+#[test]
+fn a_principal_is_never_a_tenant_and_a_superuser_only_if_configured() {
+    let (server, _dir) = start_without_kdc("superUser=root\nsessionRequireClientSASLAuth=true");
+    assert_eq!(log_in(&server, "super").err(), Some(code::SASL_REQUIRED));
+    let [mut root, mut jane] = ["root", "jane.doe"].map(|name| log_in(&server, name).unwrap());
+    assert_eq!(jane.who_am_i(), ["sasl:jane.doe"]);
+    assert_eq!(root.create_with_acl("/zookeeper/config/tenants", &OPEN), code::OK);
+    assert_eq!(root.create_with_acl("/namespaces", &OPEN), code::OK);
+    assert!(jane.ask(op::WHO_AM_I, &[]).is_err());
+    assert_eq!(log_in(&server, "jane.doe").err(), Some(code::SASL_REQUIRED));
+    expect_cause(&server, "the name of a tenant");
+    assert_eq!(log_in(&server, "alice").unwrap().who_am_i(), ["sasl:alice"]);
+}
+
+#[test]
+fn a_refused_client_that_may_stay_has_no_identity() {
+    let (server, _dir) = start_without_kdc("allowSaslFailedClients=true");
+    assert!(log_in(&server, "super").unwrap().who_am_i().is_empty());
+}
+
+#[test]
+fn a_damaged_keytab_is_reported_and_removes_no_key() {
+    let (server, dir) = start_without_kdc("");
+    fs::write(dir.path().join("server.keytab"), &testing::keytab()[..30]).unwrap();
+    wait_for_report(&server, |report| report["kerberos"]["error"].is_string());
+    assert_eq!(log_in(&server, "alice").unwrap().who_am_i(), ["sasl:alice"]);
+}
+
+/// Starts a KDC that knows the server and `alice`. `wrapper` can change its clock.
+fn start_realm(name: &str, wrapper: &[&str]) -> Kdc {
+    let kdc = Kdc::start_at(name, ([127, 0, 0, 1], free_ports(1)[0]).into(), wrapper).unwrap();
+    kdc.add_principals("server.keytab", &[SERVICE]).unwrap();
+    kdc.add_clients(&["alice"]).unwrap();
+    kdc.kinit(wrapper, "alice").unwrap();
+    kdc
+}
+
+fn start_in(kdc: &Kdc, layout: &str, config: &str) -> Ensemble {
+    start(layout, &kdc.path(""), &format!("{SERVICE}@{REALM}"), config)
+}
+
+fn address(server: &Ensemble) -> String {
+    format!("localhost:{}", server.members[0].client.port())
+}
+
+fn log_in_with_both_clients(kdc: &Kdc, server: &Ensemble) {
+    let (address, classpath) = (address(server), programs().classpath.unwrap());
+    assert_eq!(kdc.log_in_with_kazoo(&[], "alice", &address).unwrap(), ALICE);
+    assert_eq!(kdc.log_in_with_java(&[], &classpath, "alice", &address).unwrap(), ALICE);
+}
+
+/// A first token of MIT's library, from the tickets since the last `kinit`.
+fn token(kdc: &Kdc, wrapper: &[&str], service: &str) -> Vec<u8> {
+    let script = "import base64, kerberos, sys\n\
+                  _, context = kerberos.authGSSClientInit(sys.argv[1] + '@localhost')\n\
+                  kerberos.authGSSClientStep(context, '')\n\
+                  print(*base64.b64decode(kerberos.authGSSClientResponse(context)))";
+    let numbers = kdc.run_python(wrapper, script, &[service]).unwrap();
+    numbers.split(' ').map(|number| number.parse().unwrap()).collect()
+}
+
+fn expect_refusal(server: &Ensemble, token: &[u8], cause: &str) {
+    assert_eq!(send(&mut connect(server), token), code::AUTH_FAILED, "{cause}");
+    expect_cause(server, cause);
+}
+
+#[test]
+#[ignore = "needs Java and a KDC: cargo xtask test"]
+fn javas_client_and_kazoo_log_in_beside_a_user_with_a_password() {
+    let kdc = start_realm(REALM, &[]);
+    let server = start_in(&kdc, "S", "sessionRequireClientSASLAuth=true\nsasl.user.bob=secret");
+    log_in_with_both_clients(&kdc, &server);
+    assert_eq!(sasl::log_in(&mut connect(&server), "bob", "secret").error, code::OK);
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs a KDC: cargo xtask test full"]
+    fn replayed_and_foreign_tickets_are_refused() {
+        let kdc = start_realm(REALM, &[]);
+        kdc.add_principals("server.keytab", &["HTTP/localhost"]).unwrap();
+        let server = start_in(&kdc, "S", "");
+        let used = token(&kdc, &[], "zookeeper");
+        assert_eq!(send(&mut connect(&server), &used), code::OK);
+        expect_refusal(&server, &used, "replayed login of alice@EXAMPLE.COM");
+        let mut renamed = used.clone();
+        renamed[used.windows(9).position(|it| it == b"localhost").unwrap()] = b'L';
+        expect_refusal(&server, &renamed, "replayed login");
+        expect_refusal(
+            &server,
+            &token(&kdc, &[], "HTTP"),
+            "unknown principal: the ticket is for HTTP/",
+        );
+        for (realm, cause) in
+            [("OTHER.ORG", "is for zookeeper/localhost@OTHER.ORG"), (REALM, "wrong key")]
+        {
+            expect_refusal(&server, &token(&start_realm(realm, &[]), &[], "zookeeper"), cause);
+        }
+    }
+
+    #[test]
+    #[ignore = "needs a KDC: cargo xtask test full"]
+    fn an_expired_ticket_and_a_wrong_clock_are_refused() {
+        for (clock, cause) in [
+            ("FAKETIME=-2d", "expired ticket of alice"),
+            ("FAKETIME=-10m", "clock skew"),
+            ("FAKETIME=+10m", "clock skew"),
+        ] {
+            let wrapper = ["env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketime.so.1", clock];
+            let kdc = start_realm(REALM, &wrapper);
+            expect_refusal(&start_in(&kdc, "S", ""), &token(&kdc, &wrapper, "zookeeper"), cause);
+        }
+    }
+
+    #[test]
+    #[ignore = "needs a KDC: cargo xtask test full"]
+    fn a_new_keytab_takes_effect_without_a_restart() {
+        let kdc = start_realm(REALM, &[]);
+        let server = start_in(&kdc, "S", "");
+        let old = [(); 2].map(|()| token(&kdc, &[], "zookeeper"));
+        let new_keytab = kdc.rotate_keys("new.keytab", &[SERVICE]).unwrap();
+        kdc.kinit(&[], "alice").unwrap();
+        let new = token(&kdc, &[], "zookeeper");
+        expect_refusal(&server, &new, "version 3 and the keytab has 2; install the new keytab");
+
+        kdc.administer(&["ktadd", "-k", "server.keytab", "-norandkey", SERVICE]).unwrap();
+        wait_for_report(&server, |report| report["kerberos"]["keys"][3]["version"] == 3);
+        assert_eq!([&old[0], &new].map(|it| send(&mut connect(&server), it)), [code::OK; 2]);
+        fs::rename(new_keytab, kdc.path("server.keytab")).unwrap();
+        wait_for_report(&server, |report| report["kerberos"]["keys"][0]["version"] == 3);
+        expect_refusal(&server, &old[1], "version 2 and the keytab has 3; the client needs");
+        expect_refusal(&server, &new, "replayed login");
+    }
+
+    #[test]
+    #[ignore = "needs Java and a KDC: cargo xtask test full"]
+    fn in_a_realm_that_prefers_sha2_only_the_servers_keys_must_change() {
+        let kdc = start_realm(REALM, &[]);
+        let export = |keytab, ciphers, principal| {
+            kdc.administer(&["ktadd", "-k", keytab, "-e", ciphers, principal]).unwrap();
+        };
+        let preference =
+            "[libdefaults]\n permitted_enctypes = aes256-cts-hmac-sha384-192 aes256-cts aes128-cts";
+        let file = kdc.path("krb5.conf");
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace("[libdefaults]", preference))
+            .unwrap();
+        let both = "aes256-sha2:normal,aes256-sha1:normal";
+        export("clients.keytab", both, "alice");
+        export("unused.keytab", both, "krbtgt/EXAMPLE.COM");
+        // First the ticket has that cipher, then only its session key.
+        for ciphers in [both, "aes256-sha1:normal,aes256-sha2:normal"] {
+            export("server.keytab", ciphers, SERVICE);
+            kdc.kinit(&[], "alice").unwrap();
+            let cause = "unsupported cipher aes256-cts-hmac-sha384-192";
+            expect_refusal(&start_in(&kdc, "S", ""), &token(&kdc, &[], "zookeeper"), cause);
+        }
+        export("server.keytab", "aes128-sha1:normal", SERVICE);
+        log_in_with_both_clients(&kdc, &start_in(&kdc, "S", ""));
+    }
+
+    #[test]
+    #[ignore = "needs Java and a KDC: cargo xtask test full"]
+    fn principals_get_the_same_identities_as_on_apaches_server() {
+        let kdc = start_realm(REALM, &[]);
+        let principals = ["alice", "jane.doe", "hbase/a.example.com", "nn/b", "dn/c"];
+        kdc.add_clients(&principals[1..]).unwrap();
+        for config in [
+            "",
+            SHORT_NAMES,
+            "kerberos.removeHostFromPrincipal=true\nkerberos.removeRealmFromPrincipal=True\n\
+             security.auth_to_local=RULE:[2:$1](nn)s/.*/x/g RULE:[1:$1]s/e//RULE:[2:$2-$1](c.*)",
+            r"kerberos.removeRealmFromPrincipal=true
+              security.auth_to_local=RULE:[2:$1@$0]([nd]n@\\QEXAMPLE.COM\\E$)s/.*/hdfs/ \
+              RULE:[1:$1](jane.*)s/(.*)\\.(.*)/$2_$10\\$/ RULE:[1:$1@$0] RULE:[2:$1](base)s/b// DEFAULT",
+        ] {
+            let [ours, apaches] = ["S", "J"].map(|layout| {
+                let server = start_in(&kdc, layout, config);
+                principals.map(|it| kdc.log_in_with_kazoo(&[], it, &address(&server)).unwrap())
+            });
+            assert_eq!(ours, apaches, "{config}");
+        }
+    }
+
+    /// The steps of `docs/move/apache.md`, without TLS.
+    #[test]
+    #[ignore = "needs Java and a KDC: cargo xtask test full"]
+    fn an_ensemble_with_kerberos_between_members_moves_here() {
+        let kdc = start_realm(REALM, &[]);
+        let lines = ["serverRequire", "learnerRequire", "enable"]
+            .map(|it| format!("quorum.auth.{it}Sasl=true\n"));
+        let mut ensemble = start_in(&kdc, "JJJ", &lines.concat());
+        ensemble.restart_each_with(&lines[0], "").unwrap();
+        ensemble.restart_each_with(&lines[1], "").unwrap();
+        for index in 0..3 {
+            let member = &mut ensemble.members[index];
+            member.stop().unwrap();
+            member.edit_config(|text| text.replace(&lines[2], "")).unwrap();
+            member.program = programs().by_letter('S').unwrap();
+            ensemble.start_all().unwrap();
+            assert_eq!(kdc.log_in_with_kazoo(&[], "alice", &address(&ensemble)).unwrap(), ALICE);
+        }
+    }
+}
