@@ -42,6 +42,8 @@ fn start(layout: &str, dir: &Path, principal: &str, config: &str) -> Ensemble {
     );
     let mut ensemble = Ensemble::configure(&programs(), layout, &config).unwrap();
     for member in &mut ensemble.members {
+        // Apache's members look for the host of a member's principal in their list.
+        member.edit_config(|text| text.replace("=127.0.0.1:", "=localhost:")).unwrap();
         member.options = vec![
             format!("-Djava.security.auth.login.config={dir}/jaas.conf"),
             format!("-Djava.security.krb5.conf={dir}/krb5.conf"),
