@@ -148,6 +148,72 @@ spec:
                 description: Authentication of clients.
                 nullable: true
                 properties:
+                  kerberos:
+                    description: |-
+                      Logins by Kerberos (SASL GSSAPI). Adding or removing them restarts the members one at a time,
+                      and so does a change of the realm or of how identities are derived. A new keytab restarts no
+                      member. Defaults to none.
+                    nullable: true
+                    properties:
+                      authToLocal:
+                        description: |-
+                          Rules that derive a user's name from a principal, as in Apache's `security.auth_to_local`. The
+                          first matching rule applies. Defaults to `DEFAULT`: the first part of a principal of `realm`.
+                        items:
+                          maxLength: 512
+                          pattern: ^[ -~]+$
+                          type: string
+                        maxItems: 64
+                        minItems: 1
+                        nullable: true
+                        type: array
+                      keytabRef:
+                        description: |-
+                          Entry of a Secret (by default `keytab`) with the keys of `status.kerberosPrincipals`. The
+                          Secret can be created later. Members accept tickets for every principal in the keytab.
+                        properties:
+                          key:
+                            description: Key of the entry.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      realm:
+                        description: Realm of the members' principals, and the default
+                          realm of `authToLocal`.
+                        maxLength: 253
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9._]*$
+                        type: string
+                      removeHostFromPrincipal:
+                        description: Leaves `/host` out of a client's identity. Defaults
+                          to false.
+                        nullable: true
+                        type: boolean
+                      removeRealmFromPrincipal:
+                        description: Leaves `@REALM` out of a client's identity. Defaults
+                          to false.
+                        nullable: true
+                        type: boolean
+                      serviceName:
+                        description: First part of the names in `status.kerberosPrincipals`.
+                          Defaults to `zookeeper`, as in clients.
+                        maxLength: 63
+                        nullable: true
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9._]*$
+                        type: string
+                    required:
+                    - keytabRef
+                    - realm
+                    type: object
                   maxNamespaceBytes:
                     description: |-
                       Size of the nodes of each namespace, including those of deleted ZooKeeperUsers. A change
@@ -204,8 +270,8 @@ spec:
                     type: object
                   requireAuthentication:
                     description: |-
-                      Serves only clients that have logged in as one of the users or as the superuser, with a
-                      password or a certificate. A change restarts the members one at a time. Defaults to false.
+                      Serves only clients that have logged in by Kerberos, as one of the users or as the
+                      superuser. A change restarts the members one at a time. Defaults to false.
                     nullable: true
                     type: boolean
                   superuser:
@@ -255,7 +321,7 @@ spec:
                       `sasl:<name>` and `x509:CN=<name>`. A changed password takes effect without a restart. Adding
                       the first user or removing the last one restarts the members one at a time. Users of the
                       scheme `digest` (`addauth`) need no entry, because ACLs contain the hashes of their passwords.
-                      Defaults to none: nobody can log in with SASL.
+                      Defaults to none: nobody can log in with DIGEST-MD5.
                     items:
                       description: User who logs in with a password or a certificate.
                       properties:
@@ -310,11 +376,12 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .requireAuthentication
-                  message: 'add users to auth.users, or remove auth.requireAuthentication:
-                    without users no client can log in'
+                  message: 'add users to auth.users, set auth.kerberos, or remove
+                    auth.requireAuthentication: without users no client can log in'
                   rule: '!(has(self.requireAuthentication) && self.requireAuthentication)
-                    || (has(self.users) && size(self.users) > 0) || (has(self.userNamespaces)
-                    && size(self.userNamespaces) > 0)'
+                    || has(self.kerberos) || (has(self.users) && size(self.users)
+                    > 0) || (has(self.userNamespaces) && size(self.userNamespaces)
+                    > 0)'
                 - fieldPath: .users
                   message: 'choose names without a dot in auth.users: with auth.userNamespaces,
                     a name like team-a.orders belongs to a ZooKeeperUser'
@@ -4447,6 +4514,14 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              kerberosPrincipals:
+                description: |-
+                  Principals that clients ask for, one for each DNS name of the ensemble. The keytab of
+                  `auth.kerberos` needs their keys.
+                items:
+                  type: string
+                nullable: true
+                type: array
               leader:
                 description: Name of the leader's pod.
                 nullable: true
@@ -5564,13 +5639,15 @@ spec:
       'archive.region', 'archive.retaincount', 'archive.retaindays', 'archive.standby',
       'archive.url', 'clientport', 'clientportaddress', 'datadir', 'datalogdir', 'db.autocreate',
       'dynamicconfigfile', 'electionalg', 'enforce.auth.enabled', 'enforce.auth.schemes',
-      'loglevel', 'metricsprovider.classname', 'metricsprovider.httphost', 'metricsprovider.httpport',
-      'peertype', 'quorumlistenonallips', 'reconfigenabled', 'sasl.usersfile', 'sessionrequireclientsaslauth',
-      'skipreconfigacl', 'standaloneenabled']))
+      'java.security.auth.login.config', 'java.security.krb5.realm', 'kerberos.removehostfromprincipal',
+      'kerberos.removerealmfromprincipal', 'loglevel', 'metricsprovider.classname',
+      'metricsprovider.httphost', 'metricsprovider.httpport', 'peertype', 'quorumlistenonallips',
+      'reconfigenabled', 'sasl.serverconfig', 'sasl.usersfile', 'security.auth_to_local',
+      'sessionrequireclientsaslauth', 'skipreconfigacl', 'standaloneenabled']))
     message: 'remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs,
       standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer
-      and the metrics provider. The superuser, users and required logins are set in
-      auth, the archive in backup, the log level in logLevel'
+      and the metrics provider. The superuser, users, Kerberos and required logins
+      are set in auth, the archive in backup, the log level in logLevel'
   - expression: object.spec.config.all(key, !(key.lowerAscii() in ['admin.forcehttps',
       'admin.needclientauth', 'admin.portunification', 'admin.superuser', 'admin.trustloopback',
       'client.portunification', 'client.requiretls', 'portunification', 'secureclientport',

@@ -59,7 +59,7 @@ named_enum! {
         WaitingForStatefulSet,
         /// Some members do not serve yet.
         WaitingForMembers,
-        /// A Secret that the spec needs is missing, or has no usable password or certificate.
+        /// A Secret that the spec needs is missing, or has no usable password, keytab or certificate.
         WaitingForSecret,
         /// Objects of a deleted cluster of the same name still exist.
         WaitingForDeletion,
@@ -123,6 +123,8 @@ named_enum! {
         PasswordUnavailable,
         /// The certificate for clients that the spec asks for is missing or unusable.
         CertificateUnavailable,
+        /// The keytab that the spec names is missing or unusable.
+        KeytabUnavailable,
         /// The spec cannot be carried out.
         InvalidSpec,
         /// A reconciliation failed.
@@ -228,6 +230,8 @@ named_enum! {
         MemoryLow,
         /// The data needs a setting that the members lack.
         SettingMissing,
+        /// The keytab lacks principals that clients ask for.
+        PrincipalsMissing,
         /// A disk will be full within a day.
         DiskFillingUp,
         /// A volume has not grown as its claim requests.

@@ -6,6 +6,7 @@
 pub mod adoption;
 pub mod backup;
 pub mod common;
+pub mod kerberos;
 pub mod names;
 mod policy;
 pub mod protections;

@@ -94,7 +94,7 @@ fn validations() -> Vec<(String, String)> {
             none_of(&RESERVED_KEYS),
             "remove this key from config: the operator sets directories, ports, \
              quorumListenOnAllIPs, standaloneEnabled, reconfigEnabled, dynamicConfigFile, \
-             db.autocreate, the AdminServer and the metrics provider. The superuser, users and \
+             db.autocreate, the AdminServer and the metrics provider. The superuser, users, Kerberos and \
              required logins are set in auth, the archive in backup, the log level in logLevel",
         ),
         (

@@ -9,7 +9,7 @@ use kube::core::{Message, Rule};
 pub const LIFETIME_DAYS_MAX: i32 = 365;
 
 /// zoo.cfg keys that the operator sets.
-pub const RESERVED_KEYS: [&str; 35] = [
+pub const RESERVED_KEYS: [&str; 41] = [
     "DigestAuthenticationProvider.digestAlg",
     "DigestAuthenticationProvider.superDigest",
     "DigestAuthenticationProvider.superDigestFile",
@@ -34,6 +34,10 @@ pub const RESERVED_KEYS: [&str; 35] = [
     "electionAlg",
     "enforce.auth.enabled",
     "enforce.auth.schemes",
+    "java.security.auth.login.config",
+    "java.security.krb5.realm",
+    "kerberos.removeHostFromPrincipal",
+    "kerberos.removeRealmFromPrincipal",
     "logLevel",
     "metricsProvider.className",
     "metricsProvider.httpHost",
@@ -41,7 +45,9 @@ pub const RESERVED_KEYS: [&str; 35] = [
     "peerType",
     "quorumListenOnAllIPs",
     "reconfigEnabled",
+    "sasl.serverconfig",
     "sasl.usersFile",
+    "security.auth_to_local",
     "sessionRequireClientSASLAuth",
     "skipReconfigACL",
     "standaloneEnabled",
@@ -224,14 +230,16 @@ pub(super) fn generated_secret_can_be_named() -> Rule {
 
 pub(super) fn required_login_has_users() -> Rule {
     rule(
-        "!(has(self.requireAuthentication) && self.requireAuthentication) || \
+        "!(has(self.requireAuthentication) && self.requireAuthentication) || has(self.kerberos) || \
          (has(self.users) && size(self.users) > 0) || \
          (has(self.userNamespaces) && size(self.userNamespaces) > 0)",
-        "add users to auth.users, or remove auth.requireAuthentication: without users no client can \
-         log in",
+        NO_LOGINS,
     )
     .field_path(".requireAuthentication")
 }
+
+pub(crate) const NO_LOGINS: &str = "add users to auth.users, set auth.kerberos, or remove \
+    auth.requireAuthentication: without users no client can log in";
 
 pub(crate) const NO_TENANT_NAMES: &str = "choose names without a dot in auth.users: with \
     auth.userNamespaces, a name like team-a.orders belongs to a ZooKeeperUser";

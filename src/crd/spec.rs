@@ -11,6 +11,7 @@
 use super::adoption::Adopt;
 use super::backup::{Backup, RestoreFrom};
 use super::common::{Metadata, NameRef, SecretKeyRef, any_object};
+use super::kerberos::Kerberos;
 use super::rules;
 use super::status::ZooKeeperClusterStatus;
 use super::user::UserQuota;
@@ -551,11 +552,16 @@ pub struct Auth {
     /// `sasl:<name>` and `x509:CN=<name>`. A changed password takes effect without a restart. Adding
     /// the first user or removing the last one restarts the members one at a time. Users of the
     /// scheme `digest` (`addauth`) need no entry, because ACLs contain the hashes of their passwords.
-    /// Defaults to none: nobody can log in with SASL.
+    /// Defaults to none: nobody can log in with DIGEST-MD5.
     #[schemars(length(max = 100))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".to_owned()]))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<Vec<User>>,
+    /// Logins by Kerberos (SASL GSSAPI). Adding or removing them restarts the members one at a time,
+    /// and so does a change of the realm or of how identities are derived. A new keytab restarts no
+    /// member. Defaults to none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kerberos: Option<Kerberos>,
     /// Namespaces that may share this ensemble: their ZooKeeperUsers get a login, and nodes below
     /// `/namespaces/<namespace>`. The first namespace restarts the members one at a time, and closes `/`
     /// to clients without a login. An empty list does not open it again. Defaults to none.
@@ -574,8 +580,8 @@ pub struct Auth {
     #[x_kube(validation = rules::size_is_a_quantity())]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_namespace_bytes: Option<Quantity>,
-    /// Serves only clients that have logged in as one of the users or as the superuser, with a
-    /// password or a certificate. A change restarts the members one at a time. Defaults to false.
+    /// Serves only clients that have logged in by Kerberos, as one of the users or as the
+    /// superuser. A change restarts the members one at a time. Defaults to false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub require_authentication: Option<bool>,
 }

@@ -59,6 +59,10 @@ pub struct ZooKeeperClusterStatus {
     /// Address for clients in Kubernetes, as host:port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_endpoint: Option<String>,
+    /// Principals that clients ask for, one for each DNS name of the ensemble. The keytab of
+    /// `auth.kerberos` needs their keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kerberos_principals: Option<Vec<String>>,
     /// Number of clients that are connected without TLS. `tls.clients.plaintext: Denied` would refuse them.
     /// The operator reads it about every ten minutes, and writes it when it changes from or to 0, or
     /// by a factor of two.

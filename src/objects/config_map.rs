@@ -2,7 +2,7 @@
 
 use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
 use super::secrets::{DIGEST_FILE, USERS_FILE};
-use super::{BuildContext, Kind, archive, metadata};
+use super::{BuildContext, Kind, archive, kerberos, metadata};
 use crate::certificates::CertificateUse;
 use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT};
 use crate::crd::spec::Plaintext;
@@ -66,6 +66,7 @@ pub(super) fn config_map(cluster: &EffectiveCluster, context: &BuildContext<'_>)
             .into_iter()
             .chain(formed)
             .chain(recovery)
+            .chain(cluster.kerberos.is_some().then(kerberos::jaas_file))
             .map(|(file, text)| (file.to_owned(), text))
             .collect(),
         ),
@@ -128,6 +129,9 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     if cluster.has_users_file() {
         // Members read this file every second, so a new password does not change zoo.cfg.
         line("sasl.usersFile", &format!("{AUTH_DIRECTORY}/{USERS_FILE}"));
+    }
+    if let Some(settings) = &cluster.kerberos {
+        kerberos::write_settings(settings, &mut line);
     }
     tls_settings(cluster, &mut line);
     if cluster.authentication_required {

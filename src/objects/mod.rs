@@ -8,6 +8,7 @@ mod certificates;
 mod config_map;
 mod discovery;
 mod hash;
+mod kerberos;
 mod merge;
 mod network_policy;
 mod pod;
@@ -27,6 +28,7 @@ pub(crate) use config_map::{
 };
 pub use config_map::{peer_tls_in, zoo_cfg};
 pub(crate) use hash::short_hash;
+pub(crate) use kerberos::stored_keytab;
 pub(crate) use network_policy::NetworkAccess;
 pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH, resources};
 pub(crate) use rendered::RenderedConfig;
@@ -47,7 +49,7 @@ use crate::crd::names::{
 };
 use crate::crd::spec::Retention;
 use crate::spec::{
-    ClusterMember, EffectiveCluster, ServerId, ValidCluster, group_name, role_label,
+    ClusterMember, EffectiveCluster, Keytab, ServerId, ValidCluster, group_name, role_label,
     user_secret_prefix,
 };
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
@@ -295,6 +297,8 @@ pub(crate) struct BuildContext<'a> {
     pub password: Option<&'a Password>,
     /// The known passwords of users, by name.
     pub users: BTreeMap<&'a str, &'a Password>,
+    /// The keytab for the members.
+    pub keytab: Option<&'a Keytab>,
     /// The users who must not keep their last password.
     pub revoked_users: BTreeSet<&'a str>,
     /// The members' existing Secret. It provides passwords that cannot be read elsewhere.

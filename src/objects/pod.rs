@@ -29,7 +29,7 @@ const OWNER: FileOwner = FileOwner { user: 10001, group: 10001, fs_group: 10001 
 const ANNOTATION_REQUIRED_CONSTRAINTS: &str = "openshift.io/required-scc";
 const CONFIG_VOLUME: &str = "config";
 const AUTH_VOLUME: &str = "auth";
-/// The directory with the superuser's digest and the users' passwords.
+/// The directory with the superuser's digest, the users' passwords and the keytab.
 pub(super) const AUTH_DIRECTORY: &str = "/auth";
 const CERTIFICATE_VOLUME: &str = "certificates";
 /// The directory with the members' certificates.

@@ -1,7 +1,9 @@
 //! The Secrets for the members and for applications.
 
 use super::trust_store::trust_store;
-use super::{BuildContext, DesiredObject, Kind, ObjectVersion, connect_string, metadata, to_json};
+use super::{
+    BuildContext, DesiredObject, Kind, ObjectVersion, connect_string, kerberos, metadata, to_json,
+};
 use crate::crd::names::{OPERATOR, PORT_SECURE_CLIENT};
 use crate::spec::{EffectiveCluster, ValidCluster};
 use base64::Engine;
@@ -68,8 +70,8 @@ pub(super) fn data<T: Clone + Into<Vec<u8>>>(
     Some(entries.collect())
 }
 
-/// The Secret that the members' pods mount: the superuser's digest and the users' passwords. None
-/// if there are no users and the superuser's password has not been known yet.
+/// The Secret that the members' pods mount: the superuser's digest, the users' passwords and the
+/// keytab. None if it would be empty.
 ///
 /// If only tenants have changed, it keeps the existing logins: see [`tenants_update`].
 pub(super) fn auth_secret(cluster: &ValidCluster, context: &BuildContext<'_>) -> Option<Secret> {
@@ -123,10 +125,11 @@ fn auth_secret_with(
     versions: Option<String>,
 ) -> Option<Secret> {
     let digest = context.password.map(digest).or_else(|| current_file(context, DIGEST_FILE));
-    let entries: Vec<(&str, String)> =
+    let entries: Vec<(&str, Vec<u8>)> =
         [(DIGEST_FILE, digest), (USERS_FILE, users), (VERSIONS_FILE, versions)]
             .into_iter()
-            .filter_map(|(file, text)| Some((file, text?)))
+            .filter_map(|(file, text)| Some((file, text?.into_bytes())))
+            .chain(context.keytab.map(|keytab| (kerberos::KEYTAB_FILE, keytab.bytes.clone())))
             .collect();
     (!entries.is_empty()).then(|| Secret {
         metadata: metadata(cluster, Kind::AuthSecret),

@@ -1,10 +1,10 @@
-//! Reads passwords and certificates from Secrets.
+//! Reads passwords, keytabs and certificates from Secrets.
 
 use super::{ObserveError, get_existing, read_error};
 use crate::objects::{Kind, Password, known_users};
 use crate::plan::observed::{Secrets, SuperuserPassword, TlsSecret, UserPassword};
 use crate::plan::ownership::{ForeignOwner, foreign_owner};
-use crate::spec::{PasswordSource, ValidCluster, ValidUser, user_secret_name};
+use crate::spec::{Keytab, PasswordSource, ValidCluster, ValidUser, user_secret_name};
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -38,6 +38,7 @@ pub(crate) async fn read_secrets(
         .iter()
         .map(|user| user.secret())
         .chain([superuser_secret])
+        .chain(cluster.kerberos.iter().map(|kerberos| own(kerberos.secret.as_str())))
         .chain(certificate.as_deref().map(own))
         .collect();
     let read = try_join_all(names.into_iter().map(|(namespace, name)| async move {
@@ -93,6 +94,12 @@ pub(crate) async fn read_secrets(
             .as_deref()
             .and_then(|name| found.get(&own(name)))
             .map(tls_secret),
+        keytab: cluster.kerberos.as_ref().map(|kerberos| {
+            let secret =
+                found.get(&own(kerberos.secret.as_str())).ok_or("the Secret does not exist")?;
+            let value = secret.data.as_ref().and_then(|data| data.get(&kerberos.key));
+            Keytab::parse(&value.ok_or("the Secret has no such key")?.0)
+        }),
     })
 }
 

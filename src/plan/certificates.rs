@@ -325,6 +325,16 @@ pub(super) fn client_hosts(
             service,
         ]);
     }
+    hosts.extend(outside_hosts(cluster, observed, client_addresses));
+    hosts
+}
+
+/// The names and addresses by which clients outside of Kubernetes reach the members.
+pub(crate) fn outside_hosts(
+    cluster: &EffectiveCluster,
+    observed: &Observed,
+    client_addresses: &BTreeMap<ServerId, String>,
+) -> Vec<String> {
     let addresses = client_addresses.values().filter_map(|address| address.rsplit_once(':'));
     let addresses = addresses.map(|(host, _)| host.trim_matches(['[', ']']));
     let service = observed.objects.services.get(&Kind::ClientService);
@@ -334,9 +344,7 @@ pub(super) fn client_hosts(
         .values()
         .filter(|_| cluster.client_service.type_ == Some(ServiceType::NodePort))
         .filter_map(|pod| pod.node_ip.as_deref());
-    let outside = addresses.chain(assigned).chain(nodes);
-    hosts.extend(outside.filter_map(host_in_certificate));
-    hosts
+    addresses.chain(assigned).chain(nodes).filter_map(host_in_certificate).collect()
 }
 
 /// The host as a certificate contains it. None if it can't.

@@ -50,7 +50,8 @@ use crate::objects::{
 };
 use crate::reasons::Predicate;
 use crate::spec::{
-    ClusterMember, EffectiveCluster, ROLES, RequestedCluster, ServerId, ValidCluster, parse_restore,
+    ClusterMember, EffectiveCluster, Keytab, ROLES, RequestedCluster, ServerId, ValidCluster,
+    parse_restore,
 };
 use adoption::{Adoption, AdoptionState, SourcePatch};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
@@ -136,6 +137,8 @@ pub(crate) enum Waiting {
     Secrets(Vec<UnavailablePassword>),
     /// The certificate for connections of clients has to be in this Secret.
     ClientCertificate(String),
+    /// A usable keytab in the Secret with this name.
+    Keytab(String),
 }
 
 /// The next step and what explains it.
@@ -173,6 +176,8 @@ pub(crate) struct Plan {
     pub unavailable_passwords: Vec<UnavailablePassword>,
     /// The certificate for connections of clients. None: the operator issues it.
     pub client_certificate: Option<Result<ProvidedCertificate, UnavailableCertificate>>,
+    /// The keytab for the members.
+    pub keytab: Option<Keytab>,
     /// What a recovery of the lost quorum would lose.
     pub loss: Option<Loss>,
     /// Foreign objects whose names the cluster needs.
@@ -236,6 +241,7 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
         replaced,
         unavailable_passwords: secrets::unavailable_passwords(requested, observed),
         client_certificate: client_certificate::find(requested, observed),
+        keytab: secrets::keytab(observed),
         foreign: ownership::foreign(requested, observed),
         stale,
         ensemble,
@@ -495,6 +501,8 @@ fn remaining_step(
         Action::Wait(Waiting::Rollout)
     } else if let Some(pods) = users::pods_with_old_users(observed, &plan.roster) {
         Action::Wait(Waiting::Settings(pods))
+    } else if let Some(pods) = secrets::pods_with_old_keytab(observed, plan) {
+        Action::Wait(Waiting::Settings(pods))
     } else if !outdated.is_empty() {
         Action::Wait(Waiting::Settings(outdated))
     } else if !lagging.is_empty() {
@@ -505,6 +513,8 @@ fn remaining_step(
         (&plan.client_certificate, cluster.client_certificate_secret())
     {
         Action::Wait(Waiting::ClientCertificate(secret))
+    } else if let (Some(Err(_)), Some(kerberos)) = (&observed.secrets.keytab, &cluster.kerberos) {
+        Action::Wait(Waiting::Keytab(kerberos.secret.clone()))
     } else {
         Action::Nothing
     }
@@ -632,6 +642,7 @@ fn build_context<'a>(
             .iter()
             .filter_map(|(name, password)| Some((name.as_str(), password.known()?)))
             .collect(),
+        keytab: plan.keytab.as_ref(),
         revoked_users: users::revoked(observed),
         current_auth_secret: observed.objects.auth_secret.as_ref(),
         client_authorities: certificates::client_authorities(observed),

@@ -12,7 +12,7 @@ use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
 use crate::objects::{Kind, Password, claim_name};
 use crate::reasons::Reason;
-use crate::spec::{ClusterMember, ServerId, VOLUMES, ValidCluster, is_log_volume};
+use crate::spec::{ClusterMember, Keytab, ServerId, VOLUMES, ValidCluster, is_log_volume};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -201,6 +201,8 @@ pub(crate) struct Secrets {
     /// The certificate for connections of clients, if the spec names an issuer or a Secret. None if
     /// that Secret does not exist.
     pub client_certificate: Option<TlsSecret>,
+    /// The keytab that the spec names, or why it is unusable.
+    pub keytab: Option<Result<Keytab, String>>,
 }
 
 /// The content of a Secret of type `kubernetes.io/tls`. Missing keys are empty. Its debug output

@@ -1,7 +1,10 @@
-//! Passwords that are missing in the Secrets that the spec names, or invalid.
+//! Passwords that are missing in the Secrets that the spec names, or invalid; and the keytab to use.
 
+use super::Plan;
 use super::observed::{Observed, SuperuserPassword, UserPassword};
-use crate::spec::{PasswordSource, ValidCluster};
+use crate::objects::stored_keytab;
+use crate::spec::{ClusterMember, Keytab, PasswordSource, ValidCluster};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// A password that is missing or invalid.
@@ -58,4 +61,24 @@ pub(crate) fn unavailable_passwords(
         });
     }
     all
+}
+
+/// The keytab that the spec names. While it is unusable, the one that the members have.
+pub(super) fn keytab(observed: &Observed) -> Option<Keytab> {
+    let named = observed.secrets.keytab.clone()?;
+    named.ok().or_else(|| stored_keytab(observed.objects.auth_secret.as_ref()?))
+}
+
+/// The pods whose members have not read the keytab yet, if there are any.
+pub(super) fn pods_with_old_keytab(observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
+    let wanted = &plan.keytab.as_ref()?.versions;
+    let is_outdated = |member: &&ClusterMember| {
+        observed.report(member.id).is_some_and(|report| {
+            let keys = report.kerberos.iter().flat_map(|keytab| &keytab.keys);
+            BTreeSet::from_iter(keys.map(|key| (key.principal.clone(), key.version))) != *wanted
+        })
+    };
+    let pods =
+        Vec::from_iter(plan.roster.members.iter().filter(is_outdated).map(|it| it.pod.clone()));
+    (!pods.is_empty()).then_some(pods)
 }

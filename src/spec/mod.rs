@@ -10,6 +10,7 @@ mod adoption;
 mod backup;
 mod effective;
 mod groups;
+mod kerberos;
 mod overrides;
 mod schedule;
 mod sharing;
@@ -23,6 +24,8 @@ pub(crate) use groups::{
     DATA_VOLUME, OFFICIAL_LOG_VOLUME, VOLUMES, group_name, is_log_volume, role_label,
 };
 pub use groups::{MemberGroup, ROLES, ValidVolume};
+pub(crate) use kerberos::Keytab;
+pub use kerberos::ValidKerberos;
 pub(crate) use overrides::is_operator_key;
 pub use schedule::Schedule;
 pub(crate) use sharing::parse_quota;
@@ -37,9 +40,9 @@ use crate::crd::names::{
 use crate::crd::protections::disabled_protection;
 use crate::crd::rules::{
     ADOPTION, CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, LIFETIME_DAYS_MAX,
-    NAME_LENGTH_MAX, NAME_WITH_OBSERVERS_LENGTH_MAX, NUMBER_RANGES, ONE_CLIENT_CERTIFICATE,
-    RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES,
-    USER_NAME_LENGTH_MAX, USERS_MAX, name_too_long_for_observers,
+    NAME_LENGTH_MAX, NAME_WITH_OBSERVERS_LENGTH_MAX, NO_LOGINS, NUMBER_RANGES,
+    ONE_CLIENT_CERTIFICATE, RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS,
+    TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX, name_too_long_for_observers,
 };
 use crate::crd::spec::{
     Auth, ClientService, ClientTls, ImagePullPolicy, MemberServices, MemberTlsMode,
@@ -245,6 +248,8 @@ pub struct ValidCluster {
     pub superuser_secret: Option<SecretKeyRef>,
     /// Users who log in by SASL, sorted by name. Those of ZooKeeperUsers follow.
     pub users: Vec<ValidUser>,
+    /// Logins by Kerberos.
+    pub kerberos: Option<ValidKerberos>,
     /// The namespaces whose ZooKeeperUsers get a login.
     pub user_namespaces: BTreeSet<String>,
     /// The largest quota of a ZooKeeperUser, and of its namespace.
@@ -380,6 +385,7 @@ impl ValidCluster {
             member_services: member_services(services.members, &settings.cluster_domain)?,
             superuser_secret: auth.superuser.and_then(|superuser| superuser.password_secret_ref),
             users,
+            kerberos: auth.kerberos.map(kerberos::parse).transpose()?,
             user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
             max_user_quota,
             certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
@@ -468,6 +474,7 @@ impl ValidCluster {
     /// Whether the spec names Secrets. The operator cannot watch those.
     pub fn names_secrets(&self) -> bool {
         self.superuser_secret.is_some()
+            || self.kerberos.is_some()
             || !self.users.is_empty()
             || self.client_certificate_secret().is_some()
     }
@@ -539,6 +546,7 @@ fn check_references(auth: &Auth, tls: &ClientTls) -> Result<(), InvalidSpec> {
     let mut names = passwords
         .flatten()
         .map(|secret| &secret.name)
+        .chain(auth.kerberos.iter().map(|kerberos| &kerberos.keytab_ref.name))
         .chain(auth.user_namespaces.iter().flatten())
         .chain(tls.secret_ref.iter().map(|secret| &secret.name));
     match names.find(|name| !is_object_name(name)) {
@@ -557,11 +565,9 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
         return Err(invalid(format!("auth.users has more than {USERS_MAX} users: remove some")));
     }
     let is_shared = auth.user_namespaces.iter().any(|namespaces| !namespaces.is_empty());
-    if given.is_empty() && !is_shared && auth.require_authentication == Some(true) {
-        return Err(invalid(
-            "add users to auth.users, or remove auth.requireAuthentication: without users no \
-             client can log in",
-        ));
+    let has_logins = !given.is_empty() || is_shared || auth.kerberos.is_some();
+    if !has_logins && auth.require_authentication == Some(true) {
+        return Err(invalid(NO_LOGINS));
     }
     let mut users = BTreeMap::new();
     for user in given {

@@ -7,6 +7,7 @@ mod adoption;
 mod archive;
 mod certificates;
 mod disks;
+mod kerberos;
 mod problems;
 mod progress;
 mod user;
@@ -239,6 +240,7 @@ fn observed_fields(
         version: oldest_version(observed),
         members: Some(members.iter().map(|member| member_status(observed, plan, member)).collect()),
         client_endpoint: Some(plan.effective.client_endpoint()),
+        kerberos_principals: kerberos::principals(observed, plan),
         plaintext_clients: plaintext_clients(observed, plan),
         binding: observed
             .objects

@@ -1,6 +1,6 @@
 //! Problems that need a person, and what to do about them.
 
-use super::{adoption, archive, disks, last_known};
+use super::{adoption, archive, disks, kerberos, last_known};
 use crate::crd::names::{
     ANNOTATION_ADOPT, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, LABEL_CLUSTER, PORT_ADMIN,
     PORT_SECURE_CLIENT,
@@ -59,6 +59,7 @@ pub(super) fn worst_problem(
         .or_else(|| wrong_cluster_domain(cluster, observed))
         .or_else(|| settings_rejected(observed, plan))
         .or_else(|| spec_not_applied(plan))
+        .or_else(|| kerberos::problem(observed, plan))
         .or_else(|| one_member_unreachable(observed, plan))
 }
 

@@ -116,6 +116,9 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
         Waiting::Secrets(passwords) => {
             Reason::WaitingForSecret.with(format!("waiting for {}", list(passwords)))
         }
+        Waiting::Keytab(secret) => {
+            Reason::WaitingForSecret.with(format!("waiting for a keytab in the Secret {secret}"))
+        }
         Waiting::ClientCertificate(secret) => Reason::WaitingForSecret
             .with(format!("waiting for a certificate for clients in the Secret {secret}")),
     }

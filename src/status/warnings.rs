@@ -1,6 +1,6 @@
 //! `status.warnings`: risks that do not keep the ensemble from serving.
 
-use super::{archive, certificates, disks, stored_time};
+use super::{archive, certificates, disks, kerberos, stored_time};
 use crate::certificates::{CertificateUse, Renewal};
 use crate::crd::spec::VolumeUpdatePolicy;
 use crate::crd::status::Warning;
@@ -37,6 +37,7 @@ pub(super) fn warnings(
         WarningReason::CertificateProblem,
         &mut certificates::warnings(cluster, observed, plan).into_iter(),
     );
+    add(WarningReason::PrincipalsMissing, &mut kerberos::warning(observed, plan).into_iter());
     add(WarningReason::DiskFillingUp, &mut disks::warning(observed, plan).into_iter());
     add(WarningReason::MemoryLow, &mut disks::memory_warning(observed, plan).into_iter());
     add(

@@ -444,7 +444,7 @@ async fn a_revert_does_not_begin_without_the_objects_that_apaches_pods_need() {
 #[tokio::test]
 async fn the_plan_names_what_cannot_be_taken_over() {
     type Change = fn(&mut Value);
-    let cases: [(Source, Change, &str); 12] = [
+    let cases: [(Source, Change, &str); 14] = [
         (
             BITNAMI,
             |it| {
@@ -465,6 +465,21 @@ async fn the_plan_names_what_cannot_be_taken_over() {
                 set_variable(it, "ZOO_SERVER_USERS", "kafka,solr");
             },
             "add the user solr",
+        ),
+        (
+            BITNAMI,
+            |it| {
+                set_variable(it, "ZOO_ENABLE_AUTH", "yes");
+                let mounts = it["template"]["spec"]["containers"][0]["volumeMounts"].as_array_mut();
+                let path = "/opt/bitnami/zookeeper/conf/zoo_jaas.conf";
+                mounts.expect("mounts").push(json!({"name": "jaas", "mountPath": path}));
+            },
+            "zoo_jaas.conf",
+        ),
+        (
+            PINOT,
+            |it| set_variable(it, "JVMFLAGS", "-Djava.security.auth.login.config=/j"),
+            "Kerberos",
         ),
         (PRAVEGA, |it| set_variable(it, "SEED_NODE", "elsewhere"), "SEED_NODE"),
         (PINOT, |it| set_variable(it, "ZOO_CFG_EXTRA", "server.9=far:2888:3888"), "outside of"),

@@ -14,6 +14,7 @@ mod disks;
 mod fake_api;
 mod fleet;
 mod idle;
+mod kerberos;
 mod multiple_operators;
 mod network_policy;
 mod objects;

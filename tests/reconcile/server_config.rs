@@ -24,8 +24,12 @@ pub(super) fn pod_volumes(cluster: &TestCluster, id: i64) -> TempDir {
     let config = cluster
         .config_file("zoo.cfg")
         .replace("=/data", &format!("={root}/data"))
+        .replace("=/conf", &format!("={root}/conf"))
         .replace("=/auth", &format!("={root}/auth"));
     write("conf/zoo.cfg", &config);
+    if config.contains("jaas.conf") {
+        write("conf/jaas.conf", &cluster.config_file("jaas.conf"));
+    }
     write("data/myid", &id.to_string());
     for file in ["superDigest", "users"] {
         if cluster.object(&path("secrets", "demo-auth"))["data"][file].is_string() {

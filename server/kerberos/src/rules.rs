@@ -2,8 +2,11 @@
 //! `SaslServerCallbackHandler.java` handleAuthorizeCallback.
 
 use crate::Principal;
-use regex_lite::Regex;
+use regex_lite::{Regex, RegexBuilder};
 use std::str::FromStr;
+
+/// The size of a compiled pattern. An operator checks the rules of all its clusters' authors.
+const PATTERN_BYTES_MAX: usize = 128 << 10;
 
 /// The settings that decide a principal's name in access lists.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -118,7 +121,10 @@ fn take<'a>(rest: &mut &'a str, start: &str, end: &str) -> Option<&'a str> {
 }
 
 fn compile(pattern: &str) -> Result<Regex, String> {
-    Regex::new(pattern).map_err(|error| error.to_string())
+    RegexBuilder::new(pattern)
+        .size_limit(PATTERN_BYTES_MAX)
+        .build()
+        .map_err(|error| error.to_string())
 }
 
 /// Replaces Java's `\Q…\E`, which generated rules have around realms.

@@ -458,6 +458,7 @@ fn conflicts(cluster: &ValidCluster) -> Vec<String> {
     let fields = [
         (cluster.observers.count > 0, "observers"),
         (cluster.backup.is_some(), "backup"),
+        (cluster.kerberos.is_some(), "auth.kerberos"),
         (!cluster.user_namespaces.is_empty(), "auth.userNamespaces"),
         (cluster.plaintext == Plaintext::Denied, "tls.clients.plaintext"),
         (cluster.voters.log.is_some() && storage.log.is_none(), "storage.log"),

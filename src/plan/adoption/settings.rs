@@ -133,6 +133,11 @@ impl<'a> Server<'a> {
         if self.variable("ZOO_ENABLE_AUTH", &mut settings).is_some_and(is_on) {
             let users = self.variable("ZOO_SERVER_USERS", &mut settings).unwrap_or_default();
             settings.users = words(users).map(str::to_owned).collect();
+            // The image generates this file from the users, unless it is mounted.
+            let jaas = format!("{directory}/zoo_jaas.conf");
+            if self.file(&jaas, &mut settings).is_some() {
+                settings.values.insert("java.security.auth.login.config".to_owned(), jaas);
+            }
         }
         for script in ["java.env", "zookeeper-env.sh"].map(|it| format!("{directory}/{it}")) {
             if self.file(&script, &mut settings).is_some_and(|text| text.contains("-D")) {

@@ -26,7 +26,7 @@ const UNSUPPORTED: [(&str, &str); 9] = [
     ("client.portUnification", "TLS for clients"),
     ("sslQuorum", "TLS between members"),
     ("quorum.auth.enableSasl", "logins between members"),
-    ("java.security.auth.login.config", "a JAAS file"),
+    ("java.security.auth.login.config", "Kerberos or other logins in a JAAS file"),
     ("DigestAuthenticationProvider.digestAlg", "another hash for passwords"),
     ("group.", "groups of voters"),
     ("weight.", "weights of voters"),

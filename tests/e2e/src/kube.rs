@@ -50,13 +50,17 @@ impl Kube {
 
     /// Runs `kubectl zk`.
     pub(crate) fn plugin(&self, arguments: &[&str]) -> Outcome<String> {
+        run_command(&mut self.plugin_command(arguments))
+    }
+
+    pub(crate) fn plugin_command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.environment.plugin);
         command
             .args(arguments)
             .args(["--namespace", &self.namespace])
             .env("KUBECONFIG", &self.environment.kubeconfig)
             .env("PATH", self.environment.kubectl.with_file_name(""));
-        run_command(&mut command)
+        command
     }
 
     /// Runs Helm in the operator's namespace, unless the arguments name another one.

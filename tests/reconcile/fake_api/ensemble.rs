@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::Secret;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use zk_admin_api::kerberos::{KerberosReport, KeyReport};
 use zk_admin_api::member::PeerTlsMode;
 use zk_admin_api::member::{
     CertificateReport, CertificateReports, LearnerReport, MemberReport, MemberState,
@@ -564,6 +565,7 @@ impl State {
                 .get(&id)
                 .map(|it| Deserialize::deserialize(it).expect("a valid report")),
             settings: self.settings(id),
+            kerberos: self.kerberos(id),
             users_version: self.old_users_versions.get(&id).copied().unwrap_or_else(|| {
                 let file = self.data(&path("secrets", "demo-auth"), "users")?;
                 zk_auth::users::file_version(&STANDARD.decode(file).expect("base64"))
@@ -586,6 +588,19 @@ impl State {
             }
             _ => format!("Zookeeper version: 3.9.3-c26634f\nZxid: 0x100000001\nMode: {mode}"),
         })
+    }
+
+    fn kerberos(&self, id: u8) -> Option<KerberosReport> {
+        let file = self.data(&path("secrets", "demo-auth"), "keytab");
+        let file = STANDARD.decode(file.filter(|_| !self.without_keytab.contains(&id))?).ok()?;
+        let keys =
+            zk_kerberos::Keytab::parse(&file, "*").ok()?.entries.into_iter().map(|it| KeyReport {
+                principal: it.principal.to_string(),
+                version: it.version,
+                cipher: it.cipher.to_string(),
+                supported: it.cipher.is_supported(),
+            });
+        Some(KerberosReport { keys: keys.collect(), error: None })
     }
 
     fn settings(&self, id: u8) -> SettingsReport {

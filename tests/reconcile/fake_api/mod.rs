@@ -137,6 +137,8 @@ pub(crate) struct State {
     pub(crate) old_config_maps: BTreeSet<u8>,
     /// The version of the users' file of members whose kubelet does not update it. None: no version.
     pub(crate) old_users_versions: BTreeMap<u8, Option<u64>>,
+    /// Members whose kubelet has not delivered a keytab.
+    pub(crate) without_keytab: BTreeSet<u8>,
     last_version: u64,
 }
 

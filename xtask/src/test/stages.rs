@@ -444,6 +444,7 @@ impl Session<'_> {
                 debian("javac", "default-jdk-headless"),
                 GO,
             ])?;
+            self.install_kerberos()?;
             let go_clients = self.built("go-clients/");
             let module = project.root.join("tests/e2e/sessions");
             let mut build = command::go(&module, &["build", "-o"]);

@@ -72,8 +72,9 @@ pub(super) fn check_status(cluster: &Value, report: &mut DoctorReport) {
                 "Spread the voters so that a majority remains without any one node or zone: see \
                  spec.pod.affinity and spec.pod.topologySpreadConstraints.",
             ),
-            // Other checks find these, also without an operator.
-            "EphemeralStorage" | "EvenVoters" | "DiskFillingUp" | "SettingMissing" => continue,
+            // Other checks find these.
+            "EphemeralStorage" | "EvenVoters" | "DiskFillingUp" | "SettingMissing"
+            | "PrincipalsMissing" => continue,
             _ => (Check::Operator, "Follow the warning."),
         };
         report.add(Warning, check, format!("The operator warns ({reason}): {message}."), advice);

@@ -12,6 +12,8 @@ mod ensemble;
 mod facts;
 mod gather;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod kerberos;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod manifest;
 mod report;
 
@@ -23,7 +25,7 @@ pub(crate) use report::Severity;
 
 use crate::arguments::{Output, Printing};
 use crate::process::{Exit, Failure, print, run};
-use crate::target::{Location, Target, TargetOptions};
+use crate::target::{Location, Target, TargetOptions, elements};
 use crate::terminal::has_colour;
 use crate::text::json_line;
 use clap::Args;
@@ -131,16 +133,23 @@ async fn examine_ensemble(
     report: &mut DoctorReport,
 ) -> Result<(), Failure> {
     report.subject = target.name();
+    let mut principals = Vec::new();
     if let Some(cluster) = target.kubernetes() {
         // Few users may read the operator's namespace.
         let lease = operator_lease(cluster, &cluster.resource).await.unwrap_or_default();
         conditions::check(&cluster.resource, &lease, Timestamp::now(), report);
         manifest::check_settings(&cluster.resource, report);
         manifest::check_status(&cluster.resource, report);
+        let listed = elements(&cluster.resource["status"]["kerberosPrincipals"]);
+        principals.extend(listed.iter().filter_map(Value::as_str).map(str::to_owned));
     }
     let facts = gather::ensemble(target).await;
     match &facts {
-        Ok(facts) => ensemble::check(facts, thresholds, report),
+        Ok(facts) => {
+            ensemble::check(facts, thresholds, report);
+            let keytabs = facts.members.iter().map(|it| (&*it.name, it.status.kerberos.as_ref()));
+            kerberos::check(&Vec::from_iter(keytabs), &principals, report);
+        }
         Err(_) => report.skip(Check::Members, "No member was examined."),
     }
     for finding in &mut report.findings {
@@ -160,7 +169,7 @@ fn next_command(finding: &Finding, target: &Target) -> Option<String> {
         (Conditions | Quorum | Members | Certificates | Backups | Operator, _) => {
             target.command("status", &[])
         }
-        (Damage | Dns | Lag | Fsync, _) => target.command("logs", &["--level", "warn"]),
+        (Damage | Dns | Lag | Fsync | Kerberos, _) => target.command("logs", &["--level", "warn"]),
         (DiskSpace | Access | Size | Placement | Storage | CpuLimit | Settings, Some(cluster)) => {
             cluster.command("edit", &[])
         }

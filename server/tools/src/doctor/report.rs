@@ -21,6 +21,7 @@ pub(super) enum Check {
     DiskSpace,
     Fsync,
     Certificates,
+    Kerberos,
     Access,
     Clocks,
     Load,

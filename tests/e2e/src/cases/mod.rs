@@ -14,6 +14,7 @@ mod helm_wait;
 mod idle;
 mod install;
 mod invalid_specs;
+mod kerberos;
 mod kubectl_output;
 mod life_cycle;
 mod memory;
@@ -116,6 +117,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         InLane(First, memory::run),
     ),
     // These run at the same time as the cases above.
+    (
+        "java_and_kazoo_log_in_by_kerberos_with_the_principals_of_the_status_and_after_a_rotation",
+        InLane(Second, kerberos::run),
+    ),
     (
         "cert_manager_issues_and_renews_the_certificate_for_clients_under_their_connections",
         InLane(Second, cert_manager::run),

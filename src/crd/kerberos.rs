@@ -1,0 +1,35 @@
+//! `spec.auth.kerberos`. The doc comments are what `kubectl explain` prints.
+
+use super::common::SecretKeyRef;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Realms and services become part of zoo.cfg, and of the commands that create principals.
+const NAME_PATTERN: &str = "^[A-Za-z0-9][-A-Za-z0-9._]*$";
+
+/// Logins by Kerberos.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Kerberos {
+    /// Entry of a Secret (by default `keytab`) with the keys of `status.kerberosPrincipals`. The
+    /// Secret can be created later. Members accept tickets for every principal in the keytab.
+    pub keytab_ref: SecretKeyRef,
+    /// Realm of the members' principals, and the default realm of `authToLocal`.
+    #[schemars(length(max = 253), pattern(NAME_PATTERN))]
+    pub realm: String,
+    /// First part of the names in `status.kerberosPrincipals`. Defaults to `zookeeper`, as in clients.
+    #[schemars(length(max = 63), pattern(NAME_PATTERN))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_name: Option<String>,
+    /// Rules that derive a user's name from a principal, as in Apache's `security.auth_to_local`. The
+    /// first matching rule applies. Defaults to `DEFAULT`: the first part of a principal of `realm`.
+    #[schemars(length(min = 1, max = 64), inner(length(max = 512), pattern("^[ -~]+$")))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auth_to_local: Option<Vec<String>>,
+    /// Leaves `/host` out of a client's identity. Defaults to false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remove_host_from_principal: Option<bool>,
+    /// Leaves `@REALM` out of a client's identity. Defaults to false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remove_realm_from_principal: Option<bool>,
+}

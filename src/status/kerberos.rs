@@ -1,0 +1,60 @@
+//! The principals that clients ask for, and what the keytab lacks.
+
+use super::problems::NAMED_OBJECTS_MAX;
+use crate::objects::Kind;
+use crate::plan::certificates::outside_hosts;
+use crate::plan::{Observed, Plan};
+use crate::reasons::{Explanation, Reason};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use zk_protocol::server_list::Role;
+
+/// Java's client asks for the name that reverse DNS gives for the address it connects to
+/// (`SaslServerPrincipal.java`). kazoo passes the connect string's name to the Kerberos library.
+pub(super) fn principals(observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
+    let cluster = &plan.effective;
+    let kerberos = cluster.kerberos.as_ref()?;
+    let service = |kind: Kind| {
+        format!("{}.{}.svc.{}", kind.name(&cluster.name), cluster.namespace, cluster.domain)
+    };
+    let mut hosts = BTreeSet::from([service(Kind::ClientService)]);
+    for member in cluster.members.iter().chain(&plan.roster.members) {
+        hosts.extend([cluster.service_host(member), cluster.host(member)]);
+        hosts.extend((member.role == Role::Observer).then(|| service(Kind::ObserverService)));
+    }
+    let outside = outside_hosts(cluster, observed, &plan.client_addresses).into_iter();
+    // The name of an address depends on the clients' DNS.
+    hosts.extend(outside.filter(|it| it.parse::<IpAddr>().is_err()).map(|it| it.to_lowercase()));
+    let principal = |host| format!("{}/{host}@{}", kerberos.service, kerberos.realm);
+    Some(hosts.into_iter().map(principal).collect())
+}
+
+pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
+    let keytab = plan.keytab.as_ref()?;
+    let mut missing = principals(observed, plan)?;
+    missing.retain(|principal| !keytab.principals.contains(&principal.to_ascii_lowercase()));
+    let count = missing.len();
+    missing.truncate(NAMED_OBJECTS_MAX);
+    (count > 0).then(|| {
+        format!(
+            "the keytab has no usable key for {count} of status.kerberosPrincipals, so clients that use \
+             these names can't log in: add {}{}",
+            missing.join(", "),
+            if count > missing.len() { " and the others" } else { "" }
+        )
+    })
+}
+
+pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {
+    let kerberos = plan.effective.kerberos.as_ref()?;
+    let why = observed.secrets.keytab.as_ref()?.as_ref().err()?;
+    let effect = match plan.keytab {
+        Some(_) => "Members keep the last usable keytab",
+        None => "Members serve, but nobody can log in by Kerberos",
+    };
+    Some(Reason::KeytabUnavailable.with(format!(
+        "no usable keytab is in the key `{}` of the Secret {}: {why}. {effect}. Store one with the keys \
+         of status.kerberosPrincipals there",
+        kerberos.key, kerberos.secret
+    )))
+}
