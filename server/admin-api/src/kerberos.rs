@@ -25,3 +25,11 @@ pub struct KeyReport {
     /// Whether the server implements that type.
     pub supported: bool,
 }
+
+impl KeyReport {
+    /// Whether the type is AES with SHA-2. A KDC may prefer it to the supported types beside it.
+    #[must_use]
+    pub fn is_sha2(&self) -> bool {
+        !self.supported && self.cipher.starts_with("aes")
+    }
+}

@@ -22,7 +22,7 @@ section! {
         /// The same for `@REALM`.
         removes_realm: bool = flag("kerberos.removeRealmFromPrincipal", false);
         /// Realm of the rule `DEFAULT`. Without it, `default_realm` of krb5.conf counts, and then the
-        /// realm of the server's key.
+        /// realm of the server's keys, if they have only one.
         realm: Option<String> = text("java.security.krb5.realm", "").optional();
         /// File from which the server takes `default_realm` and `clockskew`.
         file: Option<PathBuf> = path("java.security.krb5.conf").optional().default_text(SYSTEM_FILE);
@@ -42,6 +42,23 @@ pub struct KerberosConfig {
     pub skew_s: u32,
 }
 
+impl KerberosConfig {
+    /// For the start of a server. Other commands need no keys, and may not be allowed to read them.
+    ///
+    /// # Errors
+    /// If the keytab has no usable key for a named principal. With `*`, the keys may come later.
+    pub fn check_keytab(&self) -> Result<(), ConfigError> {
+        if self.principal == "*" {
+            return Ok(());
+        }
+        let keytab = Keytab::parse(&read_file(&self.keytab)?, &self.principal);
+        keytab.map(drop).map_err(|error| ConfigError::Whole {
+            place: self.keytab.display().to_string(),
+            problem: error.to_string(),
+        })
+    }
+}
+
 /// `None` unless the clients' section of the JAAS file uses Kerberos.
 pub(crate) fn read(
     settings: &mut RawSettings,
@@ -57,12 +74,6 @@ pub(crate) fn read(
     };
     let (keytab, principal) = section.keytab_and_principal().map_err(wrong)?;
     let keytab = ["FILE:", "file:"].iter().find_map(|it| keytab.strip_prefix(it)).unwrap_or(keytab);
-    // With `*`, the keys may come later.
-    if principal != "*" {
-        Keytab::parse(&read_file(Path::new(keytab))?, principal)
-            .map_err(|error| wrong(&format!("{keytab} {error}")))?;
-    }
-
     let mut defaults = BTreeMap::new();
     let file = keys.file.as_deref().unwrap_or(Path::new(SYSTEM_FILE));
     if keys.file.is_some() || file.exists() {

@@ -394,7 +394,7 @@ fn kerberos_takes_the_realm_and_the_skew_from_krb5_conf_and_its_includes() {
     let refused = dir.read_error(&format!("{start}security.auth_to_local=RULE:[1:$1]/L"));
     assert!(refused.contains("security.auth_to_local: at `/L`: expected"), "{refused}");
     dir.write("jaas", &jaas.replace('*', "zk"));
-    assert!(dir.read_error(start).contains("/dev/null is not a complete keytab"));
+    assert!(read("").check_keytab().unwrap_err().to_string().contains("not a complete keytab"));
 }
 
 #[test]

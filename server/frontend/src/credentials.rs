@@ -105,6 +105,16 @@ impl Credentials {
             None => (self.keytab.clone(), self.keytab_error.clone()),
             Some(Ok(keytab)) => {
                 info!(keys = keytab.entries.len(), "loaded the keytab");
+                if let Some(KeyReport { principal, version, cipher, .. }) =
+                    key_reports(&keytab).find(KeyReport::is_sha2)
+                {
+                    warn!(
+                        principal,
+                        version,
+                        cipher,
+                        "logins fail if the KDC chooses this unsupported key: create the keys with `-e aes256-cts-hmac-sha1-96:normal`"
+                    );
+                }
                 (keytab, None)
             }
             Some(Err(error)) => {
@@ -132,13 +142,10 @@ impl Credentials {
     #[must_use]
     pub fn kerberos_report(&self) -> Option<KerberosReport> {
         self.files.keytab.as_ref()?;
-        let keys = self.keytab.entries.iter().map(|entry| KeyReport {
-            principal: entry.principal.to_string(),
-            version: entry.version,
-            cipher: entry.cipher.to_string(),
-            supported: entry.cipher.is_supported(),
-        });
-        Some(KerberosReport { keys: keys.collect(), error: self.keytab_error.clone() })
+        Some(KerberosReport {
+            keys: key_reports(&self.keytab).collect(),
+            error: self.keytab_error.clone(),
+        })
     }
 
     /// The password or digest that an identity depends on. One from Kerberos has none, until a new
@@ -168,6 +175,15 @@ impl Credentials {
             _ => Ok(()),
         }
     }
+}
+
+fn key_reports(keytab: &Keytab) -> impl Iterator<Item = KeyReport> {
+    keytab.entries.iter().map(|entry| KeyReport {
+        principal: entry.principal.to_string(),
+        version: entry.version,
+        cipher: entry.cipher.to_string(),
+        supported: entry.cipher.is_supported(),
+    })
 }
 
 fn requires_user(config: &AuthConfig, subject: &str) -> bool {

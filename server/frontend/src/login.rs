@@ -322,6 +322,13 @@ fn authenticate_sasl(
             sasl_reply(state, xid, ErrorCode::OK, Some(&challenge));
             return None;
         }
+        Ok(Reply::Overloaded(reason)) => {
+            // Clients take a refusal as final, but after a closed connection they try another member.
+            warn!(peer = %connection.peer, %reason, "a client has failed to log in by SASL");
+            logins.limit.charge(connection.peer.ip());
+            state.close(CloseReason::Overloaded);
+            Outcome::Failure(reason.to_string())
+        }
         Ok(Reply::Authenticated { user, principal, message }) => {
             info!(peer = %connection.peer, session = %state.session.id, user = %user.escape_debug(),
                 principal = principal.map(tracing::field::display), "a client has logged in by SASL");

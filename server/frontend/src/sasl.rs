@@ -5,7 +5,7 @@ use std::io;
 use zk_auth::Users;
 use zk_auth::digest_md5::{self, CLIENT_REALM};
 use zk_config::AuthConfig;
-use zk_kerberos::{Acceptor, Principal, ReplayCache};
+use zk_kerberos::{Acceptor, Principal, Refusal, ReplayCache};
 use zk_protocol::tenant::Tenant;
 
 /// The one SASL login of a connection.
@@ -17,7 +17,13 @@ pub(crate) enum Exchange {
 
 pub(crate) enum Reply {
     Challenge(Vec<u8>),
-    Authenticated { user: String, principal: Option<Principal>, message: Option<Vec<u8>> },
+    /// This member can't check the login now.
+    Overloaded(Refusal),
+    Authenticated {
+        user: String,
+        principal: Option<Principal>,
+        message: Option<Vec<u8>>,
+    },
 }
 
 /// What a token is checked against.
@@ -69,6 +75,7 @@ impl Verifier<'_> {
                     // Java's client waits for a reply without a token.
                     Ok(Reply::Authenticated { user, principal: Some(principal), message: None })
                 }
+                Err(full @ Refusal::ReplayCacheFull(_)) => Ok(Reply::Overloaded(full)),
                 Err(refusal) => Err(refusal.to_string()),
             },
         }

@@ -52,8 +52,7 @@ impl Acceptor<'_> {
         if (request.integer(0)?, request.integer(1)?) != (VERSION, Message::ApReq as u32) {
             return Err(Refusal::Malformed);
         }
-        let (ticket, service) =
-            self.keytab.decrypt(&Message::Ticket.decode(request.encoded(3)?)?)?;
+        let ticket = self.keytab.decrypt(&Message::Ticket.decode(request.encoded(3)?)?)?;
         let ticket = Message::EncTicketPart.decode(&ticket)?;
         let (session_key, client) = (Key::decode(&ticket, 1)?, Principal::decode(&ticket, 2)?);
 
@@ -92,7 +91,7 @@ impl Acceptor<'_> {
         } else {
             (subkey.unwrap_or(session_key), None)
         };
-        let identity = self.naming.identity(&client, &service.realm);
+        let identity = self.naming.identity(&client, self.keytab.realm());
         Ok((Context { client, identity, key, is_mutual, sequence }, reply))
     }
 

@@ -57,31 +57,39 @@ impl Keytab {
         Ok(Keytab { entries })
     }
 
-    /// Returns the encrypted part of a ticket, and the service whose key fits.
+    /// The realm of all keys. `None` if they have several.
+    pub(crate) fn realm(&self) -> Option<&str> {
+        let mut realms = self.entries.iter().map(|entry| entry.principal.realm.as_str());
+        realms.next().filter(|first| realms.all(|realm| realm == *first))
+    }
+
+    /// Returns the encrypted part of a ticket.
     ///
     /// Anybody can change the name and the version in a ticket, so they only select keys. Active
-    /// Directory ignores the case of names, and its keytabs often have a wrong version.
-    pub(crate) fn decrypt(&self, ticket: &Fields<'_>) -> Result<(Vec<u8>, &Principal), Refusal> {
+    /// Directory ignores the case of names, and its keytabs often have a wrong version. An account's
+    /// aliases have the same key, and Java accepts them too. Source: `ServiceCreds.java` getEKeys.
+    pub(crate) fn decrypt(&self, ticket: &Fields<'_>) -> Result<Vec<u8>, Refusal> {
         let service = Principal::decode(ticket, 1)?.to_string();
         let part = ticket.fields(3)?;
         let (cipher, encrypted) = (Cipher(part.integer(0)?), part.bytes(2)?);
         let version = part.optional(1, Fields::integer)?;
         let is_named = |it: &&KeytabEntry| it.principal.to_string().eq_ignore_ascii_case(&service);
         let mut entries: Vec<_> = self.entries.iter().filter(is_named).collect();
-        if entries.is_empty() {
-            return Err(Refusal::UnknownPrincipal(service));
-        }
-        if !cipher.is_supported() {
-            return Err(Refusal::UnsupportedCipher(cipher));
+        let is_known = !entries.is_empty();
+        if !is_known {
+            entries.extend(&self.entries);
         }
         entries.retain(|entry| entry.cipher == cipher);
         // Old tools write only the lowest 8 bits.
         let fits = |entry: &KeytabEntry| version.is_none_or(|it| it as u8 == entry.version as u8);
         entries.sort_by_key(|entry| Reverse((fits(entry), entry.version)));
-        let decrypted = entries.iter().take(KEYS_TRIED_MAX).find_map(|entry| {
-            Some((entry.key.as_ref()?.decrypt(Usage::Ticket, encrypted)?, &entry.principal))
-        });
+        let decrypted = entries
+            .iter()
+            .take(KEYS_TRIED_MAX)
+            .find_map(|entry| entry.key.as_ref()?.decrypt(Usage::Ticket, encrypted));
         decrypted.ok_or_else(|| match (entries.first(), version) {
+            _ if !is_known => Refusal::UnknownPrincipal(service),
+            _ if !cipher.is_supported() => Refusal::UnsupportedCipher(cipher),
             (None, _) => Refusal::MissingCipher(service, cipher),
             (Some(newest), Some(ticket)) if !fits(newest) => {
                 Refusal::KeyVersion { service, ticket, keytab: newest.version }

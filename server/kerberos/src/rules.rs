@@ -13,7 +13,7 @@ const PATTERN_BYTES_MAX: usize = 128 << 10;
 pub struct Naming {
     /// They replace the principal's first component.
     pub rules: Rules,
-    /// The realm of the rule `DEFAULT`. `None`: that of the service's key.
+    /// The realm of the rule `DEFAULT`. `None`: that of the service's keys, if they have only one.
     pub default_realm: Option<String>,
     /// Whether `/HOST` is left out.
     pub removes_host: bool,
@@ -23,8 +23,8 @@ pub struct Naming {
 
 impl Naming {
     /// A principal keeps its whole name unless the first rule that applies gives a simple name.
-    pub(crate) fn identity(&self, client: &Principal, service_realm: &str) -> String {
-        let default_realm = self.default_realm.as_deref().unwrap_or(service_realm);
+    pub(crate) fn identity(&self, client: &Principal, service_realm: Option<&str>) -> String {
+        let default_realm = self.default_realm.as_deref().or(service_realm);
         let short = self.rules.list.iter().find_map(|rule| rule.apply(client, default_realm));
         let Some(mut identity) = short.filter(|name| !name.contains(['/', '@'])) else {
             return client.to_string();
@@ -100,9 +100,9 @@ impl Rule {
         Ok(Rule::Custom { components, format, filter: filter.transpose()?, substitution })
     }
 
-    fn apply(&self, client: &Principal, default_realm: &str) -> Option<String> {
+    fn apply(&self, client: &Principal, default_realm: Option<&str>) -> Option<String> {
         let Rule::Custom { components, format, filter, substitution } = self else {
-            return (client.realm == default_realm).then(|| client.name.clone());
+            return (default_realm == Some(&client.realm)).then(|| client.name.clone());
         };
         let parts: Vec<_> = [&client.realm, &client.name].into_iter().chain(&client.host).collect();
         let name = (parts.len() - 1 == *components).then(|| format.expand(|at| parts[at]))?;

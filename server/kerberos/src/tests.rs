@@ -125,6 +125,22 @@ fn a_keytab_may_have_holes_and_long_versions_but_must_be_complete() {
 }
 
 #[test]
+fn a_ticket_for_an_alias_with_the_same_key_is_accepted() {
+    let mut tokens = alice().tokens();
+    let name = tokens[0].windows(2).position(|it| it == b"zk").unwrap();
+    tokens[0][name] = b'a';
+    assert_eq!(log_in(&tokens), "alice@R");
+}
+
+#[test]
+fn a_keytab_of_two_realms_gives_no_default_realm() {
+    let mut keytab = Keytab::parse(&[&keytab()[..], &keytab()[2..]].concat(), "*").unwrap();
+    assert_eq!(keytab.realm(), Some("R"));
+    keytab.entries[1].principal.realm = "B".into();
+    assert_eq!(keytab.realm(), None);
+}
+
+#[test]
 fn only_a_rule_shortens_a_principal_of_another_realm() {
     let client = Principal::new(&[b"hbase", b"host"], b"A.B").unwrap();
     for (rules, expected) in [
@@ -135,7 +151,7 @@ fn only_a_rule_shortens_a_principal_of_another_realm() {
     ] {
         let rules = rules.parse().unwrap();
         let naming = Naming { rules, default_realm: None, removes_host: true, removes_realm: true };
-        assert_eq!(naming.identity(&client, "R"), expected);
+        assert_eq!(naming.identity(&client, Some("R")), expected);
     }
 }
 

@@ -91,7 +91,10 @@ impl Run {
             return fail(Exit::Failed, format!("can't start threads: {error}"));
         }
         let config = match &self.config {
-            Some(file) => read_config(file, &self.define, IdNeed::Required),
+            Some(file) => read_config(file, &self.define, IdNeed::Required).and_then(|config| {
+                config.auth.kerberos.iter().try_for_each(|it| it.check_keytab())?;
+                Ok(config)
+            }),
             None => ServerConfig::without_file(&self.define),
         };
         let mut config = match config {

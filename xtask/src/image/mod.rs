@@ -22,8 +22,8 @@ pub(crate) use platform::Platform;
 use crate::cargo;
 use crate::names::{OPERATOR_IMAGE, SERVER_IMAGE, VERSION};
 
-/// The maximum size of the server's program, which also contains the tools and the clients of object storage.
-const SERVER_BYTES_MAX: u64 = 24_000_000;
+/// The maximum size of the server's program, which also contains the tools, Kerberos and the clients of object storage.
+const SERVER_BYTES_MAX: u64 = 25_000_000;
 
 /// The server starts as root, because Compose files for the official image mount directories that belong to root.
 /// It changes their owner and continues as the image's user.

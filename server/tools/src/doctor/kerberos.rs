@@ -44,7 +44,7 @@ pub(super) fn check(
         for principal in BTreeSet::from_iter(keys.iter().map(|it| &it.principal).chain(expected)) {
             // A KDC issues tickets for the newest version.
             let own = keys.iter().filter(|key| key.principal.eq_ignore_ascii_case(principal));
-            match own.max_by_key(|key| (key.version, key.supported)) {
+            match own.max_by_key(|key| (key.version, key.is_sha2(), key.supported)) {
                 None => missing.push(principal.clone()),
                 Some(key) if !key.supported => {
                     unsupported.push(format!("{principal} ({})", key.cipher));
@@ -65,8 +65,8 @@ pub(super) fn check(
             (
                 Error,
                 unsupported,
-                "has no supported cipher for",
-                "Create AES keys, such as with `ktadd -e aes256-cts-hmac-sha1-96:normal`.",
+                "has an unsupported cipher for",
+                "Create only supported keys, such as with `ktadd -e aes256-cts-hmac-sha1-96:normal`.",
             ),
             (
                 Warning,
@@ -121,9 +121,15 @@ mod tests {
         let new = keytab(&[("zk", 2, "rc4"), ("zk", 1, "aes")]);
         assert_eq!(
             problems([Some(&old), Some(&new)], &[]),
-            "On b, the keytab has no supported cipher for zk (rc4).\
+            "On b, the keytab has an unsupported cipher for zk (rc4).\
              On a, the keytab has older keys than another member's for zk (version 1)."
         );
+    }
+
+    #[test]
+    fn a_key_with_sha2_is_reported_even_beside_a_supported_one() {
+        let both = keytab(&[("zk", 1, "aes-sha384"), ("zk", 1, "aes")]);
+        assert!(problems([Some(&both); 2], &[]).contains("zk (aes-sha384)"));
     }
 
     #[test]
