@@ -16,6 +16,7 @@ mod java_disk;
 mod java_reads_ours;
 mod java_swaps_disks;
 mod java_tree;
+mod keeper_twin;
 mod loopback;
 mod many_sessions;
 mod security;

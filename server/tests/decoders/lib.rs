@@ -84,7 +84,7 @@ fn multi(bytes: &[u8]) {
     }
 }
 
-const OPS: [OpCode; 14] = [
+const OPS: [OpCode; 16] = [
     OpCode::CREATE,
     OpCode::CREATE2,
     OpCode::CREATE_TTL,
@@ -99,6 +99,8 @@ const OPS: [OpCode; 14] = [
     OpCode::CREATE_SESSION,
     OpCode::CLOSE_SESSION,
     OpCode::ERROR,
+    OpCode::CREATE_IF_NOT_EXISTS,
+    OpCode::CHECK_STAT,
 ];
 
 /// Requests, each with its type, length and body: prepares and applies them. After an odd first byte,

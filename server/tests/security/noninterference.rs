@@ -2,6 +2,7 @@
 //! one tenant, and must answer them in the same way. `TENANT_SEED` repeats one seed.
 
 use crate::security::tenants::{start_shared, user};
+use harness::keeper::{self, CHECK_STAT, CREATE_IF_NOT_EXISTS, FILTERED_LIST, LIST_WITH_DATA};
 use harness::random::{Rng, RngExt as _};
 use harness::wire::{ALL, Stat, code, op, xid};
 use harness::{Client, Decoder, Encoder, Ensemble};
@@ -15,9 +16,19 @@ const USERS: [&str; 3] = ["", "a.app", "b.ledger"];
 
 /// These end the connection. Among them are the ensemble's own createSession and deleteContainer.
 const FINAL_OPS: [i32; 6] = [op::CLOSE_SESSION, op::CHECK, op::SASL, -10, 20, 999];
-const MULTI_OPS: [i32; 6] =
-    [op::CREATE, op::CREATE_CONTAINER, op::CREATE_TTL, op::DELETE, op::SET_DATA, op::CHECK];
-const OPS: [i32; 26] = [
+const MULTI_OPS: [i32; 8] = [
+    op::CREATE,
+    op::CREATE_CONTAINER,
+    op::CREATE_TTL,
+    op::DELETE,
+    op::SET_DATA,
+    op::CHECK,
+    CREATE_IF_NOT_EXISTS,
+    CHECK_STAT,
+];
+const MULTI_READ_OPS: [i32; 6] =
+    [op::EXISTS, op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2, FILTERED_LIST, LIST_WITH_DATA];
+const OPS: [i32; 30] = [
     op::CREATE,
     op::CREATE2,
     op::CREATE_CONTAINER,
@@ -44,12 +55,16 @@ const OPS: [i32; 26] = [
     op::SET_WATCHES2,
     op::CHECK_WATCHES,
     op::REMOVE_WATCHES,
+    FILTERED_LIST,
+    CREATE_IF_NOT_EXISTS,
+    CHECK_STAT,
+    LIST_WITH_DATA,
 ];
 
 fn path(rng: &mut Rng) -> String {
     let others = "/ /public /namespaces /namespaces/a /namespaces/b /namespaces/b/ledger/../../a/app \
         /namespaces//a/app /zookeeper /zookeeper/config /zookeeper/quota /zookeeper/quota/namespaces \
-        /zookeeper/config/tenants/a.app /zookeeper/config/tenants/b.ledger";
+        /zookeeper/config/tenants/a.app /zookeeper/config/tenants/b.ledger /keeper /keeper/feature_flags";
     if rng.chance(75) {
         let root = rng.pick(&["/namespaces/a/app", "/namespaces/b/ledger"]);
         return [root, rng.pick(&["", "/x", "/y", "/z", "/x/x", "/y/x"])].concat();
@@ -74,8 +89,7 @@ fn write_request<'a>(rng: &mut Rng, op: i32, out: &'a mut Encoder) -> &'a mut En
         op::AUTH => return out.int(0).string("digest").string("b.ledger:secret"),
         op::RECONFIG => return out.null().string("1").null().long(-1),
         op::MULTI | op::MULTI_READ => {
-            let parts =
-                if op == op::MULTI { &MULTI_OPS[..] } else { &[op::GET_DATA, op::GET_CHILDREN] };
+            let parts = if op == op::MULTI { &MULTI_OPS[..] } else { &MULTI_READ_OPS };
             for _ in 0..rng.u8(1..4) {
                 let part = rng.pick(parts);
                 write_request(rng, part, out.multi_header(part));
@@ -91,13 +105,24 @@ fn write_request<'a>(rng: &mut Rng, op: i32, out: &'a mut Encoder) -> &'a mut En
         _ => out.string(&path(rng)),
     };
     match op {
-        op::CREATE | op::CREATE2 => write_acl(rng, out.buffer(&data)).int(rng.pick(&[0, 0, 1, 3])),
+        op::CREATE | op::CREATE2 | CREATE_IF_NOT_EXISTS => {
+            write_acl(rng, out.buffer(&data)).int(rng.pick(&[0, 0, 1, 3]))
+        }
         op::CREATE_CONTAINER => write_acl(rng, out.buffer(&data)).int(4),
         op::CREATE_TTL => write_acl(rng, out.buffer(&data)).int(5).long(1 << 30),
         op::DELETE | op::CHECK => out.int(version),
         op::SET_DATA => out.buffer(&data).int(version),
         op::SET_ACL => write_acl(rng, out).int(version),
         op::EXISTS | op::GET_DATA | op::GET_CHILDREN | op::GET_CHILDREN2 => out.boolean(rng.bool()),
+        CHECK_STAT => out.int(version).stat(Stat {
+            num_children: rng.i32(-1..3),
+            cversion: rng.pick(&[-1, -1, 0]),
+            ..Stat::ANY
+        }),
+        FILTERED_LIST => out.boolean(rng.bool()).byte(rng.u8(..3)),
+        LIST_WITH_DATA => {
+            out.boolean(rng.bool()).byte(rng.u8(..3)).boolean(rng.bool()).boolean(rng.bool())
+        }
         op::ADD_WATCH => out.int(rng.i32(0..2)),
         op::CHECK_WATCHES | op::REMOVE_WATCHES => out.int(rng.i32(1..6)),
         _ => out,
@@ -109,26 +134,33 @@ fn describe(op: i32, input: &mut Decoder<'_>) -> io::Result<String> {
     let before_stat = match op {
         op::MULTI | op::MULTI_READ => {
             let mut parts = String::new();
-            while let (part, false, _) = (input.int()?, input.boolean()?, input.int()?) {
-                parts += &format!("{part}: {}, ", describe(part, input)?);
+            while let Some(part) = input.multi_header()? {
+                let result = part.ok().map(|op| describe(op, input)).transpose()?;
+                parts += &format!("{part:?}: {result:?}, ");
             }
             return Ok(parts);
         }
-        op::ERROR => return Ok(input.int()?.to_string()),
-        op::CREATE => return input.string(),
+        op::CREATE | CREATE_IF_NOT_EXISTS => return input.string(),
+        LIST_WITH_DATA => {
+            let (mut children, parent) = keeper::read_list(op, input)?;
+            children.iter_mut().for_each(|child| child.stat = child.stat.map(normalize));
+            return Ok(format!("{children:?} {:?}", normalize(parent)));
+        }
         op::GET_CHILDREN => return Ok(input.strings()?.join(" ")),
         op::CREATE2 | op::CREATE_CONTAINER | op::CREATE_TTL | op::GET_DATA => {
             input.buffer()?.escape_ascii().to_string()
         }
-        op::GET_CHILDREN2 => input.strings()?.join(" "),
+        op::GET_CHILDREN2 | FILTERED_LIST => input.strings()?.join(" "),
         op::GET_ACL => format!("{:?}", input.acl()?),
         op::EXISTS | op::SET_DATA | op::SET_ACL => String::new(),
         _ => return Ok(String::new()),
     };
-    let stat = input.stat()?;
+    Ok(format!("{before_stat} {:?}", normalize(input.stat()?)))
+}
+
+fn normalize(stat: Stat) -> Stat {
     let ephemeral_owner = (stat.ephemeral_owner != 0).into();
-    let stat = Stat { czxid: 0, mzxid: 0, pzxid: 0, ctime: 0, mtime: 0, ephemeral_owner, ..stat };
-    Ok(format!("{before_stat} {stat:?}"))
+    Stat { czxid: 0, mzxid: 0, pzxid: 0, ctime: 0, mtime: 0, ephemeral_owner, ..stat }
 }
 
 /// Sends a request. Returns the events before its reply, and the reply, each with its error code.

@@ -10,6 +10,7 @@ mod ensemble;
 mod four_letter_words;
 pub mod http;
 mod kdc;
+pub mod keeper;
 mod metrics;
 pub mod pki;
 mod ports;

@@ -53,6 +53,7 @@ pub mod code {
     pub const NO_NODE: i32 = -101;
     pub const NO_AUTH: i32 = -102;
     pub const BAD_VERSION: i32 = -103;
+    pub const NO_CHILDREN_FOR_EPHEMERALS: i32 = -108;
     pub const NODE_EXISTS: i32 = -110;
     pub const SESSION_EXPIRED: i32 = -112;
     pub const INVALID_ACL: i32 = -114;
@@ -152,6 +153,13 @@ impl Encoder {
         self.acl(&[(ALL, "world", "anyone")])
     }
 
+    /// Writes a node's stat.
+    pub fn stat(&mut self, stat: Stat) -> &mut Self {
+        self.long(stat.czxid).long(stat.mzxid).long(stat.ctime).long(stat.mtime);
+        self.int(stat.version).int(stat.cversion).int(stat.aversion).long(stat.ephemeral_owner);
+        self.int(stat.data_length).int(stat.num_children).long(stat.pzxid)
+    }
+
     /// Writes the header in front of an operation of a multi.
     pub fn multi_header(&mut self, op: i32) -> &mut Self {
         self.int(op).boolean(false).int(-1)
@@ -232,6 +240,18 @@ impl<'a> Decoder<'a> {
         (0..self.int()?).map(|_| Ok((self.int()?, self.string()?, self.string()?))).collect()
     }
 
+    /// Reads a header in the reply to a multi. Returns the next result's type or error code, if there
+    /// is a result. Apache's form of an error repeats the code, and Keeper's form does not.
+    pub fn multi_header(&mut self) -> io::Result<Option<Result<i32, i32>>> {
+        let (op, is_end, error) = (self.int()?, self.boolean()?, self.int()?);
+        Ok(match (op, error) {
+            _ if is_end => None,
+            (op::ERROR, _) => Some(Err(self.int()?)),
+            (_, code::OK) => Some(Ok(op)),
+            _ => Some(Err(error)),
+        })
+    }
+
     /// Reads a node's stat.
     pub fn stat(&mut self) -> io::Result<Stat> {
         Ok(Stat {
@@ -265,6 +285,23 @@ pub struct Stat {
     pub data_length: i32,
     pub num_children: i32,
     pub pzxid: i64,
+}
+
+impl Stat {
+    /// Matches every node in a [`crate::keeper::CHECK_STAT`].
+    pub const ANY: Stat = Stat {
+        czxid: -1,
+        mzxid: -1,
+        ctime: -1,
+        mtime: -1,
+        version: -1,
+        cversion: -1,
+        aversion: -1,
+        ephemeral_owner: -1,
+        data_length: -1,
+        num_children: -1,
+        pzxid: -1,
+    };
 }
 
 /// The password of a session at Apache's server: what `java.util.Random` returns, seeded with the

@@ -92,11 +92,18 @@ func apply(before state, ops []microOp) (after state, results []result, at, code
 			results = append(results, result{Kind: "missing"})
 		case op.Kind == "create" && r.exists:
 			return before, nil, i, nodeExists
-		case op.Kind == "create":
+		case op.Kind == "createifnotexists" && r.exists:
+			results = append(results, result{Kind: "done"})
+		case op.Kind == "create" || op.Kind == "createifnotexists":
 			*r = register{exists: true, value: op.Value}
 			results = append(results, result{Kind: "done"})
 		case !r.exists:
 			return before, nil, i, noNode
+		// Values are unique, so a register has an earlier stat only while it has the earlier value.
+		case op.Kind == "checkstat" && op.Value != r.value:
+			return before, nil, i, badVersion
+		case op.Kind == "checkstat":
+			results = append(results, result{Kind: "done"})
 		case op.Version != -1 && op.Version != r.version:
 			return before, nil, i, badVersion
 		case op.Kind == "set":
@@ -145,7 +152,7 @@ func validate(op operation) error {
 	}
 	for _, part := range op.Ops {
 		switch part.Kind {
-		case "create", "set", "delete", "check", "get":
+		case "create", "set", "delete", "check", "get", "createifnotexists", "checkstat":
 		default:
 			return fmt.Errorf("unknown micro-operation %q", part.Kind)
 		}

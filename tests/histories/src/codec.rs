@@ -2,6 +2,9 @@
 //! `MultiResponse.java`.
 
 use crate::history::{MicroOp, OpResult, Register, Request, Response};
+use harness::keeper::{
+    self, CHECK_STAT, CREATE_IF_NOT_EXISTS, FILTERED_LIST, LIST_WITH_DATA, Operation,
+};
 use harness::wire::{Decoder, Encoder, code, create_mode, op};
 use std::collections::BTreeSet;
 use std::io;
@@ -34,6 +37,8 @@ pub struct Context<'a> {
     pub last_zxid: i64,
     /// The paths of its watches.
     pub watches: &'a BTreeSet<String>,
+    /// Whether a multiRead also lists the registers, with Keeper's extensions.
+    pub adds_lists: bool,
 }
 
 /// A request's type and body.
@@ -48,7 +53,19 @@ pub fn encode(request: &Request, context: Context<'_>) -> (i32, Vec<u8>) {
             several => {
                 for part in several {
                     out.multi_header(type_of(*part));
-                    encode_op(&mut out, *group, *part, false);
+                    encode_op(&mut out, *group, *part, *watch);
+                }
+                if context.adds_lists && !request.is_write() {
+                    for op in [FILTERED_LIST, LIST_WITH_DATA] {
+                        let list = Operation::List {
+                            op,
+                            watch: false,
+                            filter: 1,
+                            with_stat: true,
+                            with_data: true,
+                        };
+                        list.write("/registers", out.multi_header(op));
+                    }
                 }
                 out.multi_end();
                 if request.is_write() { op::MULTI } else { op::MULTI_READ }
@@ -109,6 +126,8 @@ fn type_of(part: MicroOp) -> i32 {
         MicroOp::Delete { .. } => op::DELETE,
         MicroOp::Check { .. } => op::CHECK,
         MicroOp::Get { .. } => op::GET_DATA,
+        MicroOp::CreateIfNotExists { .. } => CREATE_IF_NOT_EXISTS,
+        MicroOp::CheckStat { .. } => CHECK_STAT,
     }
 }
 
@@ -116,7 +135,7 @@ fn encode_op(out: &mut Encoder, group: u64, part: MicroOp, watch: bool) {
     let node = part.node();
     out.string(&Register { group, node }.path());
     match part {
-        MicroOp::Create { value, .. } => {
+        MicroOp::Create { value, .. } | MicroOp::CreateIfNotExists { value, .. } => {
             out.buffer(value.to_string().as_bytes());
             out.open_acl().int(create_mode::PERSISTENT)
         }
@@ -125,6 +144,7 @@ fn encode_op(out: &mut Encoder, group: u64, part: MicroOp, watch: bool) {
         }
         MicroOp::Delete { version, .. } | MicroOp::Check { version, .. } => out.int(version),
         MicroOp::Get { .. } => out.boolean(watch),
+        MicroOp::CheckStat { stat, .. } => out.int(-1).stat(stat),
     };
 }
 
@@ -134,7 +154,7 @@ pub fn decode(request: &Request, error: i32, body: &[u8]) -> io::Result<Response
     let mut input = Decoder(body);
     let unexpected = || io::Error::other(format!("unexpected error {error} for {request:?}"));
     match request {
-        Request::Registers { ops, .. } => match (ops.as_slice(), error) {
+        Request::Registers { group, ops, .. } => match (ops.as_slice(), error) {
             ([single], code::OK) => Ok(Response::Results(vec![decode_op(*single, &mut input)?])),
             ([MicroOp::Get { .. }], code::NO_NODE) => {
                 Ok(Response::Results(vec![OpResult::Missing]))
@@ -144,7 +164,7 @@ pub fn decode(request: &Request, error: i32, body: &[u8]) -> io::Result<Response
             }
             ([_], _) => Err(unexpected()),
             (_, error) if error != code::OK && body.is_empty() => Err(unexpected()),
-            (several, _) => decode_multi(several, &mut input),
+            (several, _) => decode_multi(*group, several, &mut input),
         },
         Request::EphemeralExists { .. } => match error {
             code::OK => Ok(Response::Exists(true)),
@@ -168,11 +188,13 @@ pub fn decode(request: &Request, error: i32, body: &[u8]) -> io::Result<Response
 
 fn decode_op(part: MicroOp, input: &mut Decoder<'_>) -> io::Result<OpResult> {
     Ok(match part {
-        MicroOp::Create { .. } => {
+        MicroOp::Create { .. } | MicroOp::CreateIfNotExists { .. } => {
             let _path = input.string()?;
             OpResult::Done
         }
-        MicroOp::Delete { .. } | MicroOp::Check { .. } => OpResult::Done,
+        MicroOp::Delete { .. } | MicroOp::Check { .. } | MicroOp::CheckStat { .. } => {
+            OpResult::Done
+        }
         MicroOp::Set { .. } => OpResult::Set(input.stat()?),
         MicroOp::Get { .. } => {
             let value = input.string()?.parse().map_err(io::Error::other)?;
@@ -181,24 +203,51 @@ fn decode_op(part: MicroOp, input: &mut Decoder<'_>) -> io::Result<OpResult> {
     })
 }
 
-fn decode_multi(ops: &[MicroOp], input: &mut Decoder<'_>) -> io::Result<Response> {
+/// A multiRead is atomic, so the lists at its end must agree with its other results.
+fn check_lists(
+    group: u64,
+    ops: &[MicroOp],
+    results: &[OpResult],
+    input: &mut Decoder<'_>,
+) -> io::Result<()> {
+    while let Some(kind) = input.multi_header()? {
+        let kind = kind.map_err(|error| io::Error::other(format!("a list has error {error}")))?;
+        let (children, _) = keeper::read_list(kind, input)?;
+        for (part, result) in ops.iter().zip(results) {
+            let path = Register { group, node: part.node() }.path();
+            let child = children.iter().find(|it| path.rsplit('/').next() == Some(&it.name));
+            let expected = match result {
+                OpResult::Value(..) if kind == FILTERED_LIST => Some((None, None)),
+                OpResult::Value(value, stat) => {
+                    Some((Some(value.to_string().into_bytes()), Some(*stat)))
+                }
+                _ => None,
+            };
+            if child.map(|it| (it.data.clone(), it.stat)) != expected {
+                return Err(io::Error::other(format!(
+                    "{path} is {result:?}, but listed as {child:?}"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn decode_multi(group: u64, ops: &[MicroOp], input: &mut Decoder<'_>) -> io::Result<Response> {
     let mut results = Vec::new();
     let mut errors = Vec::new();
     for part in ops {
-        let (kind, is_end, _error) = (input.int()?, input.boolean()?, input.int()?);
-        if is_end {
+        let Some(kind) = input.multi_header()? else {
             return Err(io::Error::other("the reply to a multi lacks results"));
-        }
-        if kind != op::ERROR {
-            results.push(decode_op(*part, input)?);
-            continue;
-        }
-        match input.int()? {
-            code::NO_NODE if part.is_read() => results.push(OpResult::Missing),
-            error => errors.push(error),
+        };
+        match kind {
+            Ok(_) => results.push(decode_op(*part, input)?),
+            Err(code::NO_NODE) if part.is_read() => results.push(OpResult::Missing),
+            Err(error) => errors.push(error),
         }
     }
     if errors.is_empty() {
+        check_lists(group, ops, &results, input)?;
         return Ok(Response::Results(results));
     }
     // A multi fails as a whole: operations before the failed one have the error 0, those after it

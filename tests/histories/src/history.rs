@@ -52,11 +52,37 @@ pub const WRONG_VERSION: i32 = i32::MAX;
 #[serde(tag = "kind", rename_all = "lowercase")]
 #[allow(missing_docs)]
 pub enum MicroOp {
-    Create { node: u8, value: u64 },
-    Set { node: u8, value: u64, version: i32 },
-    Delete { node: u8, version: i32 },
-    Check { node: u8, version: i32 },
-    Get { node: u8 },
+    Create {
+        node: u8,
+        value: u64,
+    },
+    Set {
+        node: u8,
+        value: u64,
+        version: i32,
+    },
+    Delete {
+        node: u8,
+        version: i32,
+    },
+    Check {
+        node: u8,
+        version: i32,
+    },
+    Get {
+        node: u8,
+    },
+    CreateIfNotExists {
+        node: u8,
+        value: u64,
+    },
+    /// Expects the stat that the register had with this value.
+    CheckStat {
+        node: u8,
+        value: u64,
+        #[serde(skip)]
+        stat: Stat,
+    },
 }
 
 impl MicroOp {
@@ -67,14 +93,18 @@ impl MicroOp {
             | MicroOp::Set { node, .. }
             | MicroOp::Delete { node, .. }
             | MicroOp::Check { node, .. }
+            | MicroOp::CreateIfNotExists { node, .. }
+            | MicroOp::CheckStat { node, .. }
             | MicroOp::Get { node } => node,
         }
     }
 
-    /// The value that it writes.
+    /// The value that it may write.
     pub fn written_value(self) -> Option<u64> {
         match self {
-            MicroOp::Create { value, .. } | MicroOp::Set { value, .. } => Some(value),
+            MicroOp::Create { value, .. }
+            | MicroOp::CreateIfNotExists { value, .. }
+            | MicroOp::Set { value, .. } => Some(value),
             _ => None,
         }
     }
@@ -95,7 +125,7 @@ pub enum Request {
         group: u64,
         /// Either reads alone or no reads.
         ops: Vec<MicroOp>,
-        /// Whether a single read sets a watch.
+        /// Whether the reads set watches.
         watch: bool,
         /// The index, among the client's operations, of a write or sync that the same session sent
         /// right before this read. If that one completes, the read is linearizable.
@@ -303,6 +333,19 @@ impl History {
     /// The operations of all clients.
     pub fn operations(&self) -> impl Iterator<Item = &Operation> {
         self.clients.iter().flat_map(|client| &client.operations)
+    }
+
+    /// Counts the successful requests with one of Keeper's writing extensions.
+    pub fn count_extended_writes(&self) -> usize {
+        let is_extension = |op: &MicroOp| {
+            matches!(op, MicroOp::CreateIfNotExists { .. } | MicroOp::CheckStat { .. })
+        };
+        let requests = self.operations().filter(|it| it.succeeded()).map(|it| &it.request);
+        requests
+            .filter(
+                |it| matches!(it, Request::Registers { ops, .. } if ops.iter().any(is_extension)),
+            )
+            .count()
     }
 
     /// Counts the replies whose epoch is later than that of the last write on their connection, and

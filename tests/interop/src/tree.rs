@@ -11,7 +11,7 @@ const BATCH: usize = 200;
 type Tree = BTreeMap<String, String>;
 
 /// Reads a server's tree with all transactions committed so far.
-async fn read(server: &Server, skipped: &[&str]) -> Outcome<Tree> {
+pub(crate) async fn read(server: &Server, skipped: &[&str]) -> Outcome<Tree> {
     let client = connect(server.client).await?;
     client.sync("/").await.context("sync")?;
     let mut tree = Tree::new();
@@ -82,7 +82,11 @@ pub(crate) async fn assert_equal_trees_except(
     Ok(tree.len())
 }
 
-fn compare((one, tree): (&Server, &Tree), (other, other_tree): (&Server, &Tree)) -> Outcome {
+/// Fails if two trees differ.
+pub(crate) fn compare(
+    (one, tree): (&Server, &Tree),
+    (other, other_tree): (&Server, &Tree),
+) -> Outcome {
     let mut paths = tree.keys().chain(other_tree.keys()).collect::<Vec<_>>();
     paths.sort_unstable();
     paths.dedup();

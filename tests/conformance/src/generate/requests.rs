@@ -240,17 +240,18 @@ impl Generator {
         }
     }
 
+    /// Without exists, getChildren2 and watches, which only this project's server supports here.
     fn multi_read(&mut self) -> Request {
         let mut fields = Vec::new();
         for _ in 0..self.rng.usize(..5) {
             let op = if self.once_in(25) {
-                self.any(&[op::EXISTS, op::GET_CHILDREN2, op::DELETE, op::CHECK])
+                self.any(&[op::GET_ACL, op::DELETE, op::CHECK])
             } else {
                 self.any(&[op::GET_DATA, op::GET_CHILDREN])
             };
             multi_header(&mut fields, op, false);
             fields.push(self.path());
-            fields.push(Field::Byte(self.any(&[0, 0, 1])));
+            fields.push(Field::Byte(0));
         }
         multi_header(&mut fields, op::ERROR, true);
         Request::new(op::MULTI_READ, fields)

@@ -52,7 +52,13 @@ impl<'a> Writes<'a> {
                     Effect::Value(*value)
                 }
                 MicroOp::Delete { .. } => Effect::Deleted,
-                MicroOp::Check { .. } | MicroOp::Get { .. } => continue,
+                // Only a read reveals whether it has created the node.
+                MicroOp::CreateIfNotExists { value, .. } => {
+                    self.writers.insert(*value, operation);
+                    self.zxids.extend(operation.response().map(|(zxid, _)| (*value, zxid)));
+                    continue;
+                }
+                MicroOp::Check { .. } | MicroOp::CheckStat { .. } | MicroOp::Get { .. } => continue,
             };
             match operation.response() {
                 Some((zxid, Response::Results(_))) => {

@@ -2,6 +2,7 @@
 
 use super::Shared;
 use crate::history::{ANY_VERSION, MicroOp, Register, Request, WRONG_VERSION};
+use harness::Stat;
 use harness::random::{Rng, RngExt as _};
 use std::collections::HashMap;
 
@@ -35,18 +36,46 @@ pub(super) struct Generator {
     last_number: u64,
     /// The version that each register had when the client last saw it; `None` if there was no node.
     versions: HashMap<Register, Option<i32>>,
+    /// The last value and stat that the client saw of each register.
+    stats: HashMap<Register, (u64, Stat)>,
 }
 
 impl Generator {
     pub(super) fn new(client: usize) -> Self {
-        Generator { client, last_number: 0, versions: HashMap::new() }
+        Generator { client, last_number: 0, versions: HashMap::new(), stats: HashMap::new() }
     }
 
     pub(super) fn set_version(&mut self, register: Register, version: Option<i32>) {
         if self.versions.len() >= VERSIONS_MAX {
             self.versions.clear();
+            self.stats.clear();
         }
         self.versions.insert(register, version);
+    }
+
+    pub(super) fn set_stat(&mut self, register: Register, value: u64, stat: Stat) {
+        self.stats.insert(register, (value, stat));
+    }
+
+    /// Replaces some operations of a request by Keeper's extensions.
+    pub(super) fn add_extensions(&self, random: &mut Rng, request: &mut Request, may_write: bool) {
+        let is_write = request.is_write();
+        let Request::Registers { group, ops, watch, .. } = request else { return };
+        *watch |= !is_write && ops.len() > 1 && random.bool();
+        for op in ops.iter_mut().filter(|_| is_write && may_write) {
+            let node = op.node();
+            let seen = self.stats.get(&Register { group: *group, node }).copied();
+            *op = match (*op, seen, random.u8(..6)) {
+                (MicroOp::Set { version: WRONG_VERSION, .. }, ..) => continue,
+                (MicroOp::Create { value, .. }, _, 0..4) | (MicroOp::Set { value, .. }, _, 0) => {
+                    MicroOp::CreateIfNotExists { node, value }
+                }
+                (MicroOp::Check { .. }, Some((value, stat)), _) | (_, Some((value, stat)), 1) => {
+                    MicroOp::CheckStat { node, value, stat }
+                }
+                _ => continue,
+            };
+        }
     }
 
     /// The version that the client expects a register to have, if it expects a node.

@@ -43,12 +43,21 @@ pub struct Settings {
     pub burst_interval: Option<Duration>,
     /// Whether a member is Apache's, which guarantees less.
     pub has_apache: bool,
+    /// Whether half of the connections use Keeper's extensions. Their lists grow with the history.
+    pub uses_extensions: bool,
 }
 
 impl Settings {
     /// Clients without pauses for members with the tickTime [`TICK`].
     pub fn new(clients: usize, seed: u64) -> Self {
-        Settings { clients, seed, tick: TICK, burst_interval: None, has_apache: false }
+        Settings {
+            clients,
+            seed,
+            tick: TICK,
+            burst_interval: None,
+            has_apache: false,
+            uses_extensions: false,
+        }
     }
 
     /// The timeout of the sessions.

@@ -7,8 +7,9 @@ use crate::history::{
     ClientHistory, Completion, Event, MicroOp, Nanos, OpResult, Operation, Register, Request,
     Response, SessionState,
 };
+use harness::keeper;
 use harness::random::{self, Rng, RngExt as _};
-use harness::wire::{Decoder, code, create_mode, op, xid};
+use harness::wire::{Decoder, Encoder, code, create_mode, op, xid};
 use harness::{Client, Connect, Outcome, PATIENCE, Reply, Session, request, wait_for};
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, ErrorKind, Write};
@@ -34,6 +35,8 @@ pub(super) struct Worker {
     member: usize,
     /// The connection's xids start again at 1 after this one.
     xid_max: i32,
+    /// Whether the connection has Keeper's writing flags; `None` if it has read no flags.
+    has_writing_flags: Option<bool>,
     /// When the connection's unanswered pings were sent.
     pings: VecDeque<Nanos>,
     /// The last zxid that the session has seen.
@@ -58,6 +61,7 @@ impl Worker {
             connection: None,
             member: 0,
             xid_max: i32::MAX,
+            has_writing_flags: None,
             pings: VecDeque::new(),
             last_zxid: 0,
             received: 0,
@@ -147,6 +151,7 @@ impl Worker {
             Ok(connection) => {
                 self.history.connections += 1;
                 self.pings.clear();
+                self.has_writing_flags = None;
                 if !self.shared.settings.has_apache {
                     self.xid_max = self.random.pick(&[1, 3, i32::MAX, i32::MAX]);
                 }
@@ -160,10 +165,27 @@ impl Worker {
                 self.session = Some(session);
                 self.record_renewal(sent_at);
                 self.invoke_first_requests(is_new);
+                if self.shared.settings.uses_extensions && self.random.bool() {
+                    self.connection =
+                        self.connection.take().and_then(|it| self.read_flags(it).ok());
+                }
             }
             Err(_) => sleep(self.shared.tenths(&mut self.random, 1, 4)),
         }
         self.connection.is_some()
+    }
+
+    fn read_flags(&mut self, mut connection: Client) -> io::Result<Client> {
+        connection
+            .send(op::GET_DATA, &Encoder::default().string(keeper::FLAGS_PATH).boolean(false).0)?;
+        let reply = self.wait_for_reply(&mut connection)?;
+        if matches!(reply.error, code::SESSION_EXPIRED | code::SESSION_MOVED) {
+            return Err(io::Error::other("the session has ended or moved"));
+        }
+        let flags = keeper::has_writing_flags(&reply);
+        self.has_writing_flags =
+            Some(flags.inspect_err(|error| self.record_violation(error.to_string()))?);
+        Ok(connection)
     }
 
     fn invoke_first_requests(&mut self, is_new_session: bool) {
@@ -286,12 +308,16 @@ impl Worker {
             {
                 *fence += first;
             }
+            if let Some(may_write) = self.has_writing_flags {
+                self.generator.add_extensions(&mut self.random, &mut request, may_write);
+            }
             let context = Context {
                 client: self.client,
                 index,
                 session,
                 last_zxid: self.last_zxid,
                 watches: &self.watches,
+                adds_lists: self.has_writing_flags.is_some(),
             };
             let (op, body) = encode(&request, context);
             frames.extend(self::request(xid, op, &body));
@@ -416,9 +442,15 @@ impl Worker {
         match response {
             Response::Results(results) => {
                 for (op, result) in ops.iter().zip(results) {
+                    if let (MicroOp::Set { value, .. }, OpResult::Set(stat))
+                    | (_, OpResult::Value(value, stat)) = (op, result)
+                    {
+                        self.generator.set_stat(register(op), *value, *stat);
+                    }
                     let version = match (op, result) {
                         (_, OpResult::Set(stat) | OpResult::Value(_, stat)) => Some(stat.version),
-                        (MicroOp::Create { .. }, _) => Some(0),
+                        (MicroOp::Create { .. } | MicroOp::CreateIfNotExists { .. }, _) => Some(0),
+                        (MicroOp::CheckStat { stat, .. }, _) => Some(stat.version),
                         (MicroOp::Check { version, .. }, _) => Some(*version),
                         _ => None,
                     };

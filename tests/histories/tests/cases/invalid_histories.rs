@@ -27,7 +27,7 @@ const OTHERS: Found = (false, true);
 /// A history's name, which checks find a violation, and the function that builds it.
 type Case = (&'static str, Found, fn(&mut Builder));
 
-const HISTORIES: [Case; 17] = [
+const HISTORIES: [Case; 19] = [
     ("a valid history", NONE, |history| {
         history.complete(1, get(true, None), 1, read(1, 1, 0));
         history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
@@ -77,6 +77,17 @@ const HISTORIES: [Case; 17] = [
         let results = vec![OpResult::Value(20, stat(2, 1)), OpResult::Missing];
         let multi_read = registers(gets, false, Some(fence));
         history.complete(1, multi_read, 3, Response::Results(results));
+    }),
+    ("a createIfNotExists that replaces a node", PORCUPINE, |history| {
+        let create = registers(vec![MicroOp::CreateIfNotExists { node: 0, value: 2 }], false, None);
+        let fence = history.complete(1, create, 2, Response::Results(vec![OpResult::Done]));
+        history.complete(1, get(false, Some(fence)), 2, read(2, 2, 0));
+    }),
+    ("a checkStat that accepts an old stat", PORCUPINE, |history| {
+        history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
+        let check = vec![MicroOp::CheckStat { node: 0, value: 1, stat: stat(1, 0) }];
+        let done = Response::Results(vec![OpResult::Done]);
+        history.complete(1, registers(check, false, None), 3, done);
     }),
     ("a lost node", BOTH, |history| {
         let fence = history.complete(1, Request::Fence, 3, Response::Done);

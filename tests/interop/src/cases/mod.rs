@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod four_letter_words;
+mod keeper;
 mod large_writes;
 mod layouts;
 mod leader_failures;
@@ -59,6 +60,7 @@ pub(crate) fn all() -> Vec<Case> {
         catch_up::cases(),
         leader_failures::cases(),
         migration::cases(),
+        keeper::cases(),
         releases::cases(),
         large_writes::cases(),
         four_letter_words::cases(),

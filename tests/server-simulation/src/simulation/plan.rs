@@ -102,6 +102,7 @@ impl Plan {
                 tick,
                 burst_interval: Some(tick * random.pick(&[1, 2, 4, 8]) / 2),
                 has_apache: false,
+                uses_extensions: true,
             },
             lock_holders: random.usize(1..=6),
             write_bytes_max: random.pick(&[10, 10, 1_000, 40_000]),

@@ -31,6 +31,8 @@ pub(super) struct Summary {
     pub(super) across_epochs: usize,
     /// Answered requests that were waiting when their member began to serve again.
     pub(super) held: usize,
+    /// See [`History::count_extended_writes`].
+    pub(super) extended_writes: usize,
     pub(super) expiries: u64,
     pub(super) faults: BTreeMap<String, u64>,
     /// Of the last run: see [`simulated_linux::Run::digest`].
@@ -44,6 +46,7 @@ impl Summary {
         self.elections += other.elections;
         self.across_epochs += other.across_epochs;
         self.held += other.held;
+        self.extended_writes += other.extended_writes;
         self.expiries += other.expiries;
         for (fault, count) in other.faults {
             *self.faults.entry(fault).or_default() += count;
@@ -94,6 +97,7 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
         elections: epochs.collect::<BTreeSet<_>>().len() as u64,
         across_epochs: history.count_replies_across_epochs(),
         held: count_held(&history, &ensemble),
+        extended_writes: history.count_extended_writes(),
         expiries: expiries.len() as u64,
         faults: [("Reconfig".to_owned(), nemesis.reconfigs.into())].into(),
         ..Summary::default()
