@@ -25,7 +25,8 @@ impl Frontend {
         });
         let connections = outdated.len();
         if connections == 0 {
-            info!(are_announced, "ClickHouse Keeper's writing flags have changed");
+            let action = if are_announced { "announcing" } else { "withdrawing" };
+            info!("{action} the writing flags for ClickHouse's clients");
         } else if are_announced {
             warn!(
                 connections,

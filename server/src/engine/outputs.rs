@@ -10,6 +10,7 @@ use std::time::Instant;
 use tracing::{info, warn};
 use zk_frontend::Serving;
 use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::program::Program;
 use zk_protocol::server_list::Role;
 use zk_storage::LogRange;
 use zk_zab::wire::{BatchEncoder, FromLeader, FromLearner};
@@ -319,8 +320,12 @@ impl Engine {
     /// leader: a role under it begins without open connections, and this runs before the first one.
     fn update_keeper_writes(&self) {
         if self.may_propose() {
-            let are_ours =
-                |zab| self.programs.are_voters_ours(zab, self.sessions.presumed_program());
+            // The last leader may have known a voter that is down.
+            let presumed = match self.frontend.announces_keeper_writes() {
+                true => Program::Ours,
+                false => self.sessions.presumed_program(),
+            };
+            let are_ours = |zab| self.programs.are_voters_ours(zab, presumed);
             self.frontend.announce_keeper_writes(self.mode.zab().is_none_or(are_ours));
         } else if self.serving && self.route.is_none() {
             self.frontend.announce_keeper_writes(false);

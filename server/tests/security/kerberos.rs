@@ -159,8 +159,10 @@ fn token(kdc: &Kdc, wrapper: &[&str], service: &str) -> Vec<u8> {
 }
 
 fn expect_refusal(server: &Ensemble, token: &[u8], cause: &str) {
-    assert_eq!(send(&mut connect(server), token), code::AUTH_FAILED, "{cause}");
-    expect_cause(server, cause);
+    let mut client = connect(server);
+    assert_eq!(send(&mut client, token), code::AUTH_FAILED, "{cause}");
+    let session = format!("{:#x}", client.session.id);
+    server.members[0].wait_for_line(&["failed to log in", &session, cause]).unwrap();
 }
 
 #[test]

@@ -829,7 +829,7 @@ fn a_create_if_not_exists_is_a_change_only_if_it_creates() {
     for path in ["/a", "/a/new", "/a/new"] {
         assert_eq!(ensure.ask(&mut client, path).unwrap().error, code::OK);
     }
-    assert_eq!(zk_json(&ensemble, "history /a").len(), 2);
+    assert_eq!(zk_json(&ensemble, "history /a").last().unwrap()["summary"]["changes"], 2);
     zk(&ensemble, &format!("restore /a --at {moment} --yes"));
     assert_eq!(client.create("/a/new", b"", mode).unwrap(), code::OK);
 }

@@ -213,6 +213,7 @@ def run_with_fail_overs(clickhouse):
             for queue in queues:
                 queue.drain()
         transactions.may_fail = loses_session
+        connections = clickhouse.proxy.connections
         print("kill the leader")
         while not select.select([sys.stdin], [], [], 0)[0]:
             write([keeper_map, transactions] if loses_session else everything, 1)
@@ -220,6 +221,7 @@ def run_with_fail_overs(clickhouse):
         wait_until("a commit", lambda: transactions.write(next(steps)))
         transactions.may_fail = False
         write(everything, 5)
+        assert loses_session or clickhouse.proxy.connections == connections, "ClickHouse has reconnected"
     for workload in everything:
         workload.verify()
     return {MULTI_READ, 502, 504, 506}

@@ -242,7 +242,6 @@ impl Session<'_> {
         self.ensure_installed(&[
             debian("/usr/sbin/krb5kdc", "krb5-kdc"),
             debian("/usr/sbin/kadmin.local", "krb5-admin-server"),
-            debian("faketime", "faketime"),
             debian("kinit", "krb5-user"),
             debian("/usr/share/doc/python3-kerberos", "python3-kerberos"),
             debian("/usr/lib/python3/dist-packages/puresasl", "python3-pure-sasl"),
@@ -252,6 +251,9 @@ impl Session<'_> {
 
     fn interop(&self) -> Result<Command> {
         self.install_kerberos()?;
+        if self.form >= Form::Full {
+            self.ensure_installed(&[debian("faketime", "faketime")])?;
+        }
         let others = [
             DISKS,
             SESSIONS,
