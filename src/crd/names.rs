@@ -46,6 +46,8 @@ pub const ANNOTATION_ADOPT: &str = "zookeeper.ensemble.dev/adopt";
 /// announcement. It is written at the resourceVersion that the decision is based on, so only one of
 /// several decisions succeeds.
 pub const ANNOTATION_RESTARTING: &str = "zookeeper.ensemble.dev/restarting";
+/// On a StatefulSet: its pods were stopped because they could not form their first quorum.
+pub const ANNOTATION_REBOOTSTRAP: &str = "zookeeper.ensemble.dev/rebootstrap";
 /// On a StatefulSet: the UID of the leader's pod that was asked to hand over leadership, and when.
 pub const ANNOTATION_HAND_OVER: &str = "zookeeper.ensemble.dev/hand-over";
 /// On a cluster that lost its quorum permanently: lets as many empty disks vote as a majority

@@ -2,7 +2,9 @@
 
 use super::merge::strategic_merge;
 use super::{BuildContext, Kind, LABEL_INSTANCE, labels, metadata, selector, short_hash, to_json};
-use crate::crd::names::{ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH, KEEP_ANNOTATIONS};
+use crate::crd::names::{
+    ANNOTATION_REBOOTSTRAP, ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH, KEEP_ANNOTATIONS,
+};
 use crate::spec::{ClusterMember, VOLUMES, ValidCluster, ValidVolume};
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
@@ -66,6 +68,9 @@ pub(super) fn stateful_set(
         for (key, value) in KEEP_ANNOTATIONS {
             set["metadata"]["annotations"][key] = value.into();
         }
+    }
+    if context.members.is_empty() && !cluster.is_stopped() {
+        set["metadata"]["annotations"][ANNOTATION_REBOOTSTRAP] = "true".into();
     }
     set["spec"]["template"] = context.rendered.template(role).clone();
     if !cluster.is_ephemeral() {

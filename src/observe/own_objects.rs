@@ -2,8 +2,8 @@
 
 use super::{ObserveError, read_error};
 use crate::crd::names::{
-    ANNOTATION_CONFIG_HASH, ANNOTATION_HAND_OVER, ANNOTATION_RESTARTING, ANNOTATION_TEMPLATE_HASH,
-    SERVER_CONTAINER,
+    ANNOTATION_CONFIG_HASH, ANNOTATION_HAND_OVER, ANNOTATION_REBOOTSTRAP, ANNOTATION_RESTARTING,
+    ANNOTATION_TEMPLATE_HASH, SERVER_CONTAINER,
 };
 use crate::objects::{
     BOOTSTRAP_FILE, FORMED_FILE, Kind, READY_PATH, RECOVERY_FILE, RENDERED_FILE, RenderedConfig,
@@ -111,6 +111,7 @@ fn stateful_set(StatefulSet { metadata, spec, status }: StatefulSet) -> Stateful
         has_operator_probe: probe_path.as_deref() == Some(READY_PATH),
         pod_template,
         claim_templates: spec.volume_claim_templates.unwrap_or_default(),
+        is_rebootstrapping: annotation(&metadata, ANNOTATION_REBOOTSTRAP).is_some(),
         last_restart: announcement(ANNOTATION_RESTARTING),
         last_hand_over: announcement(ANNOTATION_HAND_OVER),
         uid: metadata.uid.unwrap_or_default(),

@@ -108,7 +108,8 @@ pub(crate) fn rebootstrap(
     let voters = old.voters();
     let able: Vec<&ServerId> = voters.iter().filter(may_run).collect();
     // With 0 replicas no pod is created again, so terminating pods cannot form a quorum later.
-    let is_stopping = set.replicas == Some(0);
+    // Pods that the spec has stopped may have had one.
+    let is_stopping = set.replicas == Some(0) && set.is_rebootstrapping;
     // With an archive to restore, `init` gives no empty disk a vote.
     let may_elect = !is_stopping && !is_restoring(cluster, observed);
     if (may_elect && able.len() >= majority(voters.len())) || able.into_iter().any(has_data) {

@@ -94,6 +94,8 @@ pub(crate) struct StatefulSetView {
     pub pod_template: PodTemplateSpec,
     /// The templates of the volume claims.
     pub claim_templates: Vec<PersistentVolumeClaim>,
+    /// Whether its pods were stopped because they could not form their first quorum.
+    pub is_rebootstrapping: bool,
     /// The last restart that an operator announced.
     pub last_restart: Option<Announcement>,
     /// The last request to a leader to hand over.

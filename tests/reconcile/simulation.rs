@@ -311,6 +311,17 @@ async fn an_ensemble_that_formed_unobserved_and_lost_its_pod_does_not_bootstrap_
     run_history(&mut new_cluster(1, 0), &events).await;
 }
 
+/// The StatefulSet is recreated before the first quorum is stored.
+#[tokio::test]
+async fn an_ensemble_that_formed_unobserved_and_was_stopped_starts_with_its_old_members() {
+    use Event::{ChangeTemplate, Reconcile, Scale, ShrinkVolumes, Tick};
+    let pass = |age, writes| Reconcile { age, writes };
+    let mut events = vec![pass(1, None), ChangeTemplate { works: true }, pass(1, None)];
+    events.extend([ShrinkVolumes, pass(1, None), Tick(14), pass(0, Some(3)), pass(10, Some(1))]);
+    events.extend([Scale(0, 2), Tick(0), pass(1, None)]);
+    run_history(&mut new_cluster(5, 0), &events).await;
+}
+
 /// The operator crashes between the deletions of a claim and of its pod.
 #[tokio::test]
 async fn a_voter_whose_claim_is_being_deleted_does_not_count_for_the_next_replacement() {
