@@ -11,12 +11,12 @@ pub enum Refusal {
     #[error("the client uses {0}, which is not supported")]
     Unsupported(&'static str),
     #[error(
-        "unknown principal: the ticket is for {0}; check the client's connect string, the keytab \
+        "unknown principal: the ticket is for {0}; check the connect string, the keytab \
          and the principal in the JAAS file"
     )]
     UnknownPrincipal(String),
     #[error(
-        "unsupported cipher {0}: give the server's principal only keys of the types \
+        "unsupported cipher {0}: give the service principal only keys of the types \
          aes256-cts-hmac-sha1-96 and aes128-cts-hmac-sha1-96"
     )]
     UnsupportedCipher(Cipher),
@@ -38,7 +38,9 @@ pub enum Refusal {
     NotYetValid(String),
     #[error("unchecked path of realms in the ticket of {0}: set capaths on the KDC")]
     Transited(String),
-    #[error("clock skew: the clock of {0} differs from the server's by {1} s; synchronise them")]
+    #[error(
+        "clock skew: the clock of {0} differs from that of the server by {1} s; synchronise them"
+    )]
     Skew(String, i64),
     #[error("replayed login of {0}")]
     Replay(String),

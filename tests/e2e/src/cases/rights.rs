@@ -45,7 +45,7 @@ const CHANGES: [(&str, &str, &str); 14] = [
     ("pod", "{serviceAccountName: admin}", PODS),
     ("observers", "{replicas: 1, pod: {serviceAccountName: admin}}", PODS),
     ("image", "other", PODS),
-    ("config", "{java.security.auth.login.config: /auth/users}", PODS),
+    ("config", "{java.security.krb5.conf: /auth/users}", PODS),
     ("backup", "{destination: {endpoint: 'https://other.test'}}", SECRETS),
     ("auth", "{superuser: {passwordSecretRef: {name: other}}}", SECRETS),
     ("metadata", "{annotations: {eks.amazonaws.com/role-arn: admin}}", ACCOUNTS),
