@@ -694,6 +694,8 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
     let observers = [4, 5].map(|id| Learner::join(&follower, ServerId(id), Role::Observer));
     let [one, two] = &observers;
     one.forward(session, (0, OpCode::CREATE_SESSION, vec![0; 4]));
+    // Otherwise the other observer's message could overtake it.
+    assert_eq!(leader.next_request(), 0);
     let revalidate = FromLearner::Revalidate { session, timeout_ms: 30_000 };
     two.send(revalidate.clone());
     leader.receive(|message| (*message == revalidate).then_some(()));
