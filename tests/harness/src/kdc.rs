@@ -1,8 +1,8 @@
 //! MIT's Kerberos KDC in a temporary directory, and clients that log in with its tickets.
 
-use crate::{Context, Outcome, PATIENCE, free_ports, scratch, wait_until};
+use crate::{Context, Outcome, PATIENCE, scratch, wait_until};
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
@@ -16,12 +16,7 @@ pub struct Kdc {
 
 #[allow(clippy::missing_errors_doc)]
 impl Kdc {
-    /// Starts a realm without principals on a free loopback port.
-    pub fn start(realm: &str) -> Outcome<Self> {
-        Self::start_at(realm, (Ipv4Addr::LOCALHOST, free_ports(1)[0]).into(), &[])
-    }
-
-    /// Starts a realm at an address. `wrapper` starts the KDC, such as `ip netns exec NAME`.
+    /// Starts a realm without principals. `wrapper` starts the KDC, such as `ip netns exec NAME`.
     pub fn start_at(realm: &str, address: SocketAddr, wrapper: &[&str]) -> Outcome<Self> {
         let mut kdc = Kdc { dir: scratch().context("create a directory")?, child: None };
         let dir = kdc.dir.path().display();
