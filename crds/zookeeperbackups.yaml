@@ -1,4 +1,4 @@
-# Printed by `zookeeper-operator crd` from the types in src/crd; do not edit.
+# Printed by `zabra-operator crd` from the types in src/crd; do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

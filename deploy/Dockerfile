@@ -1,12 +1,12 @@
 # The images of the server and the operator:
-#   docker build --file deploy/Dockerfile --target server --tag ensemble.dev/zookeeper:dev .
-#   docker build --file deploy/Dockerfile --target operator --tag ensemble.dev/zookeeper-operator:dev .
+#   docker build --file deploy/Dockerfile --target server --tag ensemble.dev/zabra:dev .
+#   docker build --file deploy/Dockerfile --target operator --tag ensemble.dev/zabra-operator:dev .
 # `cargo xtask image` builds them without a container engine, and tests/compose/run.py compares the results.
 FROM rust:1.95-alpine AS build
 RUN apk add --no-cache musl-dev gcc make
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked -p zookeeper-server -p zookeeper-operator && cargo xtask licenses
+RUN cargo build --release --locked -p zabra -p zabra-operator && cargo xtask licenses
 
 FROM build AS volume
 RUN ["install", "-d", "-o", "10001", "-g", "0", "-m", "0770", "/volume/data", "/volume/superuser"]
@@ -18,21 +18,21 @@ LABEL org.opencontainers.image.version="0.1.0" \
 WORKDIR /
 
 FROM base AS operator
-LABEL org.opencontainers.image.title="ZooKeeper operator" \
+LABEL org.opencontainers.image.title="Zabra operator" \
       org.opencontainers.image.description="Runs ZooKeeper ensembles on Kubernetes and keeps their quorum"
-COPY --from=build /src/target/release/zookeeper-operator /src/target/licenses/zookeeper-operator/ /
+COPY --from=build /src/target/release/zabra-operator /src/target/licenses/zabra-operator/ /
 USER 10001:10001
 EXPOSE 8080
-ENTRYPOINT ["/zookeeper-operator"]
+ENTRYPOINT ["/zabra-operator"]
 CMD ["run"]
 
 FROM base AS server
-LABEL org.opencontainers.image.title="ZooKeeper server" \
-      org.opencontainers.image.description="A ZooKeeper server with Apache ZooKeeper 3.9's protocols and disk formats"
+LABEL org.opencontainers.image.title="Zabra" \
+      org.opencontainers.image.description="A server that is compatible with Apache ZooKeeper 3.9"
 COPY --from=volume /volume/ /
-COPY --from=build /src/target/release/zookeeper-server /src/target/licenses/zookeeper-server/ /
+COPY --from=build /src/target/release/zabra /src/target/licenses/zabra/ /
 # The server starts as root, changes the owner of the data directories to user 10001, and continues as that user.
 EXPOSE 2181 2888 3888 8080
 VOLUME ["/data"]
-ENTRYPOINT ["/zookeeper-server"]
+ENTRYPOINT ["/zabra"]
 CMD ["container"]

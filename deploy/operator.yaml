@@ -1,20 +1,20 @@
 # The operator and its CustomResourceDefinitions:
 #   kubectl apply --server-side -f deploy/operator.yaml
-# Generated from charts/zookeeper-operator by `cargo xtask manifest`.
+# Generated from charts/zabra-operator by `cargo xtask manifest`.
 apiVersion: v1
 kind: Namespace
 metadata:
-  name: zookeeper-operator-system
+  name: zabra-system
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: "zookeeper-operator"
-  namespace: "zookeeper-operator-system"
+  name: "zabra-operator"
+  namespace: "zabra-system"
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -25,8 +25,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: zookeeperclusters.zookeeper.ensemble.dev
 spec:
@@ -4790,8 +4790,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: zookeeperusers.zookeeper.ensemble.dev
 spec:
@@ -5058,8 +5058,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: zookeeperbackups.zookeeper.ensemble.dev
 spec:
@@ -5323,11 +5323,11 @@ spec:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: zookeeper-operator-system-zookeeper-operator
+  name: zabra-system-zabra-operator
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
 rules:
   - apiGroups: [zookeeper.ensemble.dev]
@@ -5410,17 +5410,17 @@ rules:
   # this operator assumes that the other one runs.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    resourceNames: [zookeeper-operator]
+    resourceNames: [zabra-operator]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: zookeeper-operator-system-zookeeper-operator-edit
+  name: zabra-system-zabra-operator-edit
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -5431,11 +5431,11 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: zookeeper-operator-system-zookeeper-operator-view
+  name: zabra-system-zabra-operator-view
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
@@ -5446,31 +5446,31 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: zookeeper-operator-system-zookeeper-operator
+  name: zabra-system-zabra-operator
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: zookeeper-operator-system-zookeeper-operator
+  name: zabra-system-zabra-operator
 subjects:
   - kind: ServiceAccount
-    name: "zookeeper-operator"
-    namespace: "zookeeper-operator-system"
+    name: "zabra-operator"
+    namespace: "zabra-system"
 ---
 # For the Lease that the active replica of the operator holds.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: zookeeper-operator-lease
-  namespace: "zookeeper-operator-system"
+  name: zabra-operator-lease
+  namespace: "zabra-system"
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
 rules:
   - apiGroups: [coordination.k8s.io]
@@ -5478,54 +5478,54 @@ rules:
     verbs: [create]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    resourceNames: [zookeeper-operator]
+    resourceNames: [zabra-operator]
     verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: zookeeper-operator-lease
-  namespace: "zookeeper-operator-system"
+  name: zabra-operator-lease
+  namespace: "zabra-system"
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: zookeeper-operator-lease
+  name: zabra-operator-lease
 subjects:
   - kind: ServiceAccount
-    name: "zookeeper-operator"
-    namespace: "zookeeper-operator-system"
+    name: "zabra-operator"
+    namespace: "zabra-system"
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: "zookeeper-operator"
-  namespace: "zookeeper-operator-system"
+  name: "zabra-operator"
+  namespace: "zabra-system"
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
 spec:
   replicas: 1
   selector:
     matchLabels:
-      app.kubernetes.io/name: "zookeeper-operator"
-      app.kubernetes.io/instance: "zookeeper-operator"
+      app.kubernetes.io/name: "zabra-operator"
+      app.kubernetes.io/instance: "zabra-operator"
       app.kubernetes.io/component: operator
   template:
     metadata:
       labels:
         app.kubernetes.io/component: operator
-        app.kubernetes.io/instance: zookeeper-operator
-        app.kubernetes.io/name: zookeeper-operator
+        app.kubernetes.io/instance: zabra-operator
+        app.kubernetes.io/name: zabra-operator
         app.kubernetes.io/version: 0.1.0
     spec:
-      serviceAccountName: "zookeeper-operator"
+      serviceAccountName: "zabra-operator"
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -5533,9 +5533,9 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: "ensemble.dev/zookeeper-operator:0.1.0"
+          image: "ensemble.dev/zabra-operator:0.1.0"
           imagePullPolicy: IfNotPresent
-          command: [/zookeeper-operator, run]
+          command: [/zabra-operator, run]
           # After a failure, the pod's status contains the end of the log.
           terminationMessagePolicy: FallbackToLogsOnError
           env:
@@ -5552,7 +5552,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['app.kubernetes.io/name']
             - name: DEFAULT_SERVER_IMAGE
-              value: "ensemble.dev/zookeeper:0.1.0"
+              value: "ensemble.dev/zabra:0.1.0"
             - name: CLUSTER_DOMAIN
               value: "cluster.local"
             - name: MAX_CONCURRENT_UPDATES
@@ -5587,8 +5587,8 @@ spec:
         - labelSelector:
             matchLabels:
               app.kubernetes.io/component: operator
-              app.kubernetes.io/instance: zookeeper-operator
-              app.kubernetes.io/name: zookeeper-operator
+              app.kubernetes.io/instance: zabra-operator
+              app.kubernetes.io/name: zabra-operator
           matchLabelKeys:
           - pod-template-hash
           maxSkew: 1
@@ -5603,8 +5603,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: config.zookeeper.ensemble.dev
 spec:
@@ -5718,8 +5718,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: rights.zookeeperclusters.zookeeper.ensemble.dev
 spec:
@@ -5987,8 +5987,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: rights.zookeeperusers.zookeeper.ensemble.dev
 spec:
@@ -6039,8 +6039,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: rights.zookeeperbackups.zookeeper.ensemble.dev
 spec:
@@ -6082,8 +6082,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: rights.pravega.zookeeper.ensemble.dev
 spec:
@@ -6192,8 +6192,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: config.zookeeper.ensemble.dev
 spec:
@@ -6209,8 +6209,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: rights.zookeeperclusters.zookeeper.ensemble.dev
 spec:
@@ -6226,8 +6226,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: rights.zookeeperusers.zookeeper.ensemble.dev
 spec:
@@ -6243,8 +6243,8 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/component: operator
-    app.kubernetes.io/instance: zookeeper-operator
-    app.kubernetes.io/name: zookeeper-operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
     app.kubernetes.io/version: 0.1.0
   name: rights.zookeeperbackups.zookeeper.ensemble.dev
 spec:

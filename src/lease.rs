@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The name of the Lease.
-pub(crate) const LEASE: &str = "zookeeper-operator";
+pub(crate) const LEASE: &str = "zabra-operator";
 const LEASE_SECONDS: i32 = 15;
 /// How often the holder renews, and how often the others check.
 const RENEW_INTERVAL: Duration = Duration::from_secs(4);

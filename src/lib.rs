@@ -1,4 +1,4 @@
-//! The ZooKeeper operator: `observe` the cluster, `plan` one step, `apply` it, report `status`.
+//! Zabra's operator: `observe` the cluster, `plan` one step, `apply` it, report `status`.
 //!
 //! The groups of modules are in reading order: each uses only its own group and those above it.
 

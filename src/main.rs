@@ -1,4 +1,4 @@
-//! The program `zookeeper-operator`.
+//! The program `zabra-operator`.
 
 use clap::{Args, Parser, Subcommand};
 use k8s_openapi::jiff::Timestamp;
@@ -10,13 +10,14 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
-use zookeeper_operator::controller::{self, Operator};
-use zookeeper_operator::lease::{Election, LeaseLost};
-use zookeeper_operator::members::zookeeper::EnsembleClient;
-use zookeeper_operator::metrics::Metrics;
-use zookeeper_operator::observe::HttpMemberReader;
-use zookeeper_operator::spec::OperatorSettings;
-use zookeeper_operator::{crd, health, platform};
+use zabra_operator::controller::{self, Operator};
+use zabra_operator::lease::{Election, LeaseLost};
+use zabra_operator::members::zookeeper::EnsembleClient;
+use zabra_operator::metrics::Metrics;
+use zabra_operator::observe::HttpMemberReader;
+use zabra_operator::spec::OperatorSettings;
+use zabra_operator::{crd, health, platform};
+use zk_admin_api::api_group::DOMAIN;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -48,7 +49,7 @@ struct Run {
     #[arg(long, env = "USER_NAMESPACE", value_delimiter = ',')]
     user_namespace: Vec<String>,
     /// Server image of clusters that do not set `spec.image`.
-    #[arg(long, env = "DEFAULT_SERVER_IMAGE", default_value = concat!("ensemble.dev/zookeeper:", env!("CARGO_PKG_VERSION")))]
+    #[arg(long, env = "DEFAULT_SERVER_IMAGE", default_value_t = format!("{DOMAIN}/zabra:{}", env!("CARGO_PKG_VERSION")))]
     default_image: String,
     /// DNS domain of the Kubernetes cluster.
     #[arg(long, env = "CLUSTER_DOMAIN", default_value = "cluster.local")]
@@ -76,7 +77,7 @@ struct Run {
     /// Log format. Unset: text on a terminal, JSON elsewhere.
     #[arg(long, env = "LOG_FORMAT", value_enum)]
     log_format: Option<LogFormat>,
-    /// Log filter, such as `info` or `zookeeper_operator=debug,warn`.
+    /// Log filter, such as `info` or `zabra_operator=debug,warn`.
     #[arg(long, env = "LOG_LEVEL", default_value = "info")]
     log_level: String,
 }
@@ -128,7 +129,7 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            eprintln!("zookeeper-operator: {failure}");
+            eprintln!("zabra-operator: {failure}");
             ExitCode::FAILURE
         }
     }

@@ -1,6 +1,6 @@
 # Tests of the chart's alerts, for `promtool test rules`. Each test lists all alerts that fire after 30 minutes, so it
 # also shows that the ensemble `good` causes none. A series has one value a minute.
-rule_files: [../charts/zookeeper-operator/files/alerts.yaml]
+rule_files: [../charts/zabra-operator/files/alerts.yaml]
 tests:
   - name: an outage fires one alert, and an election none
     interval: 1m

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use std::path::Path;
-use zookeeper_operator::crd;
+use zabra_operator::crd;
 
 /// The schema of the resource.
 fn schema() -> Value {
@@ -13,7 +13,7 @@ fn schema() -> Value {
 #[test]
 fn the_committed_copies_of_the_crds_are_up_to_date() {
     for (name, printed) in crd::definitions_yaml().expect("the CRDs are YAML") {
-        for directory in ["crds", "charts/zookeeper-operator/files"] {
+        for directory in ["crds", "charts/zabra-operator/files"] {
             let path = format!("{directory}/{name}.yaml");
             let committed = Path::new(env!("CARGO_MANIFEST_DIR")).join(&path);
             assert!(
@@ -117,6 +117,6 @@ fn the_reference_page_is_up_to_date() {
     let page = std::fs::read_to_string(path).unwrap();
     assert!(
         page == crd::reference(),
-        "run: cargo run -p zookeeper-operator -- reference > docs/reference/zookeepercluster.md"
+        "run: cargo run -p zabra-operator -- reference > docs/reference/zookeepercluster.md"
     );
 }

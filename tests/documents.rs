@@ -60,7 +60,7 @@ fn add_documents(directory: &Path, paths: &mut Vec<PathBuf>) {
 fn every_alert_has_a_test_and_a_section_for_its_runbook_url() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = parse(&fs::read_to_string(root.join("docs/operate/monitoring.md")).unwrap());
-    let alerts = include_str!("../charts/zookeeper-operator/files/alerts.yaml");
+    let alerts = include_str!("../charts/zabra-operator/files/alerts.yaml");
     let names = alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
     let names: BTreeSet<String> = names.map(str::to_lowercase).collect();
     let tests = include_str!("alerts.yaml").to_lowercase();
@@ -72,7 +72,7 @@ fn every_alert_has_a_test_and_a_section_for_its_runbook_url() {
 /// The test with a real Prometheus has no archive, no memory limit and no filling disk.
 #[test]
 fn alerts_about_archives_disks_and_memory_use_metrics_that_exist() {
-    let alerts = include_str!("../charts/zookeeper-operator/files/alerts.yaml");
+    let alerts = include_str!("../charts/zabra-operator/files/alerts.yaml");
     let metrics = include_str!("../docs/reference/metrics.md");
     let words = alerts.split(|c: char| !c.is_ascii_lowercase() && c != '_');
     for name in

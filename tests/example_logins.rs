@@ -1,6 +1,6 @@
 //! The programs of `examples/logins` run as a tenant, with the files that the operator issues.
 //! `LOGIN_GO` and `LOGIN_RUST` are the built programs, `LOGIN_PYTHON` is a Python with Kazoo, and
-//! `ZOOKEEPER_SERVER` is this project's server.
+//! `ZABRA_SERVER` is this project's server.
 
 use crate::java_client::{certificates, client_settings, cluster, write_users};
 use harness::http::SUPER_DIGEST;
@@ -10,8 +10,8 @@ use k8s_openapi::jiff::Timestamp;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::{env, fs};
+use zabra_operator::certificates::CertificateUse;
 use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant};
-use zookeeper_operator::certificates::CertificateUse;
 
 const TENANT: Tenant<'_> = Tenant { namespace: "team-a", name: "orders" };
 
@@ -39,7 +39,7 @@ fn start_shared() -> Ensemble {
     let (mut cluster, now, port) = (cluster(), Timestamp::now(), free_ports(1)[0]);
     cluster.valid.users[0].name = TENANT.to_string();
     let files = certificates("localhost", now);
-    let programs = Programs::ours(env::var("ZOOKEEPER_SERVER").expect("ZOOKEEPER_SERVER"));
+    let programs = Programs::ours(env::var("ZABRA_SERVER").expect("ZABRA_SERVER"));
     // Sessions must outlast a restart on a busy machine.
     let timeouts = "minSessionTimeout=60000\nmaxSessionTimeout=60000\n";
     let config = client_settings(&cluster, port) + timeouts;

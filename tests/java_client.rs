@@ -1,6 +1,6 @@
 //! Apache's client connects with the files that the operator issues. Needs Java, Apache ZooKeeper
 //! 3.9.5 with its dependencies in `ZOOKEEPER_CLASSPATH`, and this project's server in
-//! `ZOOKEEPER_SERVER`.
+//! `ZABRA_SERVER`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,12 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use zookeeper_operator::certificates::{
+use zabra_operator::certificates::{
     CertificateFiles, CertificateUse, Renewal, Subject, issue_for_user, renew,
 };
-use zookeeper_operator::crd::ZooKeeperCluster;
-use zookeeper_operator::objects::{Credentials, Password, trust_store, user_secret, zoo_cfg};
-use zookeeper_operator::spec::{EffectiveCluster, OperatorSettings, RequestedCluster};
+use zabra_operator::crd::ZooKeeperCluster;
+use zabra_operator::objects::{Credentials, Password, trust_store, user_secret, zoo_cfg};
+use zabra_operator::spec::{EffectiveCluster, OperatorSettings, RequestedCluster};
 
 pub(crate) fn cluster() -> EffectiveCluster {
     let resource: ZooKeeperCluster = serde_json::from_value(json!({
@@ -105,7 +105,7 @@ fn apaches_client_logs_in_with_the_certificate_or_the_password_that_the_operator
     let (cluster, now) = (cluster(), Timestamp::now());
     let files = certificates("127.0.0.1", now);
     let port = free_ports(1)[0];
-    let programs = Programs::ours(variable("ZOOKEEPER_SERVER"));
+    let programs = Programs::ours(variable("ZABRA_SERVER"));
     let config = client_settings(&cluster, port);
     let mut ensemble = Ensemble::configure(&programs, "S", &config).expect("a configuration");
     let dir = ensemble.members[0].dir.clone();

@@ -1,5 +1,5 @@
 //! The operator understands what a real server reports about its archive and its disk. Needs this
-//! project's server in `ZOOKEEPER_SERVER`.
+//! project's server in `ZABRA_SERVER`.
 
 use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Ensemble, Programs, wait_for};
@@ -12,7 +12,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 #[test]
 #[ignore = "needs the server's program: cargo xtask test"]
 fn the_reports_of_a_standby_a_failing_archiver_and_a_completed_backup_are_understood() {
-    let server = std::env::var("ZOOKEEPER_SERVER").unwrap();
+    let server = std::env::var("ZABRA_SERVER").unwrap();
     let (archive, secret) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (key, new_key) = (secret.path().join("key"), secret.path().join("new"));
     let config = format!(

@@ -1,18 +1,18 @@
-//! The operator's `reconfig` in a real ensemble. Needs this project's server in `ZOOKEEPER_SERVER`.
+//! The operator's `reconfig` in a real ensemble. Needs this project's server in `ZABRA_SERVER`.
 
 use crate::session::log_in_as_superuser;
 use harness::http::SUPER_DIGEST;
 use harness::{Ensemble, Programs};
+use zabra_operator::members::zookeeper::{EnsembleError, MembershipChange, reconfigure};
+use zabra_operator::plan::membership::Membership;
+use zabra_operator::plan::scale::Change;
 use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::server_list::Role;
-use zookeeper_operator::members::zookeeper::{EnsembleError, MembershipChange, reconfigure};
-use zookeeper_operator::plan::membership::Membership;
-use zookeeper_operator::plan::scale::Change;
 
 #[tokio::test]
 #[ignore = "needs the server's program: cargo xtask test"]
 async fn a_change_needs_the_password_the_current_version_and_a_quorum() {
-    let server = std::env::var("ZOOKEEPER_SERVER").expect("ZOOKEEPER_SERVER is set");
+    let server = std::env::var("ZABRA_SERVER").expect("ZABRA_SERVER is set");
     let config = format!("{SUPER_DIGEST}reconfigEnabled=true\nstandaloneEnabled=false\n");
     let ensemble = Ensemble::start(&Programs::ours(server), "S", &config).expect("a server");
     let address = ensemble.members[0].client;

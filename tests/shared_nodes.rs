@@ -1,5 +1,5 @@
 //! The nodes of ZooKeeperUsers in a real ensemble. Needs this project's server in
-//! `ZOOKEEPER_SERVER`.
+//! `ZABRA_SERVER`.
 
 use crate::session::{log_in, log_in_as_superuser};
 use harness::{Ensemble, Programs};
@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 use tokio::time::timeout;
+use zabra_operator::members::zookeeper::{maintain_nodes, read_settings};
+use zabra_operator::plan::tenants::UserNodes;
 use zk_auth::Credentials;
 use zk_client::{Login, Session};
 use zk_protocol::client::create::CreateMode;
 use zk_protocol::client::{Acl, ErrorCode, Id, OPEN_ACL, Perms};
 use zk_protocol::ids::Zxid;
 use zk_protocol::tenant::{ROOT, SETTINGS_ROOT};
-use zookeeper_operator::members::zookeeper::{maintain_nodes, read_settings};
-use zookeeper_operator::plan::tenants::UserNodes;
 
 /// All passwords are `test`.
 const CONFIG: &str = "sasl.user.a.app=test\nsasl.user.b.app=test\npreAllocSize=64\n\
@@ -25,7 +25,7 @@ const OWN: &str = "/namespaces/a/app";
 const ITEM: &str = "/namespaces/a/app/item";
 
 fn program() -> String {
-    std::env::var("ZOOKEEPER_SERVER").expect("ZOOKEEPER_SERVER is set")
+    std::env::var("ZABRA_SERVER").expect("ZABRA_SERVER is set")
 }
 
 /// Also returns the sessions of the operator, of a stranger, and of the users `a.app` and `b.app`.

@@ -5,12 +5,12 @@
 # Clients on this machine connect to localhost:2181, localhost:2182 and localhost:2183. To let other machines
 # connect, remove `127.0.0.1:` from the ports. docs/start/compose.md explains how to add and remove members.
 x-member: &member
-  image: ${ZOOKEEPER_IMAGE:-ensemble.dev/zookeeper:0.1.0}
+  image: ${ZABRA_IMAGE:-ensemble.dev/zabra:0.1.0}
   restart: unless-stopped
   stop_grace_period: 30s
-  networks: [zookeeper]
+  networks: [zabra]
   healthcheck:
-    test: [CMD, /zookeeper-server, ready]
+    test: [CMD, /zabra, ready]
     interval: 5s
     timeout: 5s
     retries: 6
@@ -18,7 +18,7 @@ x-member: &member
 x-environment: &environment
   # The time zone of log lines.
   TZ: ${TZ:-UTC}
-  # Lets `docker compose exec` find zookeeper-server.
+  # Lets `docker compose exec` find zabra.
   PATH: /
   # The first member that starts writes a random password for the superuser here.
   ZOO_SUPER_PASSWORD_FILE: /superuser/password
@@ -45,8 +45,8 @@ services:
     volumes: ["zk3:/data", "superuser:/superuser"]
 
 networks:
-  zookeeper:
-    name: zookeeper
+  zabra:
+    name: zabra
 
 volumes:
   superuser:

@@ -1,5 +1,5 @@
 //! Runs a standalone server without a disk, to measure everything between clients and consensus:
-//! `cargo run --release -p zookeeper-server --example loopback [PORT]`.
+//! `cargo run --release -p zabra --example loopback [PORT]`.
 
 #[path = "../tests/loopback/mod.rs"]
 mod loopback;
@@ -7,10 +7,10 @@ mod loopback;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
+use zabra::admin::{AdminContext, AdminServer, Certificates};
 use zk_config::AdminConfig;
 use zk_frontend::FrontendConfig;
 use zk_protocol::ids::ServerId;
-use zookeeper_server::admin::{AdminContext, AdminServer, Certificates};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

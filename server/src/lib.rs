@@ -1,4 +1,4 @@
-//! A ZooKeeper server: Apache ZooKeeper 3.9's client protocol, quorum protocol and disk formats.
+//! Zabra's server, with Apache ZooKeeper 3.9's client protocol, quorum protocol and disk formats.
 //!
 //! This crate connects the crates `zk-*` beside it. Reading order: [`status`], [`peers`] (connections between
 //! members), [`admin`], [`engine`], which owns and runs everything, and [`cli`].

@@ -1,4 +1,4 @@
-//! The commands of `zookeeper-server`, run as processes.
+//! The commands of `zabra`, run as processes.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -10,7 +10,7 @@ use zk_protocol::ids::Zxid;
 use zk_storage::{Directories, LogOptions, TxnLog, read_log_file};
 
 fn server(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_zookeeper-server")).args(args).output().unwrap()
+    Command::new(env!("CARGO_BIN_EXE_zabra")).args(args).output().unwrap()
 }
 
 fn stdout(output: &Output) -> String {
@@ -40,10 +40,7 @@ fn member(config: &str) -> (tempfile::TempDir, String) {
 #[test]
 fn the_version_begins_with_that_of_apache_zookeeper() {
     let output = server(&["--version"]);
-    assert_eq!(
-        stdout(&output).trim(),
-        format!("zookeeper-server {}", zk_admin_api::member::VERSION)
-    );
+    assert_eq!(stdout(&output).trim(), format!("zabra {}", zk_admin_api::member::VERSION));
 }
 
 #[test]
@@ -53,9 +50,7 @@ fn an_invalid_configuration_gives_one_line_and_exit_code_2() {
     assert_eq!(output.status.code(), Some(2));
     assert_eq!(
         stderr(&output),
-        format!(
-            "zookeeper-server: {cfg}:4: tickTime: `soon` must be a whole number from 1 to 3600000\n"
-        )
+        format!("zabra: {cfg}:4: tickTime: `soon` must be a whole number from 1 to 3600000\n")
     );
     let output = server(&["run", &format!("{}/none.cfg", dir.path().display())]);
     assert_eq!(output.status.code(), Some(2));
@@ -102,7 +97,7 @@ fn init_gives_the_files_to_an_owner_and_follows_no_link() {
     let (dir, cfg) = member("");
     let at = |path: &str| dir.path().join(path);
     // Other users may have no access to the build directory.
-    let built = env!("CARGO_BIN_EXE_zookeeper-server");
+    let built = env!("CARGO_BIN_EXE_zabra");
     assert!(Command::new("cp").arg(built).arg(at("server")).status().unwrap().success());
     let init = |id: u32| {
         let mut init = Command::new("setpriv");
@@ -114,16 +109,14 @@ fn init_gives_the_files_to_an_owner_and_follows_no_link() {
     for id in [1000, 1001] {
         let output = init(id);
         assert!(output.status.success(), "{output:?}");
-        for path in ["data", "data/myid", "log/version-2", "log/zookeeper-server.lock"] {
+        for path in ["data", "data/myid", "log/version-2", "log/zabra.lock"] {
             let meta = fs::metadata(at(path)).unwrap();
             assert_eq!((meta.uid(), meta.gid()), (id, 7), "{path}");
         }
     }
     fs::write(at("private"), "password").unwrap();
     fs::set_permissions(at("private"), fs::Permissions::from_mode(0o600)).unwrap();
-    for (link, target) in
-        [("data/myid", "private"), ("data/zookeeper-server.lock", "private"), ("log", ".")]
-    {
+    for (link, target) in [("data/myid", "private"), ("data/zabra.lock", "private"), ("log", ".")] {
         fs::rename(at(link), at("original")).unwrap();
         symlink(at(target), at(link)).unwrap();
         let output = init(1001);
@@ -448,8 +441,8 @@ fn snapshot_compare_lists_differences_by_node_or_by_subtree() {
 fn directories_without_access_give_one_line_and_exit_code_1() {
     let (dir, cfg) = member("admin.enableServer=false\n");
     // Root may access everything. Another user needs access to the program, too.
-    let program = dir.path().join("zookeeper-server");
-    fs::copy(env!("CARGO_BIN_EXE_zookeeper-server"), &program).unwrap();
+    let program = dir.path().join("zabra");
+    fs::copy(env!("CARGO_BIN_EXE_zabra"), &program).unwrap();
     let allow = |path: &Path, mode| {
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     };
@@ -470,10 +463,7 @@ fn directories_without_access_give_one_line_and_exit_code_1() {
     if is_root {
         assert_eq!(
             run_without_root(),
-            (
-                Some(1),
-                format!("zookeeper-server: can't create {}/version-2: {advice}", data.display())
-            )
+            (Some(1), format!("zabra: can't create {}/version-2: {advice}", data.display()))
         );
     }
     fs::create_dir_all(data.join("version-2")).unwrap();
@@ -484,7 +474,7 @@ fn directories_without_access_give_one_line_and_exit_code_1() {
     let (code, line) = run_without_root();
     assert_eq!(code, Some(1));
     assert!(
-        line.starts_with(&format!("zookeeper-server: can't write {}/version-2/", data.display()))
+        line.starts_with(&format!("zabra: can't write {}/version-2/", data.display()))
             && line.ends_with(advice),
         "{line}"
     );
@@ -495,7 +485,7 @@ fn directories_without_access_give_one_line_and_exit_code_1() {
     allow(&logs.join("log.1"), 0o000);
     assert_eq!(
         run_without_root(),
-        (Some(1), format!("zookeeper-server: can't sync {}/log.1: {advice}", logs.display()))
+        (Some(1), format!("zabra: can't sync {}/log.1: {advice}", logs.display()))
     );
 }
 
@@ -572,7 +562,7 @@ fn a_container_refuses_options_that_only_a_script_has_and_prefers_jvmflags() {
     let script =
         "# -Dzookeeper.old=1\nJVMFLAGS=\"-Dzookeeper.tickTime=5 -Da -Dzookeeper.log.dir=/\"";
     fs::write(dir.path().join("java.env"), script).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_zabra"));
     command.arg("container").env("ZOO_CONF_DIR", dir.path());
     // The invalid id ends the program if nothing else does.
     let error = stderr(&command.env("ZOO_MY_ID", "0").output().unwrap());

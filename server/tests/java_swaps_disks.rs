@@ -144,7 +144,7 @@ async fn swap(writer: char, reader: char, compression: Compression) {
         Compression::Snappy => "snappy",
     };
     let programs = Programs {
-        server: env!("CARGO_BIN_EXE_zookeeper-server").into(),
+        server: env!("CARGO_BIN_EXE_zabra").into(),
         classpath: std::env::var("ZOOKEEPER_CLASSPATH").ok(),
     };
     let config = format!("{CONFIG}snapshot.compression.method={method}\n");
@@ -178,7 +178,7 @@ async fn swap(writer: char, reader: char, compression: Compression) {
 #[ignore = "needs Java: cargo xtask test"]
 async fn a_member_alternates_between_both_servers_on_one_disk() {
     let programs = Programs {
-        server: env!("CARGO_BIN_EXE_zookeeper-server").into(),
+        server: env!("CARGO_BIN_EXE_zabra").into(),
         classpath: std::env::var("ZOOKEEPER_CLASSPATH").ok(),
     };
     let mut ensemble = Ensemble::configure(&programs, "SS", CONFIG).unwrap();

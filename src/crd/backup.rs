@@ -9,10 +9,11 @@
 use super::common::{NameRef, SecretKeyRef, conditions};
 use super::rules;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use kube::{CustomResource, KubeSchema};
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use zk_admin_api::custom_resource;
 
 /// Continuous archive of snapshots and transactions.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
@@ -192,62 +193,63 @@ pub struct Verification {
     pub error: Option<String>,
 }
 
-/// Request to archive a snapshot now.
-#[derive(Clone, CustomResource, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
-#[kube(
-    group = "zookeeper.ensemble.dev",
-    version = "v1beta1",
-    kind = "ZooKeeperBackup",
-    plural = "zookeeperbackups",
-    shortname = "zkbackup",
-    category = "zookeeper",
-    namespaced,
-    doc = "A snapshot on demand in the archive of an ensemble.",
-    status = "ZooKeeperBackupStatus",
-    derive = "PartialEq",
-    printcolumn(
-        name = "Cluster",
-        type_ = "string",
-        json_path = ".spec.clusterRef.name",
-        description = "Name of the ZooKeeperCluster"
-    ),
-    printcolumn(
-        name = "Status",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
-        description = "Progress of the backup"
-    ),
-    printcolumn(
-        name = "Zxid",
-        type_ = "string",
-        json_path = ".status.zxid",
-        description = "Last transaction in the backup"
-    ),
-    printcolumn(
-        name = "Bytes",
-        type_ = "integer",
-        json_path = ".status.sizeBytes",
-        description = "Size of the snapshot"
-    ),
-    printcolumn(
-        name = "Completed",
-        type_ = "date",
-        json_path = ".status.completionTime",
-        description = "End of the backup"
-    ),
-    printcolumn(
-        name = "Message",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type==\"Ready\")].message",
-        description = "Why the backup waits or failed"
-    ),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
-)]
-#[serde(rename_all = "camelCase")]
-pub struct ZooKeeperBackupSpec {
-    /// A ZooKeeperCluster with `spec.backup`, in the same namespace. Immutable.
-    #[x_kube(validation = rules::cluster_of_backup_is_immutable())]
-    pub cluster_ref: NameRef,
+custom_resource! {
+    /// Request to archive a snapshot now.
+    #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+    #[kube(
+        version = "v1beta1",
+        kind = "ZooKeeperBackup",
+        plural = "zookeeperbackups",
+        shortname = "zkbackup",
+        category = "zookeeper",
+        namespaced,
+        doc = "A snapshot on demand in the archive of an ensemble.",
+        status = "ZooKeeperBackupStatus",
+        derive = "PartialEq",
+        printcolumn(
+            name = "Cluster",
+            type_ = "string",
+            json_path = ".spec.clusterRef.name",
+            description = "Name of the ZooKeeperCluster"
+        ),
+        printcolumn(
+            name = "Status",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
+            description = "Progress of the backup"
+        ),
+        printcolumn(
+            name = "Zxid",
+            type_ = "string",
+            json_path = ".status.zxid",
+            description = "Last transaction in the backup"
+        ),
+        printcolumn(
+            name = "Bytes",
+            type_ = "integer",
+            json_path = ".status.sizeBytes",
+            description = "Size of the snapshot"
+        ),
+        printcolumn(
+            name = "Completed",
+            type_ = "date",
+            json_path = ".status.completionTime",
+            description = "End of the backup"
+        ),
+        printcolumn(
+            name = "Message",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type==\"Ready\")].message",
+            description = "Why the backup waits or failed"
+        ),
+        printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    )]
+    #[serde(rename_all = "camelCase")]
+    pub struct ZooKeeperBackupSpec {
+        /// A ZooKeeperCluster with `spec.backup`, in the same namespace. Immutable.
+        #[x_kube(validation = rules::cluster_of_backup_is_immutable())]
+        pub cluster_ref: NameRef,
+    }
 }
 
 /// Observed state of the backup.

@@ -49,7 +49,7 @@ pub fn definition<K: CustomResourceExt>() -> CustomResourceDefinition {
 /// The files that define the resources, by name: YAML with a header comment.
 pub fn definitions_yaml() -> Result<[(&'static str, String); 4], serde_norway::Error> {
     const HEADER: &str =
-        "# Printed by `zookeeper-operator crd` from the types in src/crd; do not edit.\n";
+        "# Printed by `zabra-operator crd` from the types in src/crd; do not edit.\n";
     let yaml = |definition| serde_norway::to_string(&definition);
     let policies = policy::config_policy().into_iter().chain(rights::policies());
     let policies: Result<Vec<_>, _> = policies.map(|it| serde_norway::to_string(&it)).collect();

@@ -1,71 +1,72 @@
 //! Labels, annotations and ports. People and other programs rely on them.
 
-/// The API group, which is also the prefix of the operator's labels and annotations.
-pub const GROUP: &str = "zookeeper.ensemble.dev";
+pub use zk_admin_api::api_group::GROUP;
+use zk_admin_api::in_api_group;
+
 /// The field manager of server-side applies, and the reporter of Events.
-pub const OPERATOR: &str = "zookeeper-operator";
+pub const OPERATOR: &str = "zabra-operator";
 /// The field manager that creates objects. Before the first apply, its fields are transferred to
 /// [`OPERATOR`], because an apply cannot remove fields that another manager owns as well.
-pub const CREATION_MANAGER: &str = "zookeeper-operator-create";
+pub const CREATION_MANAGER: &str = "zabra-operator-create";
 
 /// On every object and volume of a cluster: the cluster's name.
 ///
 /// Selectors use only this label and the next. Another chart's ZooKeeper of the same name could have the same
 /// `app.kubernetes.io` labels.
-pub const LABEL_CLUSTER: &str = "zookeeper.ensemble.dev/cluster";
+pub const LABEL_CLUSTER: &str = in_api_group!("cluster");
 /// On a pod: `voter` or `observer`.
-pub const LABEL_ROLE: &str = "zookeeper.ensemble.dev/role";
+pub const LABEL_ROLE: &str = in_api_group!("role");
 /// On a cluster: `pravega` makes its spec follow pravega's ZookeeperCluster of the same name.
-pub const LABEL_SERVES: &str = "zookeeper.ensemble.dev/serves";
+pub const LABEL_SERVES: &str = in_api_group!("serves");
 
 /// On a pod template: the archive that the server writes.
-pub const ANNOTATION_DESTINATION: &str = "zookeeper.ensemble.dev/backup-destination";
+pub const ANNOTATION_DESTINATION: &str = in_api_group!("backup-destination");
 /// On a pod: the version of the users' file that its kubelet is to mount.
-pub const ANNOTATION_USERS_VERSION: &str = "zookeeper.ensemble.dev/users-version";
+pub const ANNOTATION_USERS_VERSION: &str = in_api_group!("users-version");
 /// On a pod template: the hash of the server's zoo.cfg.
-pub const ANNOTATION_CONFIG_HASH: &str = "zookeeper.ensemble.dev/config-hash";
+pub const ANNOTATION_CONFIG_HASH: &str = in_api_group!("config-hash");
 /// On the template of pods or volume claims: its hash without this annotation.
-pub const ANNOTATION_TEMPLATE_HASH: &str = "zookeeper.ensemble.dev/template-hash";
+pub const ANNOTATION_TEMPLATE_HASH: &str = in_api_group!("template-hash");
 /// On every owned object: the hash of the configuration that the operator last applied.
-pub const ANNOTATION_APPLIED_HASH: &str = "zookeeper.ensemble.dev/applied-hash";
+pub const ANNOTATION_APPLIED_HASH: &str = in_api_group!("applied-hash");
 /// On a pod template: the last value of `spec.restartedAt`.
-pub const ANNOTATION_RESTARTED_AT: &str = "zookeeper.ensemble.dev/restarted-at";
+pub const ANNOTATION_RESTARTED_AT: &str = in_api_group!("restarted-at");
 /// On a volume claim: the size and the class that the spec asked for. A webhook may have changed them.
-pub const ANNOTATION_REQUESTED: &str = "zookeeper.ensemble.dev/requested";
+pub const ANNOTATION_REQUESTED: &str = in_api_group!("requested");
 /// On a volume claim: the UID of the cluster that deletes it when its member is removed.
-pub const ANNOTATION_DELETE_WHEN_SCALED: &str = "zookeeper.ensemble.dev/delete-when-scaled";
+pub const ANNOTATION_DELETE_WHEN_SCALED: &str = in_api_group!("delete-when-scaled");
 /// On a pod: any value restarts that member, as soon as that is safe.
-pub const ANNOTATION_RESTART_POD: &str = "zookeeper.ensemble.dev/restart-pod";
+pub const ANNOTATION_RESTART_POD: &str = in_api_group!("restart-pod");
 /// On a cluster: `"true"` lets members with empty disks form an ensemble although older volumes
 /// exist. It has no effect after the first quorum.
-pub const ANNOTATION_BOOTSTRAP: &str = "zookeeper.ensemble.dev/bootstrap";
+pub const ANNOTATION_BOOTSTRAP: &str = in_api_group!("bootstrap");
 /// On an object without a controller: the name of the ZooKeeperCluster that may adopt, change and
 /// delete it. Write access to the object is enough to set it. Retained Secrets have it, too.
-pub const ANNOTATION_ADOPT: &str = "zookeeper.ensemble.dev/adopt";
+pub const ANNOTATION_ADOPT: &str = in_api_group!("adopt");
 /// On the voters' StatefulSet: the UID of the pod that is about to be deleted, and the time of this
 /// announcement. It is written at the resourceVersion that the decision is based on, so only one of
 /// several decisions succeeds.
-pub const ANNOTATION_RESTARTING: &str = "zookeeper.ensemble.dev/restarting";
+pub const ANNOTATION_RESTARTING: &str = in_api_group!("restarting");
 /// On a StatefulSet: its pods were stopped because they could not form their first quorum.
-pub const ANNOTATION_REBOOTSTRAP: &str = "zookeeper.ensemble.dev/rebootstrap";
+pub const ANNOTATION_REBOOTSTRAP: &str = in_api_group!("rebootstrap");
 /// On a StatefulSet: the UID of the leader's pod that was asked to hand over leadership, and when.
-pub const ANNOTATION_HAND_OVER: &str = "zookeeper.ensemble.dev/hand-over";
+pub const ANNOTATION_HAND_OVER: &str = in_api_group!("hand-over");
 /// On a cluster that lost its quorum permanently: lets as many empty disks vote as a majority
 /// lacks. The value names the members whose data is given up. The message of the condition
 /// `Degraded` contains the value to set.
-pub const ANNOTATION_RECOVER: &str = "zookeeper.ensemble.dev/recover-quorum";
+pub const ANNOTATION_RECOVER: &str = in_api_group!("recover-quorum");
 /// The prefix of that annotation's value.
 pub const RECOVERY_CONSENT: &str = "accept-loss-of";
 /// On a cluster: a time. Authorities that are older are replaced, and all certificates with them.
-pub const ANNOTATION_ROTATE_AUTHORITIES: &str = "zookeeper.ensemble.dev/rotate-authorities";
+pub const ANNOTATION_ROTATE_AUTHORITIES: &str = in_api_group!("rotate-authorities");
 /// On a cluster: the operator's release that the members' pods may be updated to.
-pub const ANNOTATION_UPDATE: &str = "zookeeper.ensemble.dev/update";
+pub const ANNOTATION_UPDATE: &str = in_api_group!("update");
 /// On a cluster: the namespace of the operator that is to be responsible for it.
-pub const ANNOTATION_OPERATOR: &str = "zookeeper.ensemble.dev/operator";
+pub const ANNOTATION_OPERATOR: &str = in_api_group!("operator");
 /// On a cluster: a version, such as `0.3.0`, that may follow any running one.
-pub const ANNOTATION_ALLOW_VERSION: &str = "zookeeper.ensemble.dev/allow-version-change";
+pub const ANNOTATION_ALLOW_VERSION: &str = in_api_group!("allow-version-change");
 /// On the StatefulSet of an adoption's source: when the operator has stopped its rolling updates.
-pub const ANNOTATION_FROZEN_AT: &str = "zookeeper.ensemble.dev/frozen-at";
+pub const ANNOTATION_FROZEN_AT: &str = in_api_group!("frozen-at");
 /// With these, Helm, Argo CD and Flux keep an object that is removed from their manifests.
 pub const KEEP_ANNOTATIONS: [(&str, &str); 3] = [
     ("helm.sh/resource-policy", "keep"),

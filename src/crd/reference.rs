@@ -23,7 +23,7 @@ const KUBERNETES_TYPES: [(&str, &str); 9] = [
 pub fn reference() -> String {
     let mut page = String::from(
         "# Fields of ZooKeeperCluster\n\n\
-         Printed by `zookeeper-operator reference` from the resource's types. `kubectl explain zk.spec` \
+         Printed by `zabra-operator reference` from the resource's types. `kubectl explain zk.spec` \
          shows the same texts.\n",
     );
     let definition = definition::<ZooKeeperCluster>();

@@ -13,6 +13,7 @@ use super::policy::{binding, policy};
 use Field::{Annotation, Label, Path, WithIssuer};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use zk_admin_api::api_group::CLUSTERS;
 
 /// A verb and a resource, as `kubectl auth can-i` takes them.
 type Right = (&'static str, &'static str);
@@ -127,8 +128,7 @@ const USER: Rules = &[
 ];
 
 // The status repeats the cluster's destination.
-const BACKUP: Rules =
-    &[(Path("spec.clusterRef"), &[("get", "zookeeperclusters.zookeeper.ensemble.dev")])];
+const BACKUP: Rules = &[(Path("spec.clusterRef"), &[("get", CLUSTERS)])];
 
 /// The operator is the author of the ZooKeeperCluster that serves this resource, so only these rules
 /// apply to a person. The Solr operator has all their rights.

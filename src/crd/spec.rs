@@ -20,223 +20,225 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kube::{CustomResource, KubeSchema};
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use zk_admin_api::custom_resource;
 
-/// Desired state of the ensemble. Only `replicas` is required.
-#[derive(Clone, CustomResource, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
-#[kube(
-    group = "zookeeper.ensemble.dev",
-    version = "v1beta1",
-    kind = "ZooKeeperCluster",
-    plural = "zookeeperclusters",
-    shortname = "zk",
-    // Not `all`: then `kubectl get all` would fail for everybody who may not list this resource.
-    category = "zookeeper",
-    namespaced,
-    doc = "A ZooKeeper ensemble that the operator runs.",
-    status = "ZooKeeperClusterStatus",
-    derive = "PartialEq",
-    scale(
-        spec_replicas_path = ".spec.replicas",
-        status_replicas_path = ".status.replicas",
-        label_selector_path = ".status.selector"
-    ),
-    printcolumn(
-        name = "Voters",
-        type_ = "integer",
-        json_path = ".spec.replicas",
-        description = "Desired voting members"
-    ),
-    printcolumn(
-        name = "Ready",
-        type_ = "integer",
-        json_path = ".status.readyReplicas",
-        description = "Voting members that serve"
-    ),
-    printcolumn(
-        name = "Leader",
-        type_ = "string",
-        json_path = ".status.leader",
-        description = "Pod of the leader"
-    ),
-    printcolumn(
-        name = "Version",
-        type_ = "string",
-        json_path = ".status.version",
-        description = "Version of the server"
-    ),
-    printcolumn(
-        name = "Status",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
-        description = "Reason of the condition Ready"
-    ),
-    printcolumn(
-        name = "Observers",
-        type_ = "integer",
-        json_path = ".status.readyObservers",
-        description = "Observers that serve",
-        priority = 1
-    ),
-    printcolumn(
-        name = "Quorum",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type==\"QuorumAvailable\")].status",
-        description = "Whether a quorum serves clients",
-        priority = 1
-    ),
-    printcolumn(
-        name = "Endpoint",
-        type_ = "string",
-        json_path = ".status.clientEndpoint",
-        description = "Address for clients in Kubernetes",
-        priority = 1
-    ),
-    printcolumn(
-        name = "Update",
-        type_ = "string",
-        json_path = ".status.update.state",
-        description = "State of the pods' update to the operator's release",
-        priority = 1
-    ),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    validation = rules::cluster_name_is_valid(),
-    validation = rules::observers_can_be_named(),
-    validation = rules::adoption_keeps_the_name(),
-    validation = rules::restore_is_not_added(),
-    validation = rules::restore_is_not_abandoned(),
-    validation = rules::completed_restore_is_immutable()
-)]
-#[x_kube(
-    validation = rules::adoption_stays(),
-    validation = rules::server_ids_in_range(),
-    validation = rules::first_server_id_is_immutable(),
-    validation = rules::storage_type_is_immutable(),
-    validation = rules::ephemeral_has_no_volumes(),
-    validation = rules::ephemeral_is_not_stopped(),
-    validation = rules::destination_is_not_the_source(),
-    validation = rules::backup_has_member_tls()
-)]
-#[serde(rename_all = "camelCase")]
-pub struct ZooKeeperClusterSpec {
-    /// Number of voting members. 3 tolerate the loss of one, 5 the loss of two. An even number
-    /// tolerates no more than the odd number below it. With 1 or 2, every restart interrupts
-    /// service. Members are added and removed one at a time. 0 stops all members, and keeps their
-    /// membership, volumes, Secrets and Services. `kubectl scale` works, too.
-    #[schemars(range(min = 0, max = rules::REPLICAS_MAX))]
-    pub replicas: i32,
+custom_resource! {
+    /// Desired state of the ensemble. Only `replicas` is required.
+    #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+    #[kube(
+        version = "v1beta1",
+        kind = "ZooKeeperCluster",
+        plural = "zookeeperclusters",
+        shortname = "zk",
+        // Not `all`: then `kubectl get all` would fail for everybody who may not list this resource.
+        category = "zookeeper",
+        namespaced,
+        doc = "A ZooKeeper ensemble that the operator runs.",
+        status = "ZooKeeperClusterStatus",
+        derive = "PartialEq",
+        scale(
+            spec_replicas_path = ".spec.replicas",
+            status_replicas_path = ".status.replicas",
+            label_selector_path = ".status.selector"
+        ),
+        printcolumn(
+            name = "Voters",
+            type_ = "integer",
+            json_path = ".spec.replicas",
+            description = "Desired voting members"
+        ),
+        printcolumn(
+            name = "Ready",
+            type_ = "integer",
+            json_path = ".status.readyReplicas",
+            description = "Voting members that serve"
+        ),
+        printcolumn(
+            name = "Leader",
+            type_ = "string",
+            json_path = ".status.leader",
+            description = "Pod of the leader"
+        ),
+        printcolumn(
+            name = "Version",
+            type_ = "string",
+            json_path = ".status.version",
+            description = "Version of the server"
+        ),
+        printcolumn(
+            name = "Status",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
+            description = "Reason of the condition Ready"
+        ),
+        printcolumn(
+            name = "Observers",
+            type_ = "integer",
+            json_path = ".status.readyObservers",
+            description = "Observers that serve",
+            priority = 1
+        ),
+        printcolumn(
+            name = "Quorum",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type==\"QuorumAvailable\")].status",
+            description = "Whether a quorum serves clients",
+            priority = 1
+        ),
+        printcolumn(
+            name = "Endpoint",
+            type_ = "string",
+            json_path = ".status.clientEndpoint",
+            description = "Address for clients in Kubernetes",
+            priority = 1
+        ),
+        printcolumn(
+            name = "Update",
+            type_ = "string",
+            json_path = ".status.update.state",
+            description = "State of the pods' update to the operator's release",
+            priority = 1
+        ),
+        printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+        validation = rules::cluster_name_is_valid(),
+        validation = rules::observers_can_be_named(),
+        validation = rules::adoption_keeps_the_name(),
+        validation = rules::restore_is_not_added(),
+        validation = rules::restore_is_not_abandoned(),
+        validation = rules::completed_restore_is_immutable()
+    )]
+    #[x_kube(
+        validation = rules::adoption_stays(),
+        validation = rules::server_ids_in_range(),
+        validation = rules::first_server_id_is_immutable(),
+        validation = rules::storage_type_is_immutable(),
+        validation = rules::ephemeral_has_no_volumes(),
+        validation = rules::ephemeral_is_not_stopped(),
+        validation = rules::destination_is_not_the_source(),
+        validation = rules::backup_has_member_tls()
+    )]
+    #[serde(rename_all = "camelCase")]
+    pub struct ZooKeeperClusterSpec {
+        /// Number of voting members. 3 tolerate the loss of one, 5 the loss of two. An even number
+        /// tolerates no more than the odd number below it. With 1 or 2, every restart interrupts
+        /// service. Members are added and removed one at a time. 0 stops all members, and keeps their
+        /// membership, volumes, Secrets and Services. `kubectl scale` works, too.
+        #[schemars(range(min = 0, max = rules::REPLICAS_MAX))]
+        pub replicas: i32,
 
-    /// Members that do not vote. They answer reads, and writes do not wait for them. Defaults to none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub observers: Option<Observers>,
+        /// Members that do not vote. They answer reads, and writes do not wait for them. Defaults to none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub observers: Option<Observers>,
 
-    /// Container image of the server. Defaults to the server of the operator's release. A change
-    /// restarts the members one at a time, the leader last.
-    #[schemars(length(min = 1, max = 512))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub image: Option<String>,
+        /// Container image of the server. Defaults to the server of the operator's release. A change
+        /// restarts the members one at a time, the leader last.
+        #[schemars(length(min = 1, max = 512))]
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub image: Option<String>,
 
-    /// When to pull the image.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub image_pull_policy: Option<ImagePullPolicy>,
+        /// When to pull the image.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub image_pull_policy: Option<ImagePullPolicy>,
 
-    /// Secrets in the same namespace to use for pulling the image.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
+        /// Secrets in the same namespace to use for pulling the image.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
 
-    /// Settings for zoo.cfg, such as `tickTime: 2000`. Keys that the operator sets are rejected.
-    /// So are values that disable a protection, such as `skipACL: yes`. Defaults: tickTime 2000,
-    /// initLimit 10, syncLimit 5, autopurge.purgeInterval 24, autopurge.snapRetainCount 3,
-    /// audit.enable true. Running members apply the keys that the reference of zoo.cfg marks as
-    /// live. Any other change restarts the members one at a time, the leader last.
-    #[schemars(schema_with = "config_schema")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub config: Option<BTreeMap<String, Value>>,
+        /// Settings for zoo.cfg, such as `tickTime: 2000`. Keys that the operator sets are rejected.
+        /// So are values that disable a protection, such as `skipACL: yes`. Defaults: tickTime 2000,
+        /// initLimit 10, syncLimit 5, autopurge.purgeInterval 24, autopurge.snapRetainCount 3,
+        /// audit.enable true. Running members apply the keys that the reference of zoo.cfg marks as
+        /// live. Any other change restarts the members one at a time, the leader last.
+        #[schemars(schema_with = "config_schema")]
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub config: Option<BTreeMap<String, Value>>,
 
-    /// How much the members log.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub log_level: Option<LogLevel>,
+        /// How much the members log.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub log_level: Option<LogLevel>,
 
-    /// A new value, such as the current time, restarts the members one at a time, the leader last.
-    /// Removing the field restarts no member.
-    #[schemars(length(min = 1, max = 128))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub restarted_at: Option<String>,
+        /// A new value, such as the current time, restarts the members one at a time, the leader last.
+        /// Removing the field restarts no member.
+        #[schemars(length(min = 1, max = 128))]
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub restarted_at: Option<String>,
 
-    /// Labels and annotations of every generated object, including pods and volume claims. A change
-    /// restarts the members one at a time. Existing claims keep a key that is removed here.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub metadata: Option<Metadata>,
+        /// Labels and annotations of every generated object, including pods and volume claims. A change
+        /// restarts the members one at a time. Existing claims keep a key that is removed here.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub metadata: Option<Metadata>,
 
-    /// Changes of the generated objects. `pod.overrides` has those of the pods.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub overrides: Option<Overrides>,
+        /// Changes of the generated objects. `pod.overrides` has those of the pods.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub overrides: Option<Overrides>,
 
-    /// Volumes of the members.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub storage: Option<Storage>,
+        /// Volumes of the members.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub storage: Option<Storage>,
 
-    /// Continuous archive of snapshots and transactions, from which any moment can be restored.
-    /// Adding or removing it restarts the members one at a time. Defaults to none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub backup: Option<Backup>,
+        /// Continuous archive of snapshots and transactions, from which any moment can be restored.
+        /// Adding or removing it restarts the members one at a time. Defaults to none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub backup: Option<Backup>,
 
-    /// Creates the ensemble with the data of an archive. It cannot be added later. Until the first
-    /// quorum it can be corrected. After that it can be removed, which may restart the members one
-    /// at a time. Defaults to an empty ensemble.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub restore_from: Option<RestoreFrom>,
+        /// Creates the ensemble with the data of an archive. It cannot be added later. Until the first
+        /// quorum it can be corrected. After that it can be removed, which may restart the members one
+        /// at a time. Defaults to an empty ensemble.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub restore_from: Option<RestoreFrom>,
 
-    /// Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
-    /// you approve the plan in `status.adoption`. The source's volumes, settings and placement become
-    /// the defaults of this spec, so the field can be neither added nor removed. Defaults to none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub adopt: Option<Adopt>,
+        /// Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
+        /// you approve the plan in `status.adoption`. The source's volumes, settings and placement become
+        /// the defaults of this spec, so the field can be neither added nor removed. Defaults to none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub adopt: Option<Adopt>,
 
-    /// Scheduling and resources of the members' pods. A change restarts the members one at a time,
-    /// the leader last.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub pod: Option<PodOptions>,
+        /// Scheduling and resources of the members' pods. A change restarts the members one at a time,
+        /// the leader last.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub pod: Option<PodOptions>,
 
-    /// Services through which clients reach the ensemble.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub services: Option<Services>,
+        /// Services through which clients reach the ensemble.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub services: Option<Services>,
 
-    /// Network access to the members.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub network_policy: Option<NetworkPolicyOptions>,
+        /// Network access to the members.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub network_policy: Option<NetworkPolicyOptions>,
 
-    /// Authentication of clients.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub auth: Option<Auth>,
+        /// Authentication of clients.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub auth: Option<Auth>,
 
-    /// Encryption of connections. By default, the operator issues and renews the certificates.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub tls: Option<Tls>,
+        /// Encryption of connections. By default, the operator issues and renews the certificates.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub tls: Option<Tls>,
 
-    /// Server id (myid) of the first voter. The other voters have the ids that follow, and those of
-    /// observers are 100 higher. Immutable, because the ids are stored on the members' disks.
-    /// Defaults to 1.
-    #[schemars(range(min = 1, max = 255))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub first_server_id: Option<i32>,
+        /// Server id (myid) of the first voter. The other voters have the ids that follow, and those of
+        /// observers are 100 higher. Immutable, because the ids are stored on the members' disks.
+        /// Defaults to 1.
+        #[schemars(range(min = 1, max = 255))]
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub first_server_id: Option<i32>,
 
-    /// When the pods are updated after an upgrade of the operator.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub update_policy: Option<UpdatePolicy>,
+        /// When the pods are updated after an upgrade of the operator.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub update_policy: Option<UpdatePolicy>,
 
-    /// Whether the operator tries a member's next pod before it restarts the member.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub dry_run_policy: Option<DryRunPolicy>,
+        /// Whether the operator tries a member's next pod before it restarts the member.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub dry_run_policy: Option<DryRunPolicy>,
 
-    /// Stops the operator from changing anything. It still reports status, and applies
-    /// `Retain` in `storage.retention`. Defaults to false.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub paused: Option<bool>,
+        /// Stops the operator from changing anything. It still reports status, and applies
+        /// `Retain` in `storage.retention`. Defaults to false.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub paused: Option<bool>,
+    }
 }
 
 /// Always: a member keeps running if Kubernetes refuses its next pod in a dry run. Never: for

@@ -8,72 +8,74 @@ use super::rules;
 use super::status::Binding;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{CustomResource, KubeSchema};
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use zk_admin_api::custom_resource;
 
 /// Each member keeps the grants in memory, and searches them for each request of another user.
 pub(crate) const GRANTS_MAX: usize = 16;
 pub(crate) const GRANT_PATH_LENGTH_MAX: usize = 256;
 
-/// Login to an ensemble that teams share. Only `clusterRef` is required.
-#[derive(Clone, CustomResource, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
-#[kube(
-    group = "zookeeper.ensemble.dev",
-    version = "v1beta1",
-    kind = "ZooKeeperUser",
-    plural = "zookeeperusers",
-    shortname = "zkuser",
-    category = "zookeeper",
-    namespaced,
-    doc = "A login to a shared ensemble, with nodes of its own.",
-    status = "ZooKeeperUserStatus",
-    derive = "PartialEq",
-    printcolumn(
-        name = "Ready",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type==\"Ready\")].status",
-        description = "Whether the login works"
-    ),
-    printcolumn(
-        name = "Status",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
-        description = "Reason of the condition Ready"
-    ),
-    printcolumn(
-        name = "Path",
-        type_ = "string",
-        json_path = ".status.path",
-        description = "Node below which the user's nodes are"
-    ),
-    printcolumn(
-        name = "Secret",
-        type_ = "string",
-        json_path = ".status.binding.name",
-        description = "Secret with everything that a client needs to connect"
-    ),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    validation = rules::shared_user_name_is_valid()
-)]
-#[serde(rename_all = "camelCase")]
-pub struct ZooKeeperUserSpec {
-    /// The ensemble. Immutable. Its `spec.auth.userNamespaces` has to contain this resource's
-    /// namespace.
-    #[x_kube(validation = rules::cluster_is_immutable())]
-    pub cluster_ref: ClusterReference,
-    /// Labels and annotations of the user's Secret.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub metadata: Option<Metadata>,
-    /// Limits for the user's nodes and requests. A change restarts no member. The cluster's
-    /// `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub quota: Option<UserQuota>,
-    /// Nodes of this user that other users may use, if their access lists allow it too. Defaults to
-    /// none.
-    #[schemars(length(max = GRANTS_MAX))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub grants: Option<Vec<UserGrant>>,
+custom_resource! {
+    /// Login to an ensemble that teams share. Only `clusterRef` is required.
+    #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+    #[kube(
+        version = "v1beta1",
+        kind = "ZooKeeperUser",
+        plural = "zookeeperusers",
+        shortname = "zkuser",
+        category = "zookeeper",
+        namespaced,
+        doc = "A login to a shared ensemble, with nodes of its own.",
+        status = "ZooKeeperUserStatus",
+        derive = "PartialEq",
+        printcolumn(
+            name = "Ready",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type==\"Ready\")].status",
+            description = "Whether the login works"
+        ),
+        printcolumn(
+            name = "Status",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
+            description = "Reason of the condition Ready"
+        ),
+        printcolumn(
+            name = "Path",
+            type_ = "string",
+            json_path = ".status.path",
+            description = "Node below which the user's nodes are"
+        ),
+        printcolumn(
+            name = "Secret",
+            type_ = "string",
+            json_path = ".status.binding.name",
+            description = "Secret with everything that a client needs to connect"
+        ),
+        printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+        validation = rules::shared_user_name_is_valid()
+    )]
+    #[serde(rename_all = "camelCase")]
+    pub struct ZooKeeperUserSpec {
+        /// The ensemble. Immutable. Its `spec.auth.userNamespaces` has to contain this resource's
+        /// namespace.
+        #[x_kube(validation = rules::cluster_is_immutable())]
+        pub cluster_ref: ClusterReference,
+        /// Labels and annotations of the user's Secret.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub metadata: Option<Metadata>,
+        /// Limits for the user's nodes and requests. A change restarts no member. The cluster's
+        /// `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub quota: Option<UserQuota>,
+        /// Nodes of this user that other users may use, if their access lists allow it too. Defaults to
+        /// none.
+        #[schemars(length(max = GRANTS_MAX))]
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub grants: Option<Vec<UserGrant>>,
+    }
 }
 
 /// Access of another user to a node and to all nodes below it.

@@ -1,4 +1,4 @@
-//! The ConfigMap with zoo.cfg and the files for `zookeeper-server init`.
+//! The ConfigMap with zoo.cfg and the files for `zabra init`.
 
 use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
 use super::secrets::{DIGEST_FILE, USERS_FILE};
@@ -27,7 +27,7 @@ pub(crate) const FORMED_FILE: &str = "formed";
 /// The file with the consent to a recovery of the quorum, and its time.
 pub(crate) const RECOVERY_FILE: &str = "recovery";
 
-/// The members that may vote with an empty disk. `zookeeper-server init` reads the formatted text.
+/// The members that may vote with an empty disk. `zabra init` reads the formatted text.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(crate) enum EmptyDiskVoters {
     /// None: the ensemble has data, which empty disks could outvote.

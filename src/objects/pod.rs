@@ -218,7 +218,7 @@ fn command(
     arguments: &[&str],
 ) -> Vec<String> {
     let log = group.log.iter().flat_map(|_| ["-D", "dataLogDir=/data-log"]);
-    let words = ["/zookeeper-server", name, "/conf/zoo.cfg"].into_iter().chain(log);
+    let words = ["/zabra", name, "/conf/zoo.cfg"].into_iter().chain(log);
     // Only as an option does the limit tell the server what Apache's members accept.
     let limit = cluster.hold().map(|hold| &hold.max_buffer);
     let limit = limit.into_iter().flat_map(|it| ["-D".to_owned(), format!("jute.maxbuffer={it}")]);
@@ -255,7 +255,7 @@ fn server(cluster: &EffectiveCluster, group: &MemberGroup) -> Container {
 fn pre_stop_hook(options: &PodOptions) -> Option<Lifecycle> {
     let at_most = PRE_STOP_SECONDS_MIN.max(grace_seconds(options) - SHUTDOWN_SECONDS);
     let arguments = [
-        "/zookeeper-server",
+        "/zabra",
         "leave",
         "/conf/zoo.cfg",
         "--at-least",

@@ -234,7 +234,7 @@ mod tests {
         assert_eq!(rendered.request.peer_tls, PeerTlsMode::Required);
         assert!(rendered.request.spec.storage.is_some());
         assert!(rendered.requires_certificates());
-        assert_eq!(rendered.image(), Some("ensemble.dev/zookeeper:test"));
+        assert_eq!(rendered.image(), Some("ensemble.dev/zabra:test"));
         assert_eq!(rendered.template_hash(Role::Participant), Some("af7431142f75f9ee"));
     }
 }

@@ -117,7 +117,7 @@ fn hide_foreign_output(pod: &mut Pod) {
 fn has_only_server_output(container: &Container) -> bool {
     let words = || container.command.iter().chain(&container.args).flatten();
     [SERVER_CONTAINER, INIT_CONTAINER].contains(&container.name.as_str())
-        && words().next().is_some_and(|program| program == "/zookeeper-server")
+        && words().next().is_some_and(|program| program == "/zabra")
         // The kubelet expands variables, and the server repeats an invalid argument.
         && !words().any(|word| word.contains("$("))
         && container.termination_message_path.as_ref().is_none_or(|it| it == "/dev/termination-log")

@@ -129,7 +129,7 @@ mod tests {
     fn only_tags_with_three_numbers_are_versions() {
         for (image, version) in [
             ("registry:5000/zookeeper:0.2.1", Some("0.2.1")),
-            ("ensemble.dev/zookeeper:v1.2.3-ab", Some("1.2.3")),
+            ("ensemble.dev/zabra:v1.2.3-ab", Some("1.2.3")),
             ("zookeeper", None),
             ("registry:5000/zookeeper", None),
             ("zookeeper:latest", None),

@@ -60,6 +60,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv6Addr;
 use std::ops::Deref;
+use zk_admin_api::in_api_group;
 use zk_admin_api::member::PeerTlsMode;
 use zk_protocol::server_list::Role;
 use zk_protocol::tenant::TenantSettings;
@@ -722,7 +723,7 @@ fn config(spec: &ZooKeeperClusterSpec) -> Result<BTreeMap<String, String>, Inval
 /// So a cluster that is created again accepts its own retained volumes and no other cluster's.
 fn cluster_id(namespace: &str, name: &str) -> String {
     let mut hash = Sha256::new();
-    hash.update(b"zookeeper.ensemble.dev/v1 cluster ");
+    hash.update(in_api_group!("v1 cluster "));
     hash.update(namespace.as_bytes());
     hash.update(b"/");
     hash.update(name.as_bytes());

@@ -131,7 +131,7 @@ def write_during_crash(ensemble):
 def undo_without_options(ensemble):
     """The tools in each container are the superuser of all members."""
     def tool(member, *arguments):
-        return ensemble.compose("exec", "-T", member, "zookeeper-server", *arguments)
+        return ensemble.compose("exec", "-T", member, "zabra", *arguments)
 
     tool("zk1", "shell", "create", "/undone", "kept")
     before = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds")
@@ -140,7 +140,7 @@ def undo_without_options(ensemble):
     assert "super" in history and "refuses" not in history, history
     tool("zk3", "restore", "/undone", "--at", before, "--yes")
     assert "kept" in tool("zk3", "shell", "get", "/undone")
-    volume = run("docker", "volume", "inspect", "--format", "{{.Mountpoint}}", "zookeeper_superuser")
+    volume = run("docker", "volume", "inspect", "--format", "{{.Mountpoint}}", "zabra_superuser")
     [password] = pathlib.Path(volume).iterdir()
     assert (password.stat().st_uid, password.stat().st_mode & 0o777) == (10001, 0o600)
 
@@ -240,7 +240,7 @@ def test_dockerfile(scratch, server_image):
     expected = {}
     for stage, image in [("server", server_image), ("operator", "-operator:".join(server_image.rsplit(":", 1)))]:
         expected[stage], contents = read_image(scratch, image)
-        program = f"zookeeper-{stage}"
+        program = {"server": "zabra", "operator": "zabra-operator"}[stage]
         add(f"src/target/release/{program}", contents[program], 0o755)
         for name in ["LICENSES", f"{program}.cdx.json"]:
             add(f"src/target/licenses/{program}/{name}", contents[name], 0o644)

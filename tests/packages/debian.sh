@@ -9,10 +9,10 @@ dir=$(mktemp -d)
 trap 'cd / && umount --recursive --lazy "$dir/root" && rm -rf "$dir"' EXIT
 mkdir "$dir/changes" "$dir/work" "$dir/root"
 mount -t overlay overlay -o "lowerdir=/,upperdir=$dir/changes,workdir=$dir/work" "$dir/root"
-for file in bin/kubectl-zk man1/kubectl-zk-shell.1.gz man1/zookeeper-server-run.1.gz completions/zookeeper-server; do
+for file in bin/kubectl-zk man1/kubectl-zk-shell.1.gz man1/zabra-run.1.gz completions/zabra; do
     dpkg-deb --contents "$1" | grep --fixed-strings "$file"
 done
-dpkg-deb --fsys-tarfile "$1" | tar --extract --to-stdout ./usr/share/doc/zookeeper-server/copyright |
+dpkg-deb --fsys-tarfile "$1" | tar --extract --to-stdout ./usr/share/doc/zabra/copyright |
     grep 'Copyright.*Tokio Contributors'
 cp "$1" "$dir/root"
 shift
@@ -27,19 +27,19 @@ rm -f var/lib/man-db/auto-update
 # Instead of systemd, this starts and stops the service by its unit.
 cat >usr/bin/systemctl <<'END'
 #!/bin/sh
-setting() { sed -n "s/^$1=//p" /lib/systemd/system/zookeeper-server.service; }
+setting() { sed -n "s/^$1=//p" /lib/systemd/system/zabra.service; }
 case "$*" in
 *is-enabled*) echo enabled ;;
-*is-active*) pidof zookeeper-server; exit ;;
+*is-active*) pidof zabra; exit ;;
 *stop* | *restart*)
-    pidof zookeeper-server | xargs --no-run-if-empty kill
-    while pidof zookeeper-server >/dev/null; do sleep 0.1; done
+    pidof zabra | xargs --no-run-if-empty kill
+    while pidof zabra >/dev/null; do sleep 0.1; done
     ;;
 esac
 case "$*" in *start*)
     setsid setpriv --reuid="$(setting User)" --regid="$(setting User)" --clear-groups $(setting ExecStart) >>/log 2>&1 &
     # Otherwise, the next command would not find the process.
-    until pidof zookeeper-server >/dev/null; do sleep 0.1; done
+    until pidof zabra >/dev/null; do sleep 0.1; done
     ;;
 esac
 END
@@ -50,42 +50,42 @@ echo dataDir=/old >etc/zookeeper/conf/zoo.cfg
 for command; do
     yes | chroot . timeout 60 bash -euxo pipefail -c "$command" || { tail log; exit 1; }
 done
-password=etc/zookeeper-server/super-password
+password=etc/zabra/super-password
 first=$(cat $password)
-test "$(chroot . stat --format=%U:%a $password)" = zookeeper-server:600
+test "$(chroot . stat --format=%U:%a $password)" = zabra:600
 # An upgrade keeps the password, and root can undo without options.
-chroot . dpkg --install ./zookeeper-server_*.deb
+chroot . dpkg --install ./zabra_*.deb
 test "$(cat $password)" = "$first"
 chroot . timeout 60 bash -euxo pipefail -c '
-    ready() { until zookeeper-server ready /etc/zookeeper-server/zoo.cfg; do sleep 0.1; done; }
-    systemctl restart zookeeper-server
+    ready() { until zabra ready /etc/zabra/zoo.cfg; do sleep 0.1; done; }
+    systemctl restart zabra
     ready
-    zookeeper-server shell create /undone kept
+    zabra shell create /undone kept
     before=$(date --utc +%FT%T.%3NZ)
-    zookeeper-server shell delete /undone
-    zookeeper-server restore /undone --at "$before" --yes
-    test "$(zookeeper-server shell get /undone)" = kept
+    zabra shell delete /undone
+    zabra restore /undone --at "$before" --yes
+    test "$(zabra shell get /undone)" = kept
     nobody="setpriv --reuid=nobody --regid=nogroup --clear-groups"
-    test "$($nobody zookeeper-server shell whoami)" = ip:127.0.0.1
+    test "$($nobody zabra shell whoami)" = ip:127.0.0.1
     # A server of another user on the same ports does not get the password.
-    systemctl stop zookeeper-server
+    systemctl stop zabra
     install --directory --owner=nobody /other
-    env --chdir=/other $nobody zookeeper-server run &
-    until $nobody zookeeper-server shell ls /; do sleep 0.1; done
-    [[ "$(zookeeper-server shell whoami 2>&1)" = *"owner of dataDir"* ]]
+    env --chdir=/other $nobody zabra run &
+    until $nobody zabra shell ls /; do sleep 0.1; done
+    [[ "$(zabra shell whoami 2>&1)" = *"owner of dataDir"* ]]
     kill $! && wait'
-yes | chroot . apt purge zookeeper-server
-test ! -e etc/zookeeper-server
-test -d var/lib/zookeeper-server/version-2
+yes | chroot . apt purge zabra
+test ! -e etc/zabra
+test -d var/lib/zabra/version-2
 # Neither an installation nor an upgrade starts a standalone server with the data of a member.
-touch var/lib/zookeeper-server/version-2/currentEpoch
+touch var/lib/zabra/version-2/currentEpoch
 # A purge leaves a link that the package has not created.
-link=etc/systemd/system/multi-user.target.wants/zookeeper-server.service
+link=etc/systemd/system/multi-user.target.wants/zabra.service
 mkdir -p "${link%/*}"
-ln -s /lib/systemd/system/zookeeper-server.service $link
+ln -s /lib/systemd/system/zabra.service $link
 for _ in installation upgrade; do
-    chroot . dpkg --install ./zookeeper-server_*.deb
-    test -z "$(chroot . pidof zookeeper-server)"
+    chroot . dpkg --install ./zabra_*.deb
+    test -z "$(chroot . pidof zabra)"
     test ! -L $link
 done
 test "$(cat $password)" != "$first"

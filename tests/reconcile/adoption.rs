@@ -6,9 +6,9 @@ use crate::reconcile::test_cluster::{CLUSTER, TestCluster};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use zabra_operator::crd::adoption::AdoptionPhase::*;
+use zabra_operator::crd::adoption::{AdoptionPhase, AdoptionStatus};
 use zk_protocol::server_list::Role;
-use zookeeper_operator::crd::adoption::AdoptionPhase::*;
-use zookeeper_operator::crd::adoption::{AdoptionPhase, AdoptionStatus};
 
 /// The name of a StatefulSet, and the manifest with it.
 type Source = (&'static str, &'static str);

@@ -4,7 +4,7 @@ use crate::reconcile::fake_api::pod_path;
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, new_operator, size};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use zookeeper_operator::metrics::Metrics;
+use zabra_operator::metrics::Metrics;
 
 #[tokio::test]
 async fn in_a_terminating_namespace_the_operator_tries_only_once_to_recreate_objects() {

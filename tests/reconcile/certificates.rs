@@ -6,7 +6,7 @@ use crate::reconcile::fake_api::{CONFIG_MAP, path, pod_path};
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
-use zookeeper_operator::certificates::{
+use zabra_operator::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, issue_for_operator,
 };
 

@@ -50,7 +50,7 @@ fn new_cluster() -> TestCluster {
 }
 
 fn install_release(cluster: &mut TestCluster, version: &str) {
-    cluster.settings.default_image = format!("ensemble.dev/zookeeper:{version}");
+    cluster.settings.default_image = format!("ensemble.dev/zabra:{version}");
     cluster.replace_operator();
 }
 
@@ -126,7 +126,7 @@ impl Phase {
             Self::Upgrade => {
                 for pod in pods {
                     let image = &pod["spec"]["containers"][0]["image"];
-                    assert_eq!(image, "ensemble.dev/zookeeper:0.2.0");
+                    assert_eq!(image, "ensemble.dev/zabra:0.2.0");
                 }
             }
             Self::RotatePasswords => {

@@ -4,14 +4,14 @@ use crate::reconcile::fake_api::STATEFUL_SET;
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, new_operator, size};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use zookeeper_operator::controller::Operator;
-use zookeeper_operator::metrics::Metrics;
-use zookeeper_operator::spec::OperatorSettings;
+use zabra_operator::controller::Operator;
+use zabra_operator::metrics::Metrics;
+use zabra_operator::spec::OperatorSettings;
 
 /// An operator in the namespace `others` with another default image, and its metrics.
 fn other_operator(cluster: &TestCluster) -> (Operator, Arc<Metrics>) {
     let settings = OperatorSettings {
-        default_image: "ensemble.dev/zookeeper:another".to_owned(),
+        default_image: "ensemble.dev/zabra:another".to_owned(),
         operator_namespace: Some("others".to_owned()),
         ..cluster.settings.clone()
     };
@@ -22,8 +22,7 @@ fn other_operator(cluster: &TestCluster) -> (Operator, Arc<Metrics>) {
 
 /// Renews the Lease of the operator in this namespace.
 fn renew_lease(cluster: &TestCluster, namespace: &str) {
-    let path =
-        format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/zookeeper-operator");
+    let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/zabra-operator");
     let now = cluster.state().now.to_string();
     let lease = json!({"spec": {"holderIdentity": "pod", "renewTime": now}});
     cluster.state().insert(&path, lease);
@@ -63,7 +62,7 @@ async fn one_of_two_operators_ignores_the_cluster_until_the_lease_of_the_other_e
     cluster.assert_ready();
     assert_eq!(cluster.state().writes.len(), writes);
     assert_eq!(responsible_operator(&cluster), "operators");
-    assert_eq!(image(), "ensemble.dev/zookeeper:test");
+    assert_eq!(image(), "ensemble.dev/zabra:test");
     assert_eq!(cluster.events("ManagedByOtherOperator").len(), 1);
     assert!(metrics.encode().contains(ignored), "{}", metrics.encode());
     // The responsible operator is uninstalled. During an upgrade, too, its Lease is not renewed for
@@ -75,7 +74,7 @@ async fn one_of_two_operators_ignores_the_cluster_until_the_lease_of_the_other_e
         assert!(second > 50 || is_unchanged, "after {second} s");
     }
     assert_eq!(responsible_operator(&cluster), "others");
-    assert_eq!(image(), "ensemble.dev/zookeeper:another");
+    assert_eq!(image(), "ensemble.dev/zabra:another");
     assert!(!metrics.encode().contains(ignored), "{}", metrics.encode());
 }
 

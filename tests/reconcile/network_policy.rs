@@ -114,7 +114,7 @@ async fn the_ports_of_members_without_certificates_are_always_protected() {
 async fn the_policy_follows_the_spec_while_an_update_is_held() {
     let spec = json!({"replicas": 3, "updatePolicy": "Manual", "networkPolicy": {"clients": []}});
     let mut cluster = TestCluster::ready(spec).await;
-    cluster.settings.default_image = "ensemble.dev/zookeeper:next".to_owned();
+    cluster.settings.default_image = "ensemble.dev/zabra:next".to_owned();
     cluster.replace_operator();
     assert!(opened(&cluster).is_some());
     cluster.set("networkPolicy", Value::Null);

@@ -3,9 +3,9 @@
 use crate::reconcile::fake_api::{STATEFUL_SET, path};
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use serde_json::{Value, json};
-use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
-use zookeeper_operator::crd::status::MemberRole;
-use zookeeper_operator::platform::assigns_user_ids;
+use zabra_operator::certificates::{CertificateFacts, CertificateUse};
+use zabra_operator::crd::status::MemberRole;
+use zabra_operator::platform::assigns_user_ids;
 
 #[tokio::test]
 async fn a_new_cluster_becomes_ready_and_reports_its_leader_and_its_address() {
@@ -167,7 +167,7 @@ async fn applications_find_all_members_by_a_secret_and_a_config_map_also_after_s
     let host = "demo-client.default.svc.cluster.local";
     for (key, value) in [
         ("type", "zookeeper"),
-        ("provider", "zookeeper-operator"),
+        ("provider", "zabra-operator"),
         ("host", host),
         ("port", "2181"),
         ("uri", &format!("zookeeper://{host}:2181")),

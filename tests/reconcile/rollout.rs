@@ -6,7 +6,7 @@ use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 
 fn image(tag: &str) -> Value {
-    json!(format!("ensemble.dev/zookeeper:{tag}"))
+    json!(format!("ensemble.dev/zabra:{tag}"))
 }
 
 #[tokio::test]

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use tempfile::TempDir;
+use zabra_operator::crd::rules::KNOWN_KEYS;
 use zk_auth::Users;
 use zk_auth::password_hash::PasswordHash;
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_protocol::server_list::Role;
-use zookeeper_operator::crd::rules::KNOWN_KEYS;
 
 /// A directory with the volumes of a pod, which the server's configuration refers to.
 pub(super) fn pod_volumes(cluster: &TestCluster, id: i64) -> TempDir {

@@ -6,9 +6,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
+use zabra_operator::crd::ZooKeeperUser;
 use zk_auth::users::file_version;
 use zk_protocol::tenant::TenantSettings;
-use zookeeper_operator::crd::ZooKeeperUser;
 
 const USER: &str = "/apis/zookeeper.ensemble.dev/v1beta1/namespaces/team-a/zookeeperusers/orders";
 const SECRET: &str = "/api/v1/namespaces/team-a/secrets/orders-zookeeper";

@@ -18,8 +18,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use zabra_operator::crd::names::ANNOTATION_RESTART_POD;
 use zk_protocol::server_list::Role;
-use zookeeper_operator::crd::names::ANNOTATION_RESTART_POD;
 
 #[derive(Clone, Debug)]
 enum Event {

@@ -10,10 +10,10 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
-use zookeeper_operator::controller::{Operator, ReconcileError};
-use zookeeper_operator::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
-use zookeeper_operator::metrics::Metrics;
-use zookeeper_operator::spec::OperatorSettings;
+use zabra_operator::controller::{Operator, ReconcileError};
+use zabra_operator::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
+use zabra_operator::metrics::Metrics;
+use zabra_operator::spec::OperatorSettings;
 
 pub(crate) const CLUSTER: &str =
     "/apis/zookeeper.ensemble.dev/v1beta1/namespaces/default/zookeeperclusters/demo";
@@ -60,10 +60,10 @@ impl TestCluster {
         });
         api.state().insert(CLUSTER, resource);
         let settings = OperatorSettings {
-            default_image: "ensemble.dev/zookeeper:test".to_owned(),
+            default_image: "ensemble.dev/zabra:test".to_owned(),
             cluster_domain: "cluster.local".to_owned(),
             operator_namespace: Some("operators".to_owned()),
-            operator_app_name: Some("zookeeper-operator".to_owned()),
+            operator_app_name: Some("zabra-operator".to_owned()),
             max_concurrent_updates: 1,
             assigns_user_ids: false,
             serves_pravega: false,

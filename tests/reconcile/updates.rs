@@ -5,11 +5,11 @@ use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::watcher::Event;
 use serde_json::{Value, json};
-use zookeeper_operator::controller::WatchedCluster;
-use zookeeper_operator::crd::RELEASE;
+use zabra_operator::controller::WatchedCluster;
+use zabra_operator::crd::RELEASE;
 
-const IMAGE: &str = "ensemble.dev/zookeeper:test";
-const NEXT_IMAGE: &str = "ensemble.dev/zookeeper:next";
+const IMAGE: &str = "ensemble.dev/zabra:test";
+const NEXT_IMAGE: &str = "ensemble.dev/zabra:next";
 
 /// Upgrades the operator. Returns the cache of the other clusters that it watches.
 fn upgrade(cluster: &mut TestCluster, max_concurrent_updates: usize) -> Writer<WatchedCluster> {

@@ -6,8 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
+use zabra_operator::certificates::{CertificateFacts, CertificateUse};
 use zk_auth::serial;
-use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
 
 const SECRET: &str = "demo-user-alice";
 

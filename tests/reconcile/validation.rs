@@ -2,7 +2,7 @@
 
 use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::{Value, json};
-use zookeeper_operator::spec::RequestedCluster;
+use zabra_operator::spec::RequestedCluster;
 
 /// Reconciles a cluster of three whose spec has this field. Returns why the spec is invalid.
 async fn validation_error(field: &str, value: &Value) -> Option<String> {
@@ -96,7 +96,7 @@ async fn a_setting_that_disables_a_protection_is_refused_in_every_spelling() {
         (config("zookeeper.skipACL", "yes"), "skipACL"),
         (command_line("args", &["-DskipACL=yes"]), "skipACL"),
         (command_line("args", &["-D", "zookeeper.skipACL=yes"]), "skipACL"),
-        (command_line("command", &["/zookeeper-server", "run", "-D=forceSync=no"]), "forceSync"),
+        (command_line("command", &["/zabra", "run", "-D=forceSync=no"]), "forceSync"),
     ] {
         let error = validation_error(field, &value).await;
         assert!(error.as_ref().is_some_and(|text| text.contains(setting)), "{value}: {error:?}");

@@ -404,7 +404,7 @@ def check_results(suite, results, is_complete, java):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("server", type=pathlib.Path, nargs="?", help="the zookeeper-server binary")
+    parser.add_argument("server", type=pathlib.Path, nargs="?", help="the zabra binary")
     parser.add_argument("--java", metavar="CLASSPATH", help="run against Java's server instead")
     parser.add_argument("--suite", choices=SUITES, action="append", help="run only this suite")
     parser.add_argument("--only", metavar="PART", help="run only files, Go tests and classes whose names contain this")

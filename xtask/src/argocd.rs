@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use fs_err as fs;
 use local_cluster::command;
 use serde_json::Value;
+use zk_admin_api::api_group::GROUP;
 
 /// Argo CD's interpreter implements this version of Lua.
 pub(crate) const LUA: &str = "lua5.1";
@@ -16,7 +17,7 @@ const PATCH: &str = "deploy/argocd/argocd-cm-patch.yaml";
 pub(crate) fn check(root: &Path) -> Result<()> {
     let patch: Value = serde_norway::from_str(&fs::read_to_string(root.join(PATCH))?)?;
     for kind in ["ZooKeeperCluster", "ZooKeeperUser", "ZooKeeperBackup"] {
-        let key = format!("resource.customizations.health.zookeeper.ensemble.dev_{kind}");
+        let key = format!("resource.customizations.health.{GROUP}_{kind}");
         let script =
             patch["data"][&key].as_str().with_context(|| format!("{PATCH} lacks {key}"))?;
         let tests = root.join("tests/argocd-health.lua");

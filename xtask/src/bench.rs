@@ -28,7 +28,7 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
         return run(&mut benchmark);
     }
     let programs = build_programs(project, progress, Platform::host()?)?;
-    benchmark.env("BENCHMARK_SERVER", programs.join("zookeeper-server"));
+    benchmark.env("BENCHMARK_SERVER", programs.join("zabra"));
     // Two runs would share the CPUs and the directory of the data.
     let _lock = progress.step("Wait for other benchmarks", |_| project.lock("bench"))?;
     if std::env::var_os("TMPDIR").is_none() {

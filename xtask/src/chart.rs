@@ -150,7 +150,7 @@ fn check_subchart(chart: &Chart) -> Result<()> {
         let objects = parent.render_only(&own.chain([global]).collect::<Vec<_>>())?;
         check_metadata(&objects).with_context(|| format!("as the subchart {name}"))?;
         let tag = version.replace('+', "_");
-        let expected = [OPERATOR, "zookeeper"].map(|image| format!("mirror.test/{image}:{tag}"));
+        let expected = [OPERATOR, "zabra"].map(|image| format!("mirror.test/{image}:{tag}"));
         let images = images(&objects)?;
         ensure!(images == expected, "as the subchart {name}, the images are {images:?}");
         let disabled = parent.render_only(&[format!("{condition}=false")])?;

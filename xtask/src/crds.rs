@@ -10,8 +10,8 @@ pub(crate) fn generate(project: &Project) -> Result<()> {
     let mut cargo = command::cargo();
     cargo
         .args(["run", "--quiet", "--locked"])
-        .args(["--package", "zookeeper-operator"])
-        .args(["--bin", "zookeeper-operator", "--", "crd"])
+        .args(["--package", "zabra-operator"])
+        .args(["--bin", "zabra-operator", "--", "crd"])
         .current_dir(&project.root);
     let generated = command::output(&mut cargo)?;
     let names = ["zookeeperclusters", "zookeeperusers", "zookeeperbackups", "validation"];
@@ -21,10 +21,10 @@ pub(crate) fn generate(project: &Project) -> Result<()> {
         .map(|text| format!("#{}", text.trim_start_matches('#')))
         .collect();
     if definitions.len() != names.len() {
-        bail!("`zookeeper-operator crd` did not print the CustomResourceDefinitions {names:?}");
+        bail!("`zabra-operator crd` did not print the CustomResourceDefinitions {names:?}");
     }
     for (name, definition) in names.into_iter().zip(definitions) {
-        for directory in ["crds", "charts/zookeeper-operator/files"] {
+        for directory in ["crds", "charts/zabra-operator/files"] {
             let path = format!("{directory}/{name}.yaml");
             fs::write(project.root.join(path), &definition)?;
         }

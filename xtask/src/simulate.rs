@@ -37,7 +37,7 @@ pub(crate) fn build(
 ) -> Result<PathBuf> {
     let mut build = cargo::command(project, &["build", "--profile=simulation", "--locked"]);
     // With the same packages, both programs share the builds of their dependencies.
-    build.args(["--package", PROGRAM, "--package=zookeeper-server", "--bin", program]);
+    build.args(["--package", PROGRAM, "--package=zabra", "--bin", program]);
     progress.step(&format!("Build {program}"), |step| cargo::build(&mut build, log, step))?;
     Ok(project.target.join("simulation").join(program))
 }

@@ -13,6 +13,7 @@ use local_cluster::project::Project;
 use local_cluster::tools::Tools;
 use local_cluster::{Cluster, command};
 use serde_json::Value;
+use zk_admin_api::api_group::CLUSTERS;
 
 use crate::image::{self, Images};
 use crate::kubectl::Target;
@@ -39,7 +40,7 @@ pub(crate) struct UpOptions {
     /// Use optimised programs for amd64, as in a release; the build takes three times as long
     #[arg(long)]
     release: bool,
-    /// Use zookeeper-server and zookeeper-operator from this directory instead of building them
+    /// Use zabra and zabra-operator from this directory instead of building them
     #[arg(long, value_name = "DIR", conflicts_with = "release")]
     programs: Option<PathBuf>,
     /// Do not install the operator
@@ -62,7 +63,7 @@ pub(crate) fn up(
 ) -> Result<()> {
     ensure!(
         cfg!(target_os = "linux"),
-        "`up` builds programs for Linux, so it needs Linux. To run members without Kubernetes: cargo run -p zookeeper-server -- dev"
+        "`up` builds programs for Linux, so it needs Linux. To run members without Kubernetes: cargo run -p zabra -- dev"
     );
     let build_images = || match (&options.programs, options.release) {
         (_, true) => image::build(project, progress),
@@ -250,7 +251,7 @@ fn apply_example(
 fn wait_until_ready(target: &Target, image: &str, step: &Step) -> Result<()> {
     let deadline = Instant::now() + READY_TIMEOUT;
     loop {
-        let resource = get(target, "zookeeperclusters.zookeeper.ensemble.dev")?.unwrap_or_default();
+        let resource = get(target, CLUSTERS)?.unwrap_or_default();
         let readiness = Readiness::new(&resource);
         // The ensemble can also be Ready while its members still run a previous image.
         let is_updated = get(target, "statefulsets.apps")?
@@ -332,7 +333,7 @@ impl Readiness {
 fn print_usage(target: &Target, instance: &str) -> Result<()> {
     let table = command::output(target.kubectl().args([
         "get",
-        "zookeeperclusters.zookeeper.ensemble.dev,pods",
+        &format!("{CLUSTERS},pods"),
         "--namespace=default",
     ]))?;
     let option = match instance {
@@ -361,11 +362,7 @@ pub(crate) fn down(project: &Project, progress: &Progress, instance: &str) -> Re
 
 fn uninstall(project: &Project, progress: &Progress, target: &Target) -> Result<()> {
     progress.step("Delete the example and the operator", |_| {
-        let has_crd = command::succeeds(target.kubectl().args([
-            "get",
-            "crd",
-            "zookeeperclusters.zookeeper.ensemble.dev",
-        ]));
+        let has_crd = command::succeeds(target.kubectl().args(["get", "crd", CLUSTERS]));
         if has_crd {
             command::run(
                 target
@@ -396,17 +393,14 @@ mod tests {
 
     #[test]
     fn the_load_command_depends_on_the_context_s_name() {
-        let tar = Path::new("/t/zookeeper.tar");
+        let tar = Path::new("/t/zabra.tar");
         let load = |context| load_command(context, tar).map(|command| command::display(&command));
         assert_eq!(
             load("kind-dev").as_deref(),
-            Some("kind load image-archive /t/zookeeper.tar --name=dev")
+            Some("kind load image-archive /t/zabra.tar --name=dev")
         );
-        assert_eq!(
-            load("k3d-dev").as_deref(),
-            Some("k3d image import /t/zookeeper.tar --cluster=dev")
-        );
-        assert_eq!(load("minikube").as_deref(), Some("minikube image load /t/zookeeper.tar"));
+        assert_eq!(load("k3d-dev").as_deref(), Some("k3d image import /t/zabra.tar --cluster=dev"));
+        assert_eq!(load("minikube").as_deref(), Some("minikube image load /t/zabra.tar"));
         assert_eq!(load("production"), None);
     }
 

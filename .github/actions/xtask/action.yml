@@ -44,7 +44,7 @@ runs:
     - if: inputs.cache == 'true'
       uses: Swatinem/rust-cache@v2
       with:
-        cache-directories: ~/.cache/zookeeper-ensemble
+        cache-directories: ~/.cache/zabra
         # These files name the versions of the tools. A cache is saved only under a new key.
         key: ${{ hashFiles('tests/local-cluster/**', 'xtask/**', 'tests/**/go.sum') }}
         save-if: ${{ github.ref_name == github.event.repository.default_branch }}

@@ -1,4 +1,4 @@
-module zookeeper.ensemble.dev/examples/login
+module zabra/examples/login
 
 go 1.24
 

@@ -11,6 +11,8 @@
 //! | [`usage`] | `/commands/usage`: the sources of a member's load |
 //! | [`history`] | the streams of `/commands/history` and `/commands/session_journal` |
 //!
+//! [`api_group`] has the Kubernetes API group, which the operator and the tools share as well.
+//!
 //! During a rolling upgrade, the writer and the reader are different builds. So readers ignore
 //! unknown fields, a new field needs a default, and [`OrUnknown`] keeps an enum's unknown values.
 //!
@@ -31,6 +33,7 @@
 // No I/O, clock or randomness: see `clippy.toml`.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
+pub mod api_group;
 pub mod archive;
 pub mod commands;
 pub mod disk;

@@ -53,7 +53,7 @@ fn write(page: &mut String) -> fmt::Result {
     writeln!(page, "# Keys of zoo.cfg\n")?;
     writeln!(
         page,
-        "Printed by `zookeeper-server keys`. Names and defaults are those of Apache ZooKeeper 3.9; keys \
+        "Printed by `zabra keys`. Names and defaults are those of Apache ZooKeeper 3.9; keys \
          marked * exist only in this server. Each key can also be set by `-D`, with or without the prefix \
          `zookeeper.`; zoo.cfg takes precedence. Some [odd values](differences.md#odd-values-and-ignored-settings) are \
          replaced, with a warning.\n\n\
@@ -125,9 +125,6 @@ mod tests {
     fn the_reference_page_is_up_to_date() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/zoo-cfg.md");
         let page = std::fs::read_to_string(path).unwrap();
-        assert!(
-            page == reference(),
-            "run: cargo run -p zookeeper-server -- keys > docs/reference/zoo-cfg.md"
-        );
+        assert!(page == reference(), "run: cargo run -p zabra -- keys > docs/reference/zoo-cfg.md");
     }
 }

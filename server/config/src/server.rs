@@ -279,7 +279,7 @@ fn read_server_id(s: &RawSettings, config: &ServerConfig) -> Result<Option<Serve
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             if config.is_distributed() {
                 return Err(s.invalid(format!(
-                    "{} is missing; it must contain the number of this member (zookeeper-server init writes it)",
+                    "{} is missing; it must contain the number of this member (zabra init writes it)",
                     path.display()
                 )));
             }

@@ -260,7 +260,7 @@ fn a_missing_or_invalid_myid_is_reported_with_its_path() {
     let dir = ConfigDir::new();
     assert_eq!(
         dir.read_error(ENSEMBLE),
-        "DIR/zoo.cfg: DIR/myid is missing; it must contain the number of this member (zookeeper-server init writes it)"
+        "DIR/zoo.cfg: DIR/myid is missing; it must contain the number of this member (zabra init writes it)"
     );
     dir.write("myid", "one");
     assert_eq!(

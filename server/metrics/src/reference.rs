@@ -32,7 +32,7 @@ mod tests {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md");
         assert!(
             std::fs::read_to_string(path).unwrap() == super::reference(),
-            "run: cargo run -p zookeeper-server -- metric-names > docs/reference/metrics.md"
+            "run: cargo run -p zabra -- metric-names > docs/reference/metrics.md"
         );
     }
 }

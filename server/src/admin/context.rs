@@ -30,7 +30,7 @@ pub struct AdminContext {
     pub(crate) slow_metrics: ReportCache,
     /// When the AdminServer last read the end of a snapshot that it sent.
     pub(crate) last_backup: Mutex<Option<Instant>>,
-    /// `/ready` fails until then, because `zookeeper-server leave` has announced a stop.
+    /// `/ready` fails until then, because `zabra leave` has announced a stop.
     pub(crate) stop_expected_until: Mutex<Option<Instant>>,
     /// The value of `gtmk` and `stmk`. It has no effect: it selects what Java logs.
     pub(crate) trace_mask: Mutex<i64>,

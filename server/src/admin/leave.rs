@@ -99,7 +99,7 @@ pub(super) async fn leave(
         }
         Some(Err(_)) => LeaveResponse::unknown("`id` must be a server id"),
         None if !is_local => LeaveResponse::unknown(format!(
-            "the request came from {from}; run `zookeeper-server leave` on the member's own host"
+            "the request came from {from}; run `zabra leave` on the member's own host"
         )),
         None => {
             let response = request_permission(&handler).await;

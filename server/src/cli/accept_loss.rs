@@ -1,4 +1,4 @@
-//! `zookeeper-server accept-loss`: accepts the loss of transactions on a damaged disk.
+//! `zabra accept-loss`: accepts the loss of transactions on a damaged disk.
 
 use super::disk::DataDirs;
 use super::{Exit, fail};

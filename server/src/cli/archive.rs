@@ -1,4 +1,4 @@
-//! `zookeeper-server archive`: lists, verifies, restores and creates archives.
+//! `zabra archive`: lists, verifies, restores and creates archives.
 
 use super::Exit;
 use super::disk::{PrintError, Verdict, archive_exit, run_listing, version_dir};

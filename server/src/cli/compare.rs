@@ -1,4 +1,4 @@
-//! `zookeeper-server snapshot compare`: prints the differences between two snapshots.
+//! `zabra snapshot compare`: prints the differences between two snapshots.
 //! Source for the thresholds: `SnapshotComparer.java`.
 
 use super::disk::{PrintError, snapshot_at};

@@ -1,4 +1,4 @@
-//! `zookeeper-server txnlog compare`: compares two transaction logs.
+//! `zabra txnlog compare`: compares two transaction logs.
 
 use super::disk::PrintError;
 use super::txnlog::open_log;

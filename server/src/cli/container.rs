@@ -1,4 +1,4 @@
-//! `zookeeper-server container`: runs a server as the main process of a container. It behaves like
+//! `zabra container`: runs a server as the main process of a container. It behaves like
 //! the official `zookeeper` image's entry point, so that configurations for that image work.
 
 use super::logging::Logging;
@@ -272,7 +272,7 @@ fn warn_of_reconfig(config: &ServerConfig, listed: &str) {
     if Ensemble::parse(listed).is_ok_and(|listed| ids(&listed) != in_force) {
         let ids: Vec<String> = in_force.iter().map(ServerId::to_string).collect();
         eprintln!(
-            "zookeeper-server: ZOO_SERVERS is ignored: `reconfig` has set the members to {}, see {}; \
+            "zabra: ZOO_SERVERS is ignored: `reconfig` has set the members to {}, see {}; \
              change them with `reconfig`",
             ids.join(", "),
             config.data_dir.display()
@@ -293,7 +293,7 @@ fn keep_log_on_volume(config: &ServerConfig) -> Result<()> {
     let kept = data.join("log");
     create_dir(&kept)?;
     eprintln!(
-        "zookeeper-server: no volume is mounted at dataLogDir {}; the log is kept in {}",
+        "zabra: no volume is mounted at dataLogDir {}; the log is kept in {}",
         log.display(),
         kept.display()
     );

@@ -1,4 +1,4 @@
-//! `zookeeper-server dev`: three members on this machine, for developers of applications.
+//! `zabra dev`: three members on this machine, for developers of applications.
 
 use super::{Exit, block_on, fail};
 use crate::admin::client::request;
@@ -36,7 +36,7 @@ pub(super) struct Dev {
     #[arg(long, default_value_t = 2181, value_parser = value_parser!(u16).range(1..=i64::from(u16::MAX - PORTS)))]
     port: u16,
     /// The directory for data, logs and the superuser's password. Default:
-    /// ~/.local/state/zookeeper-server/dev.
+    /// ~/.local/state/zabra/dev.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
 }
@@ -160,7 +160,7 @@ impl Dev {
         let home = member_dir(dir, id);
         let data_dir = home.to_string_lossy().replace('\\', r"\\");
         let mut config = format!(
-            "# `zookeeper-server dev` replaces this file at each start.\n\
+            "# `zabra dev` replaces this file at each start.\n\
              dataDir={data_dir}\ntickTime=2000\ninitLimit=30\nsyncLimit=30\n\
              preAllocSize=1024\nautopurge.purgeInterval=1\n\
              maxClientCnxns=0\nextendedTypesEnabled=true\n4lw.commands.whitelist=*\n\
@@ -221,7 +221,7 @@ impl MemberProcess {
 
     fn start_error(&self, status: ExitStatus) -> DevError {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
-        let error = log.lines().rev().find_map(|line| line.strip_prefix("zookeeper-server: "));
+        let error = log.lines().rev().find_map(|line| line.strip_prefix("zabra: "));
         let reason = error.map_or_else(|| status.to_string(), str::to_owned);
         DevError::Start(self.id, reason, self.log.clone())
     }

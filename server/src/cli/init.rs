@@ -1,4 +1,4 @@
-//! `zookeeper-server init`: prepares a member's data directories. Pods run it as an init container.
+//! `zabra init`: prepares a member's data directories. Pods run it as an init container.
 
 use super::archive::{describe_changes, warn};
 use super::disk::{archive_exit, restore_exit};

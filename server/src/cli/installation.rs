@@ -8,7 +8,7 @@ use std::{env, fs, io};
 use zk_config::{IdNeed, read_config};
 use zk_tools::target::{FindMember, LocalMember};
 
-const PACKAGE_CONFIG: &str = "/etc/zookeeper-server/zoo.cfg";
+const PACKAGE_CONFIG: &str = "/etc/zabra/zoo.cfg";
 
 pub(super) struct Installation;
 

@@ -1,4 +1,4 @@
-//! `zookeeper-server leave`: waits until this member may stop. Pods run it as their preStop hook.
+//! `zabra leave`: waits until this member may stop. Pods run it as their preStop hook.
 
 use super::{Exit, block_on, fail, own_admin_server};
 use crate::admin::client;

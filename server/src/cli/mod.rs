@@ -38,9 +38,9 @@ use zk_tools::process::{Exit, Failure, block_on};
 use zk_tools::target::AddressOptions;
 use zk_tools::{Tool, command_line};
 
-/// A ZooKeeper server with the protocols and disk formats of Apache ZooKeeper 3.9.
+/// Zabra, a server that is compatible with Apache ZooKeeper 3.9.
 #[derive(Parser)]
-#[command(name = "zookeeper-server", version = crate::admin::VERSION)]
+#[command(name = "zabra", version = crate::admin::VERSION)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -127,7 +127,7 @@ pub fn main() -> ExitCode {
 
 /// Prints the error as one line on standard error, and returns the exit code.
 fn fail(exit: Exit, error: impl Display) -> ExitCode {
-    let line = Failure { exit, message: error.to_string() }.line("zookeeper-server");
+    let line = Failure { exit, message: error.to_string() }.line("zabra");
     let _closed = log_writer::Lines.write_all(line.as_bytes());
     exit.into()
 }
@@ -166,6 +166,6 @@ fn key_value(text: &str) -> Result<(String, String), String> {
 mod tests {
     #[test]
     fn every_command_has_examples_that_parse() {
-        zk_tools::command_line::assert_examples_parse::<super::Cli>("zookeeper-server ");
+        zk_tools::command_line::assert_examples_parse::<super::Cli>("zabra ");
     }
 }

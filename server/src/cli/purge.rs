@@ -1,4 +1,4 @@
-//! `zookeeper-server purge`: deletes old snapshots and logs, like Java's zkCleanup. A server may be
+//! `zabra purge`: deletes old snapshots and logs, like Java's zkCleanup. A server may be
 //! running in the same directories.
 
 use super::disk::DataDirs;

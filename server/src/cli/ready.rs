@@ -1,4 +1,4 @@
-//! `zookeeper-server ready`: a health check for containers without a shell or curl.
+//! `zabra ready`: a health check for containers without a shell or curl.
 
 use super::container::{config_file, jvm_properties};
 use super::{Exit, block_on, fail, key_value, own_admin_server};

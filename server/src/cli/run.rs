@@ -1,4 +1,4 @@
-//! `zookeeper-server run`: runs a server in the foreground.
+//! `zabra run`: runs a server in the foreground.
 
 use super::logging::Logging;
 use super::{Exit, fail, key_value, memory, open_files};

@@ -1,4 +1,4 @@
-//! `zookeeper-server snapshot`: prints and verifies snapshots.
+//! `zabra snapshot`: prints and verifies snapshots.
 
 use super::archive::warn;
 use super::compare::Compare;

@@ -1,4 +1,4 @@
-//! `zookeeper-server txnlog trim`: cuts off the end of a transaction log.
+//! `zabra txnlog trim`: cuts off the end of a transaction log.
 //! Source: `TxnLogToolkit.java` `chop` and `recover`. Unlike `recover`, it never corrects the
 //! checksum of a damaged record.
 

@@ -1,4 +1,4 @@
-//! `zookeeper-server txnlog`: prints and verifies transaction logs.
+//! `zabra txnlog`: prints and verifies transaction logs.
 
 use super::Exit;
 use super::compare_logs::CompareLogs;

@@ -247,10 +247,8 @@ fn describe_damage(damage: &Damage, is_member: bool, data_dir: &Path) -> String 
         Some(lost_to) => format!("the transactions after {last_intact}, at least up to {lost_to}"),
         None => format!("any transactions after {last_intact}"),
     };
-    let command = format!(
-        "`zookeeper-server accept-loss --after {last_intact} --data-dir {}`",
-        data_dir.display()
-    );
+    let command =
+        format!("`zabra accept-loss --after {last_intact} --data-dir {}`", data_dir.display());
     let (state, condition, others) = if is_member {
         (
             "This member does not vote until a leader has synced it",

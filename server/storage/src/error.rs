@@ -39,7 +39,7 @@ pub enum StorageError {
         path: PathBuf,
     },
     /// Snapshots in the directory of logs, or logs in the directory of snapshots.
-    #[error("{} holds {found}; check whether dataDir and dataLogDir are swapped. `zookeeper-server init` moves the logs to a new dataLogDir", path.display())]
+    #[error("{} holds {found}; check whether dataDir and dataLogDir are swapped. `zabra init` moves the logs to a new dataLogDir", path.display())]
     DirectoriesMixedUp {
         /// The directory.
         path: PathBuf,

@@ -12,7 +12,7 @@ use zk_archive::{Archive, Location, Scope};
 use zk_protocol::ids::Zxid;
 use zk_storage::timeline::{HistoryError, Source};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_zabra");
 const STANDBY: &str = "archive.standby=true\n";
 
 fn programs() -> Programs {

@@ -51,7 +51,7 @@ pub(crate) fn connect(server: &Server, request: Connect) -> Client {
 
 impl Workload {
     pub(crate) fn new(server: &Server) -> Self {
-        let seed = std::env::var("ZOOKEEPER_RESTORE_SEED").map_or(1, |seed| seed.parse().unwrap());
+        let seed = std::env::var("ZABRA_RESTORE_SEED").map_or(1, |seed| seed.parse().unwrap());
         Workload {
             client: connect(server, Connect::default()),
             random: Rng::with_seed(seed),

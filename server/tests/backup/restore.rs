@@ -11,7 +11,7 @@ use zk_archive::{Archive, Location};
 use zk_config::{IdNeed, read_config};
 use zk_storage::timeline::Source;
 
-pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
+pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_zabra");
 
 /// No timeout ends a session or a leadership, and members catch up from logs.
 const CONFIG: &str = "initLimit=240\nsyncLimit=240\nmaxSessionTimeout=600000\nsnapCount=40\npreAllocSize=16\nsnapshotSizeFactor=0\n";

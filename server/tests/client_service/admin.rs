@@ -4,8 +4,8 @@ use super::*;
 use harness::four_letter_word;
 use harness::http::Request;
 use std::sync::Arc;
+use zabra::admin::{AdminContext, AdminServer, Certificates};
 use zk_config::AdminConfig;
-use zookeeper_server::admin::{AdminContext, AdminServer, Certificates};
 
 const VERSION: &str = concat!("3.9.7-", env!("CARGO_PKG_VERSION"));
 

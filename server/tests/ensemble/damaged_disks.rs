@@ -114,8 +114,8 @@ async fn a_member_gets_a_log_volume_loses_it_and_gets_the_stale_one_back() {
     let mut ensemble = start("SSS", SMALL_LOGS);
     let dir = ensemble.members[0].dir.clone();
     let with_volume = [format!("-DdataLogDir={}", dir.join("logs").display())];
-    let zookeeper_server = |command: &str, options: &[String]| {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let zabra = |command: &str, options: &[String]| {
+        let mut program = Command::new(env!("CARGO_BIN_EXE_zabra"));
         program.args(command.split(' ')).arg(dir.join("zoo.cfg")).args(options).output().unwrap()
     };
     // The second member misses the write, and then has only the first one to get it from.
@@ -125,7 +125,7 @@ async fn a_member_gets_a_log_volume_loses_it_and_gets_the_stale_one_back() {
         ensemble.leader().unwrap();
         create_with_retries(&connect(ensemble.connect_string()).await, path).await;
         ensemble.members.iter_mut().for_each(Server::kill);
-        let init = zookeeper_server("init --id=1", options);
+        let init = zabra("init --id=1", options);
         assert!(init.status.success(), "{init:?}");
         ensemble.members[0].options = options.to_vec();
         ensemble.members[0].start().unwrap();
@@ -141,10 +141,10 @@ async fn a_member_gets_a_log_volume_loses_it_and_gets_the_stale_one_back() {
         }
     };
     write_and_restart("/moved", &with_volume).await;
-    let purge = zookeeper_server("purge", &[]);
+    let purge = zabra("purge", &[]);
     assert!(String::from_utf8_lossy(&purge.stderr).contains("--data-log-dir"), "{purge:?}");
     assert!(
-        zookeeper_server("purge", &[format!("--data-log-dir={}", dir.join("logs").display())])
+        zabra("purge", &[format!("--data-log-dir={}", dir.join("logs").display())])
             .status
             .success()
     );
@@ -298,9 +298,8 @@ async fn a_standalone_server_with_a_damaged_log_waits_until_an_administrator_acc
     let report = wait_for_damage_report(server);
     let command = report.split('`').nth(1).expect("the report has a command");
     let mut words = command.split(' ');
-    assert_eq!(words.next(), Some("zookeeper-server"), "{report}");
-    let accepted =
-        Command::new(env!("CARGO_BIN_EXE_zookeeper-server")).args(words).output().unwrap();
+    assert_eq!(words.next(), Some("zabra"), "{report}");
+    let accepted = Command::new(env!("CARGO_BIN_EXE_zabra")).args(words).output().unwrap();
     assert!(accepted.status.success(), "{accepted:?}");
     server.wait_until_it_serves().unwrap();
     assert!(has_node(server, "/a").await);

@@ -251,7 +251,7 @@ fn doctor_reports_a_disk_that_is_nearly_full() {
         format!("--data-dir={}", disks[0].path().display()),
     ];
     let is_reported = |subject: &String| {
-        let mut doctor = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
+        let mut doctor = Command::new(env!("CARGO_BIN_EXE_zabra"));
         let output = doctor.args(["doctor", "--timeout=60", subject]).output().unwrap();
         String::from_utf8_lossy(&output.stdout).contains("stops serving. [disk-space]")
     };
@@ -413,7 +413,7 @@ fn a_log_that_is_too_large_for_its_new_volume_moves_only_with_autopurge() {
     fs::write(data.join("log.1"), vec![1; 2 * DISK_BYTES as usize]).unwrap();
     fs::write(data.join("log.9"), b"needed").unwrap();
     let init = |purge_hours: u8| {
-        Command::new(env!("CARGO_BIN_EXE_zookeeper-server"))
+        Command::new(env!("CARGO_BIN_EXE_zabra"))
             .args(["init", "--id=1", &format!("-Dautopurge.purgeInterval={purge_hours}")])
             .args(["-D", &format!("dataLogDir={}", disk.path().display())])
             .arg(member.dir.join("zoo.cfg"))

@@ -1,4 +1,4 @@
-//! `zookeeper-server leave`: members that stop only when their ensemble does not need them.
+//! `zabra leave`: members that stop only when their ensemble does not need them.
 
 use crate::ensemble::clients::Writer;
 use crate::ensemble::tls::{STORES, write_stores};
@@ -18,13 +18,13 @@ fn start_three() -> Ensemble {
     ensemble
 }
 
-/// Runs `zookeeper-server leave`, as a pod does before its server receives SIGTERM.
+/// Runs `zabra leave`, as a pod does before its server receives SIGTERM.
 fn leave(member: &Server, at_least: u32, at_most: u32) -> Child {
     leave_command(member, at_least, at_most).stdout(Stdio::null()).spawn().unwrap()
 }
 
 fn leave_command(member: &Server, at_least: u32, at_most: u32) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_zabra"));
     command
         .arg("leave")
         .arg(member.dir.join("zoo.cfg"))
@@ -34,9 +34,9 @@ fn leave_command(member: &Server, at_least: u32, at_most: u32) -> Command {
     command
 }
 
-/// Runs `zookeeper-server ready`. The error is the reason why the member is not ready.
+/// Runs `zabra ready`. The error is the reason why the member is not ready.
 fn readiness(member: &Server) -> Result<(), String> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_zabra"));
     let output = command.arg("ready").arg(member.dir.join("zoo.cfg")).output().unwrap();
     if output.status.success() { Ok(()) } else { Err(String::from_utf8(output.stdout).unwrap()) }
 }

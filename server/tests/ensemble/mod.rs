@@ -34,7 +34,7 @@ const ENSEMBLE_OF_ONE: &str = "standaloneEnabled=false\n";
 
 /// Writes the configurations of an ensemble; see [`Ensemble::configure`].
 fn configure(layout: &str, config: &str) -> Ensemble {
-    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
     let mut config = config.to_owned();
     if !config.contains("maxSessionTimeout=") {
         config.insert_str(0, &format!("maxSessionTimeout={}\n", SESSION_TIMEOUT.as_millis()));
@@ -102,7 +102,7 @@ fn clients_can_exceed_the_soft_limit_of_open_files_but_leave_some_for_the_disk()
 #[tokio::test(flavor = "multi_thread")]
 async fn logs_with_large_batches_on_a_real_disk_survive_kills_and_synchronise_a_follower() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
     // A real disk can stall, so the timeouts are long.
     let config = "initLimit=240\nsyncLimit=240\nleaderTimeoutMs=120000\nmaxSessionTimeout=600000\n\
         commitLogCount=0\nsnapshotSizeFactor=0\n";

@@ -24,7 +24,7 @@ pub(crate) fn wait_for_disk(member: &Server, holds: impl Fn(&Value) -> bool) -> 
 
 pub(crate) fn doctor(member: &Server) -> String {
     let admin = format!("--admin=127.0.0.1:{}", member.admin_port);
-    let mut doctor = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let mut doctor = Command::new(env!("CARGO_BIN_EXE_zabra"));
     let output = doctor.args(["doctor", "--timeout=60", &admin]).output();
     String::from_utf8(output.unwrap().stdout).unwrap()
 }

@@ -183,7 +183,7 @@ async fn a_voter_that_missed_a_reconfiguration_helps_to_elect_the_voter_that_it_
     write.abort();
     ensemble.members.iter_mut().for_each(Server::kill);
     // Simulate a power failure in which the leader loses what it had not synced.
-    let trimmed = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"))
+    let trimmed = Command::new(env!("CARGO_BIN_EXE_zabra"))
         .args(["txnlog", "trim", "--in-place", "--to"])
         .arg(format!("0x{version}"))
         .arg(&log)

@@ -11,7 +11,7 @@ use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
 use zk_storage::{SnapshotOptions, inspect, list_logs, save_snapshot};
 use zk_tree::Watches;
 
-const SERVER: &str = env!("CARGO_BIN_EXE_zookeeper-server");
+const SERVER: &str = env!("CARGO_BIN_EXE_zabra");
 const CONFIG: &str = "keyedPasswordsDelayMs=-1\nmaxSessionTimeout=600000\ndataLogDir=DIR/logs\n";
 const REPLACED: &str = "has replaced this member's files";
 

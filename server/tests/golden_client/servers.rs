@@ -13,7 +13,7 @@ pub(crate) fn start(setup: &Setup) -> Ensemble {
     for (name, password) in &setup.passwords {
         config += &format!("sasl.user.{name}={password}\n");
     }
-    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
     let layout = "S".repeat(setup.members);
     let mut servers = Ensemble::configure(&programs, &layout, &config).unwrap();
     for server in &mut servers.members[..setup.running] {

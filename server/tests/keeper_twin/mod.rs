@@ -28,7 +28,7 @@ type Outcomes = BTreeSet<(i32, i32, i32)>;
 
 /// Returns the number of watch events.
 fn compare(seed: u64, outcomes: &mut Outcomes) -> usize {
-    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
     let [ensemble, standalone] =
         ["SSS", "S"].map(|layout| Ensemble::start(&programs, layout, CONFIG).unwrap());
     let follower = &ensemble.members[ensemble.followers()[0]];

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use zabra::admin::{AdminContext, four_letter};
 use zk_frontend::ports::Listener;
 use zk_frontend::{Activity, Backends, Consensus, Frontend, FrontendConfig, Serving, WriteRequest};
 use zk_protocol::client::OpCode;
@@ -16,7 +17,6 @@ use zk_protocol::txn::{Request, SessionCheck, TxnEntry};
 use zk_tree::Database;
 use zk_tree::prepare::{PrepareSettings, Preparer};
 use zk_tree::sessions::{Password, Report, SessionTracker};
-use zookeeper_server::admin::{AdminContext, four_letter};
 
 const OWN_ID: ServerId = ServerId(1);
 const TICK: Duration = Duration::from_millis(100);

@@ -88,7 +88,7 @@ fn half_of_twenty_thousand_sessions_expire_at_once_and_the_others_stay_responsiv
     let count = std::env::var("MANY_SESSIONS").map_or(SESSIONS, |n| n.parse().unwrap());
     assert!(count >= 8 && count.is_multiple_of(4));
     raise_descriptor_limit(count as u64 / 2 + 2000);
-    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
     let ensemble = Ensemble::start(&programs, "SSS", CONFIG).unwrap();
     let waves = std::env::var("MANY_SESSIONS_WAVES").map_or(1, |n| n.parse().unwrap());
     for _ in 0..waves {

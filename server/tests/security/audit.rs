@@ -154,7 +154,7 @@ fn each_member_records_the_writes_of_its_own_clients() {
     if java().is_some() {
         return;
     }
-    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
     let config = "audit.enable=true\naudit.writes=true";
     let mut ensemble = Ensemble::start(&programs, "SSS", config).unwrap();
     let path = |id| format!("/through-{id}");

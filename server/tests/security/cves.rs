@@ -14,7 +14,7 @@ const PRIVATE: [(i32, &str, &str); 1] = [(ALL, "auth", "")];
 
 /// Always our server: Apache's server of the tests has many of these faults.
 fn configure(config: &str) -> Ensemble {
-    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
     let config = format!("{SUPER_DIGEST}admin.rateLimiterIntervalInMS=0\n{config}");
     Ensemble::configure(&programs, "S", &config).unwrap()
 }

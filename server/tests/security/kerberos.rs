@@ -20,7 +20,7 @@ const SHORT_NAMES: &str =
 
 fn programs() -> Programs {
     let classpath = std::env::var("ZOOKEEPER_CLASSPATH").ok();
-    Programs { server: env!("CARGO_BIN_EXE_zookeeper-server").into(), classpath }
+    Programs { server: env!("CARGO_BIN_EXE_zabra").into(), classpath }
 }
 
 /// Starts servers with the files and options of a Hadoop distribution. `dir` has `server.keytab` and

@@ -19,7 +19,7 @@ pub(crate) fn start(config: &str) -> Ensemble {
 pub(crate) fn start_with_files(config: &str, write_files: impl FnOnce(&Path)) -> Ensemble {
     let classpath = java();
     let layout = if classpath.is_some() { "J" } else { "S" };
-    let server = env!("CARGO_BIN_EXE_zookeeper-server").into();
+    let server = env!("CARGO_BIN_EXE_zabra").into();
     let programs = Programs { server, classpath };
     let mut ensemble = Ensemble::configure(&programs, layout, config).unwrap();
     let server = &mut ensemble.members[0];
@@ -46,8 +46,7 @@ pub(crate) fn refusal(dir: &Path, config: &str) -> (String, Option<i32>) {
     let file = dir.join("zoo.cfg");
     let text = format!("dataDir=DIR/data\nclientPort=0\n{config}\n");
     fs::write(&file, text.replace("DIR", &path)).unwrap();
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_zookeeper-server")).arg("run").arg(file).output().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_zabra")).arg("run").arg(file).output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr).replace(&path, "DIR");
     let last = text.lines().last().unwrap_or_default().to_owned();
     (last, output.status.code())

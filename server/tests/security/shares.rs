@@ -29,7 +29,7 @@ fn start(layout: &str, config: &str, write_files: impl Fn(&Server)) -> Ensemble 
          authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
          {SUPER_DIGEST}\n{config}"
     );
-    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
     let mut ensemble = Ensemble::configure(&programs, layout, &config).unwrap();
     let users = USERS.map(|user| format!("user_{user}=\"secret\"")).join(" ");
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule";

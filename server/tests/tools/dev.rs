@@ -86,7 +86,7 @@ impl Developer {
     }
 
     fn state(&self, path: &str) -> PathBuf {
-        self.home.path().join(".local/state/zookeeper-server").join(path)
+        self.home.path().join(".local/state/zabra").join(path)
     }
 
     fn open_ports(&self, host: &str) -> usize {

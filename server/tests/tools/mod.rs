@@ -17,7 +17,7 @@ mod undo;
 use harness::{Ensemble, Programs};
 use std::process::Command;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_zabra");
 /// Gives the superuser the password `change-me`.
 const SUPERUSER_CONFIG: &str =
     "DigestAuthenticationProvider.superDigest=super:/tmVfvUjXTYJ7Z79OH5DIYjC1k8=";

@@ -27,7 +27,7 @@ fn resource(condition: &str, pods: &[&str]) -> Value {
 }
 
 fn pod(name: &str) -> Value {
-    let container = |name| json!([{"name": name, "command": ["/zookeeper-server"]}]);
+    let container = |name| json!([{"name": name, "command": ["/zabra"]}]);
     json!({
         "metadata": {"name": name, "uid": name},
         "spec": {"nodeName": "node-a", "initContainers": container("init"), "containers": container("zookeeper")},
@@ -267,7 +267,7 @@ fn a_report_has_no_secrets_or_nodes_and_lists_what_it_could_not_read() {
     ];
     write_log(&cluster, RUNNING, "zookeeper", &lines);
     let mut operator = pod("operator");
-    operator["spec"]["containers"][0]["command"] = json!(["/zookeeper-operator"]);
+    operator["spec"]["containers"][0]["command"] = json!(["/zabra-operator"]);
     cluster.write("operators", json!({"items": [operator]}));
     let lines = [
         (1, r#"{"level":"INFO","namespace":"shop","name":"demo","message":"restarting"}"#),

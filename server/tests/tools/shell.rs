@@ -416,7 +416,7 @@ fn a_terminal_has_completion_and_a_history_without_passwords() {
     }
     drop(terminal);
 
-    let history = ensemble.dir().join("zookeeper-server/history");
+    let history = ensemble.dir().join("zabra/history");
     assert!(!fs::read_to_string(&history).unwrap().contains("hunter2"));
     assert_eq!(history.metadata().unwrap().permissions().mode() & 0o77, 0);
     let mut terminal = Terminal::start(shell(&ensemble, ""), 84, 60);

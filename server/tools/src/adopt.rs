@@ -1,10 +1,11 @@
 //! `kubectl zk adopt`: the manifest that takes over a running ensemble.
 
 use crate::process::{Exit, Failure, print, run};
-use crate::target::{CLUSTERS, KubectlOptions};
+use crate::target::KubectlOptions;
 use clap::Args;
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
+use zk_admin_api::api_group::{CLUSTERS, GROUP};
 
 #[derive(Args)]
 pub(crate) struct Adopt {
@@ -30,7 +31,7 @@ impl Adopt {
 fn manifest(set: &Value) -> Result<String, Failure> {
     let (metadata, replicas) = (&set["metadata"], &set["spec"]["replicas"]);
     let (name, namespace) = (&metadata["name"], &metadata["namespace"]);
-    if let Some(cluster) = metadata["labels"].get("zookeeper.ensemble.dev/cluster") {
+    if let Some(cluster) = metadata["labels"].get(format!("{GROUP}/cluster")) {
         let text =
             format!("the StatefulSet {name} already belongs to the ZooKeeperCluster {cluster}");
         return Err(Failure::new(Exit::Failed, text));
@@ -40,7 +41,7 @@ fn manifest(set: &Value) -> Result<String, Failure> {
         return Err(Failure::new(Exit::Failed, text));
     }
     Ok(format!(
-        "apiVersion: zookeeper.ensemble.dev/v1beta1
+        "apiVersion: {GROUP}/v1beta1
 kind: ZooKeeperCluster
 metadata:
   name: {name}

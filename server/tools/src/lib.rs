@@ -1,4 +1,4 @@
-//! The tools for people who run an ensemble. Two programs have them: `zookeeper-server`, which reaches
+//! The tools for people who run an ensemble. Two programs have them: `zabra`, which reaches
 //! members by their addresses, and `kubectl-zk` ([`plugin`]), which reaches a ZooKeeperCluster through
 //! kubectl. The tools are only clients: they read no data directory, know no consensus, and run on
 //! Linux and macOS. The server's program passes in what only it has: TLS, and `doctor`'s access to

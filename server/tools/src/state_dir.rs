@@ -11,7 +11,7 @@ pub fn state_dir() -> io::Result<PathBuf> {
     let state = state.filter(|dir| dir.is_absolute());
     let state = state.or_else(|| Some(std::env::home_dir()?.join(".local/state")));
     let state = state.ok_or_else(|| io::Error::other("HOME is not set"))?;
-    Ok(state.join("zookeeper-server"))
+    Ok(state.join("zabra"))
 }
 
 pub(crate) fn create_state_dir() -> io::Result<PathBuf> {

@@ -1,6 +1,6 @@
 //! Applications of ZooKeeper against an ensemble of three, whose leader is killed in the meantime.
 //!
-//! `ZOOKEEPER_SERVER` names this project's binary, `APPLICATION_JARS` the directory with the jars of a
+//! `ZABRA_SERVER` names this project's binary, `APPLICATION_JARS` the directory with the jars of a
 //! `pom.xml`, and `EXAMPLE_COMMANDS` has the book's commands for `examples/`. The cases `by_hand::*`
 //! need the jars of their own POMs, and `clickhouse::*` need `S3_SERVER` and `ZOOKEEPER_CLASSPATH`.
 //! Paths in this package are relative to its directory.
@@ -49,7 +49,7 @@ fn main() -> ExitCode {
 }
 
 fn run_case(layout: &str, case: Case) -> Outcome {
-    let server = env::var("ZOOKEEPER_SERVER").context("ZOOKEEPER_SERVER")?;
+    let server = env::var("ZABRA_SERVER").context("ZABRA_SERVER")?;
     let programs =
         Programs { server: server.into(), classpath: env::var("ZOOKEEPER_CLASSPATH").ok() };
     let mut ensemble = Ensemble::start(&programs, layout, CONFIG)?;

@@ -1,7 +1,7 @@
 //! Conformance tests: the same random requests to Apache ZooKeeper's server and to this project's,
 //! compared reply by reply.
 //!
-//! `ZOOKEEPER_SERVER` names this project's binary, `ZOOKEEPER_CLASSPATH` Apache's jars. A
+//! `ZABRA_SERVER` names this project's binary, `ZOOKEEPER_CLASSPATH` Apache's jars. A
 //! difference is printed with its seed and the shortest sequence that still shows it.
 
 mod compare;

@@ -1,4 +1,4 @@
-module zookeeper.ensemble.dev/cert-manager
+module zabra/cert-manager
 
 go 1.26.0
 

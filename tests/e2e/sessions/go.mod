@@ -1,4 +1,4 @@
-module zookeeper.ensemble.dev/e2e/sessions
+module zabra/e2e/sessions
 
 go 1.24
 

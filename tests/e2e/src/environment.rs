@@ -68,7 +68,7 @@ impl Environment {
             cert_manager: variable("E2E_CERT_MANAGER").map(PathBuf::from),
             solr_classpath: variable("E2E_SOLR_CLASSPATH"),
             s3_server: variable("S3_SERVER").map(PathBuf::from),
-            plugin: PathBuf::from(variable("ZOOKEEPER_SERVER")?).with_file_name("kubectl-zk"),
+            plugin: PathBuf::from(variable("ZABRA_SERVER")?).with_file_name("kubectl-zk"),
             image: variable("E2E_IMAGE")?,
             xtask: variable("E2E_XTASK")?.into(),
             instance: variable("E2E_INSTANCE")?,

@@ -9,7 +9,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use tempfile::NamedTempFile;
 
 /// Where the operator is installed.
-pub(crate) const OPERATOR_NAMESPACE: &str = "zookeeper-operator-system";
+pub(crate) const OPERATOR_NAMESPACE: &str = "zabra-system";
 
 /// kubectl and Helm for one namespace of the cluster.
 #[derive(Clone, Debug)]

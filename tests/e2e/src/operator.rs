@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The name of the release, its Deployment and its service account.
-pub(crate) const RELEASE: &str = "zookeeper-operator";
+pub(crate) const RELEASE: &str = "zabra-operator";
 
 pub(crate) fn is_installed(kube: &Kube) -> Outcome<bool> {
     let releases = kube.helm(&["list", "--short"])?;
@@ -37,7 +37,7 @@ pub(crate) fn install_with(
         .image
         .rsplit_once(':')
         .ok_or("E2E_IMAGE has no tag: name it as repository:tag")?;
-    let chart = environment.project.join("charts/zookeeper-operator");
+    let chart = environment.project.join("charts/zabra-operator");
     let chart = chart.to_string_lossy();
     let image = format!("image.repository={repository}-operator");
     let tag = format!("image.tag={tag}");

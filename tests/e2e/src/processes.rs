@@ -10,12 +10,12 @@ const NAME_LENGTH_MAX: usize = 15;
 
 /// The process id of the server in a pod.
 pub(crate) fn server_pid(pod_uid: &str) -> Outcome<u32> {
-    pid("zookeeper-server", pod_uid)
+    pid("zabra", pod_uid)
 }
 
 /// The process id of the operator in its pod.
 pub(crate) fn operator_pid(pod_uid: &str) -> Outcome<u32> {
-    pid("zookeeper-operator", pod_uid)
+    pid("zabra-operator", pod_uid)
 }
 
 /// Finds the only process of a program in a pod, by the pod's UID in the name of its cgroup.

@@ -43,7 +43,7 @@ impl EmptyRegistry {
 
     /// The name of an image that the registry does not have.
     pub(crate) fn missing_image() -> String {
-        format!("{ADDRESS}/zookeeper:does-not-exist")
+        format!("{ADDRESS}/zabra:does-not-exist")
     }
 }
 

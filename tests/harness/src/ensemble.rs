@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn configured_lines_replace_the_defaults() {
-        let programs = Programs::ours("zookeeper-server");
+        let programs = Programs::ours("zabra");
         let config = "tickTime=7\nusers=DIR/users\n";
         let ensemble = Ensemble::configure(&programs, "SSs", config).expect("an ensemble");
         let member = &ensemble.members[2];

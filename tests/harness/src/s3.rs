@@ -94,7 +94,7 @@ impl S3 {
         format!("archive.url={url}\narchive.endpoint={endpoint}\narchive.credentialsDir={dir}\n")
     }
 
-    /// The same as arguments of `zookeeper-server archive`.
+    /// The same as arguments of `zabra archive`.
     #[must_use]
     pub fn arguments(&self, prefix: &str) -> Vec<String> {
         let [url, endpoint, dir] = self.location(prefix);

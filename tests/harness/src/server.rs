@@ -50,7 +50,7 @@ impl Programs {
         Programs { server: server.into(), classpath: None }
     }
 
-    /// Both programs, from the environment variables `ZOOKEEPER_SERVER` and `ZOOKEEPER_CLASSPATH`.
+    /// Both programs, from the environment variables `ZABRA_SERVER` and `ZOOKEEPER_CLASSPATH`.
     ///
     /// # Errors
     /// A variable is not set, or names a file that does not exist.
@@ -65,7 +65,7 @@ impl Programs {
             }
         };
         Ok(Programs {
-            server: read("ZOOKEEPER_SERVER")?.into(),
+            server: read("ZABRA_SERVER")?.into(),
             classpath: Some(read("ZOOKEEPER_CLASSPATH")?),
         })
     }

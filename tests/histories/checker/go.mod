@@ -1,4 +1,4 @@
-module zookeeper.ensemble.dev/histories/checker
+module zabra/histories/checker
 
 go 1.24
 

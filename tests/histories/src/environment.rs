@@ -57,7 +57,7 @@ impl Environment {
         }
         Ok(Environment {
             programs: Programs {
-                server: file("ZOOKEEPER_SERVER", "the zookeeper-server binary")?,
+                server: file("ZABRA_SERVER", "the zabra binary")?,
                 classpath: variable("ZOOKEEPER_CLASSPATH"),
             },
             checker: file("HISTORIES_CHECKER", "the built tests/histories/checker")?,

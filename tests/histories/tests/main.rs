@@ -1,6 +1,6 @@
 //! Histories of real ensembles under faults.
 //!
-//! `ZOOKEEPER_SERVER` is the server's program, `HISTORIES_CHECKER` the built `checker`, and
+//! `ZABRA_SERVER` is the server's program, `HISTORIES_CHECKER` the built `checker`, and
 //! `HISTORIES_SLOW_DISK` the library of `slow-disk`. Optional variables:
 //!
 //! - `HISTORIES_SECONDS`: the length of each random run;

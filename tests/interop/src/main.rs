@@ -1,7 +1,7 @@
 //! Interoperation tests: this project's server and Apache ZooKeeper's in one ensemble, and on each
 //! other's disks.
 //!
-//! `ZOOKEEPER_SERVER` names this project's binary, `ZOOKEEPER_CLASSPATH` Apache's jars. `INTEROP_KEEP`
+//! `ZABRA_SERVER` names this project's binary, `ZOOKEEPER_CLASSPATH` Apache's jars. `INTEROP_KEEP`
 //! names a directory that receives the files of an ensemble whose case fails. The class path of an
 //! older release is in a variable such as `ZOOKEEPER_CLASSPATH_3_4_14`.
 

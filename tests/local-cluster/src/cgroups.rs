@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use fs_err as fs;
 
 /// The parent of all instances' cgroups.
-const PARENT: &str = "/zookeeper-ensemble";
+const PARENT: &str = "/zabra";
 
 /// The time in which the kernel empties the cgroups of killed processes.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(10);

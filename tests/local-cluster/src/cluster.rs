@@ -32,7 +32,7 @@ const PREREQUISITES: [Prerequisite; 11] = [
 ];
 
 /// The parent of the data directories of instances in memory.
-const MEMORY: &str = "/dev/shm/zookeeper-ensemble";
+const MEMORY: &str = "/dev/shm/zabra";
 
 /// An instance of the local cluster.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ impl Cluster {
             bail!(
                 "a local cluster needs Linux and root. Without root:\n  \
                  use an existing cluster:         cargo xtask up --context NAME\n  \
-                 run members without Kubernetes:  cargo run -p zookeeper-server -- dev"
+                 run members without Kubernetes:  cargo run -p zabra -- dev"
             );
         }
         Ok(())

@@ -8,7 +8,7 @@ use crate::addresses::Addresses;
 use crate::pause_image;
 use crate::pki::Pki;
 
-/// The user of kube-controller-manager, which is the same as the user of the ZooKeeper images.
+/// The user of kube-controller-manager, which is the same as the user of Zabra's images.
 ///
 /// The host-path provisioner creates volumes with mode 0750 and does not support `fsGroup`. So only their owner,
 /// which is this user, can write to them.
@@ -268,10 +268,7 @@ mod tests {
     use super::*;
 
     fn paths() -> NodePaths {
-        NodePaths {
-            dir: "/state/main/node2".into(),
-            cgroup: "/zookeeper-ensemble/main/node2".into(),
-        }
+        NodePaths { dir: "/state/main/node2".into(), cgroup: "/zabra/main/node2".into() }
     }
 
     fn addresses() -> Addresses {
@@ -283,7 +280,7 @@ mod tests {
         let kubelet: serde_json::Value =
             serde_json::from_str(&kubelet(addresses(), &Pki::new("/pki".into()), &paths()))
                 .expect("JSON");
-        assert_eq!(kubelet["cgroupRoot"], "/zookeeper-ensemble/main/node2");
+        assert_eq!(kubelet["cgroupRoot"], "/zabra/main/node2");
         for key in ["podLogsDir", "volumePluginDir", "resolvConf"] {
             let path = kubelet[key].as_str().expect("a path");
             assert!(path.starts_with("/state/main/node2/"), "{key} is {path}");

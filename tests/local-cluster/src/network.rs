@@ -109,7 +109,7 @@ impl Network {
 }
 
 fn prefix(instance: &str) -> String {
-    format!("zookeeper-{instance}-")
+    format!("zabra-{instance}-")
 }
 
 /// The paths of all namespaces of an instance that exist.
@@ -124,7 +124,7 @@ pub(crate) fn existing(instance: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Returns whether a namespace belongs to the instance: `zookeeper-a-b-node1` belongs to `a-b` and not to `a`.
+/// Returns whether a namespace belongs to the instance: `zabra-a-b-node1` belongs to `a-b` and not to `a`.
 fn belongs_to(namespace: &str, instance: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     namespace.strip_prefix(&prefix(instance)).is_some_and(|machine| {
@@ -191,11 +191,11 @@ mod tests {
 
     #[test]
     fn an_instance_does_not_delete_the_namespaces_of_another_one() {
-        assert!(belongs_to("zookeeper-a-node1", "a"));
-        assert!(belongs_to("zookeeper-a-control", "a"));
-        assert!(!belongs_to("zookeeper-a-b-node1", "a"));
-        assert!(!belongs_to("zookeeper-a-nodes", "a"));
-        assert!(!belongs_to("zookeeper-ab-node1", "a"));
+        assert!(belongs_to("zabra-a-node1", "a"));
+        assert!(belongs_to("zabra-a-control", "a"));
+        assert!(!belongs_to("zabra-a-b-node1", "a"));
+        assert!(!belongs_to("zabra-a-nodes", "a"));
+        assert!(!belongs_to("zabra-ab-node1", "a"));
     }
 
     #[test]

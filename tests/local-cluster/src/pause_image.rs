@@ -10,7 +10,7 @@ use tar::{Builder, Header};
 use crate::sha256;
 
 /// The image's name.
-pub(crate) const NAME: &str = "zookeeper.ensemble.dev/pause:1";
+pub(crate) const NAME: &str = "localhost/pause:1";
 
 /// The first process of pods and machines. It is statically linked.
 pub(crate) const PROGRAM: &str = "/usr/bin/catatonit";

@@ -87,7 +87,7 @@ impl Project {
     }
 }
 
-/// `$variable/zookeeper-ensemble`, or `$HOME/<fallback>/zookeeper-ensemble`.
+/// `$variable/zabra`, or `$HOME/<fallback>/zabra`.
 fn base_dir(variable: &str, fallback: &str) -> Result<PathBuf> {
     // The XDG specification says that relative paths are to be ignored.
     let base = env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
@@ -96,7 +96,7 @@ fn base_dir(variable: &str, fallback: &str) -> Result<PathBuf> {
         (None, Some(home)) => PathBuf::from(home).join(fallback),
         (None, None) => bail!("neither {variable} nor HOME is set: set one of them"),
     };
-    Ok(base.join("zookeeper-ensemble"))
+    Ok(base.join("zabra"))
 }
 
 /// Creates the directory, or deletes everything in it.

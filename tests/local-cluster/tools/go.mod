@@ -1,5 +1,5 @@
 // The programs of the local cluster, which `cargo xtask up` builds with `go build tool`.
-module zookeeper.ensemble.dev/local-cluster-tools
+module zabra/local-cluster-tools
 
 go 1.25.0
 

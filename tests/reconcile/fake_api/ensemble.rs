@@ -13,6 +13,18 @@ use k8s_openapi::api::core::v1::Secret;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use zabra_operator::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
+use zabra_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
+use zabra_operator::members::tls::OperatorTls;
+use zabra_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
+use zabra_operator::objects::{Password, peer_tls_in, text_files};
+use zabra_operator::observe::MemberReader;
+use zabra_operator::plan::archive::ArchiveCommand;
+use zabra_operator::plan::membership::Membership;
+use zabra_operator::plan::observed::ReportError;
+use zabra_operator::plan::scale::Change;
+use zabra_operator::plan::tenants::UserNodes;
+use zabra_operator::spec::ClusterMember;
 use zk_admin_api::kerberos::{KerberosReport, KeyReport};
 use zk_admin_api::member::PeerTlsMode;
 use zk_admin_api::member::{
@@ -22,18 +34,6 @@ use zk_admin_api::settings::{SettingsReport, live_settings};
 use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Role;
 use zk_protocol::tenant::{Tenant, TenantSettings};
-use zookeeper_operator::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
-use zookeeper_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
-use zookeeper_operator::members::tls::OperatorTls;
-use zookeeper_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
-use zookeeper_operator::objects::{Password, peer_tls_in, text_files};
-use zookeeper_operator::observe::MemberReader;
-use zookeeper_operator::plan::archive::ArchiveCommand;
-use zookeeper_operator::plan::membership::Membership;
-use zookeeper_operator::plan::observed::ReportError;
-use zookeeper_operator::plan::scale::Change;
-use zookeeper_operator::plan::tenants::UserNodes;
-use zookeeper_operator::spec::ClusterMember;
 
 /// The replicated state of the ensemble and the state of its disks. Members are named by server id.
 #[derive(Clone, Debug, Default)]

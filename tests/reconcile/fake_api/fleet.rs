@@ -22,18 +22,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, advance, sleep};
+use zabra_operator::controller::Operator;
+use zabra_operator::crd::names::LABEL_CLUSTER;
+use zabra_operator::members::tls::OperatorTls;
+use zabra_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
+use zabra_operator::objects::Password;
+use zabra_operator::observe::MemberReader;
+use zabra_operator::plan::archive::ArchiveCommand;
+use zabra_operator::plan::observed::ReportError;
+use zabra_operator::plan::tenants::UserNodes;
+use zabra_operator::spec::ClusterMember;
 use zk_admin_api::member::MemberReport;
 use zk_protocol::tenant::{Tenant, TenantSettings};
-use zookeeper_operator::controller::Operator;
-use zookeeper_operator::crd::names::LABEL_CLUSTER;
-use zookeeper_operator::members::tls::OperatorTls;
-use zookeeper_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
-use zookeeper_operator::objects::Password;
-use zookeeper_operator::observe::MemberReader;
-use zookeeper_operator::plan::archive::ArchiveCommand;
-use zookeeper_operator::plan::observed::ReportError;
-use zookeeper_operator::plan::tenants::UserNodes;
-use zookeeper_operator::spec::ClusterMember;
 
 /// The duration of each request, to the API server or to a member.
 pub(crate) const LATENCY: Duration = Duration::from_millis(10);

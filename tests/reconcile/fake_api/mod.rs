@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
-use zookeeper_operator::plan::tenants::UserNodes;
+use zabra_operator::plan::tenants::UserNodes;
 
 /// The creation time of all objects.
 pub(crate) const CREATED: &str = "2026-01-01T00:00:00Z";
@@ -373,7 +373,7 @@ impl State {
         let mut object = body.clone();
         // An apply does not remove fields that another manager owns as well.
         let mut managers = current["managedFields"].as_array().into_iter().flatten();
-        if managers.any(|entry| entry["manager"] == "zookeeper-operator-create") {
+        if managers.any(|entry| entry["manager"] == "zabra-operator-create") {
             object = old.clone();
             merge(&mut object, body);
         }
@@ -385,7 +385,7 @@ impl State {
         }
         let generation = current["generation"].as_i64().unwrap_or(0);
         let metadata = &mut object["metadata"];
-        metadata["managedFields"] = json!([{"manager": "zookeeper-operator", "operation": "Apply",
+        metadata["managedFields"] = json!([{"manager": "zabra-operator", "operation": "Apply",
             "time": self.now.to_string()}]);
         metadata["uid"] = match &current["uid"] {
             Value::Null => json!(format!("uid-{version}")),

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use usage::{operator_cpu, take_heap};
-use zookeeper_operator::controller;
+use zabra_operator::controller;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     const SETTINGS: ImageConfig = ImageConfig {
-        entrypoint: "/zookeeper-server",
+        entrypoint: "/zabra",
         command: &["container"],
         starts_as_root: false,
         volumes: &["/data"],
@@ -197,8 +197,7 @@ mod tests {
     };
 
     fn image() -> Archive {
-        let entries =
-            [Entry::program("zookeeper-server", b"elf".to_vec()), Entry::directory("data")];
+        let entries = [Entry::program("zabra", b"elf".to_vec()), Entry::directory("data")];
         Archive::new(&entries, &SETTINGS, "arm64").expect("an archive in memory")
     }
 
@@ -223,7 +222,7 @@ mod tests {
     #[test]
     fn the_same_content_gives_the_same_bytes() {
         assert_eq!(tar_of(&["a/b:1"]), tar_of(&["a/b:1"]));
-        let entries = [Entry::program("zookeeper-server", b"new".to_vec())];
+        let entries = [Entry::program("zabra", b"new".to_vec())];
         let other = Archive::new(&entries, &SETTINGS, "arm64").expect("made");
         assert_ne!(image().id(), other.id());
     }
@@ -265,7 +264,7 @@ mod tests {
                 (header.uid().expect("a uid"), header.mode().expect("a mode")),
             );
         }
-        assert_eq!(owners["zookeeper-server"], (0, 0o755));
+        assert_eq!(owners["zabra"], (0, 0o755));
         assert_eq!(owners["data/"], (10_001, 0o770));
     }
 }

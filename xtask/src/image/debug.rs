@@ -22,7 +22,7 @@ const RESOLVER: [&str; 3] = ["libnss_dns.so.2", "libnss_files.so.2", "libresolv.
 /// Builds the server, the operator and the plugin, and returns their directory.
 pub(crate) fn build_programs(project: &Project, progress: &Progress) -> Result<PathBuf> {
     let mut build = cargo::command(project, &["build", "--locked"]);
-    build.args(["-p", "zookeeper-server", "-p", "zookeeper-operator", "-p", "zk-tools"]);
+    build.args(["-p", "zabra", "-p", "zabra-operator", "-p", "zk-tools"]);
     progress.step("Build the server and the operator", |step| {
         cargo::build(&mut build, &project.logs().join("image.log"), step)
     })?;
@@ -33,7 +33,7 @@ pub(crate) fn build_programs(project: &Project, progress: &Progress) -> Result<P
 pub(crate) fn build(project: &Project, progress: &Progress, programs: &Path) -> Result<Images> {
     progress.step("Write the images", |_| {
         let pair = Pair::new(Platform::host()?, |name| files(project, &programs.join(name), name))?;
-        super::write(project, progress, &pair, "zookeeper-debug")
+        super::write(project, progress, &pair, "zabra-debug")
     })
 }
 

@@ -28,24 +28,21 @@ const SERVER_BYTES_MAX: u64 = 25_000_000;
 /// The server starts as root, because Compose files for the official image mount directories that belong to root.
 /// It changes their owner and continues as the image's user.
 const SERVER: ImageConfig = ImageConfig {
-    entrypoint: "/zookeeper-server",
+    entrypoint: "/zabra",
     command: &["container"],
     starts_as_root: true,
     volumes: &["/data"],
     ports: &[2181, 2888, 3888, 8080],
-    about: (
-        "ZooKeeper server",
-        "A ZooKeeper server with Apache ZooKeeper 3.9's protocols and disk formats",
-    ),
+    about: ("Zabra", "A server that is compatible with Apache ZooKeeper 3.9"),
 };
 
 const OPERATOR: ImageConfig = ImageConfig {
-    entrypoint: "/zookeeper-operator",
+    entrypoint: "/zabra-operator",
     command: &["run"],
     starts_as_root: false,
     volumes: &[],
     ports: &[8080],
-    about: ("ZooKeeper operator", "Runs ZooKeeper ensembles on Kubernetes and keeps their quorum"),
+    about: ("Zabra operator", "Runs ZooKeeper ensembles on Kubernetes and keeps their quorum"),
 };
 
 /// The images of the server and the operator in one file.
@@ -74,12 +71,12 @@ pub(crate) struct Pair {
 impl Pair {
     /// Creates both images. `files` returns the files of an image, by the name of its program.
     fn new(platform: Platform, files: impl Fn(&str) -> Result<Vec<Entry>>) -> Result<Pair> {
-        let mut server = files("zookeeper-server")?;
+        let mut server = files("zabra")?;
         // Container engines give a new volume the owner of its mount point.
         server.extend([Entry::directory("data"), Entry::directory("superuser")]);
         Ok(Pair {
             server: Archive::new(&server, &SERVER, platform.name())?,
-            operator: Archive::new(&files("zookeeper-operator")?, &OPERATOR, platform.name())?,
+            operator: Archive::new(&files("zabra-operator")?, &OPERATOR, platform.name())?,
         })
     }
 }
@@ -99,7 +96,7 @@ pub(crate) fn build_programs(
 
 /// Builds the server as the image contains it, and returns its path.
 pub(crate) fn build_server(project: &Project, progress: &Progress) -> Result<PathBuf> {
-    Ok(build_programs(project, progress, Platform::Amd64)?.join("zookeeper-server"))
+    Ok(build_programs(project, progress, Platform::Amd64)?.join("zabra"))
 }
 
 /// Builds both programs and their images for a processor.
@@ -114,7 +111,7 @@ pub(crate) fn build_pair(
         let content = fs::read(release.join(name))?;
         let size = content.len() as u64;
         progress.note(&format!("{name}: {}", megabytes(size)));
-        if name == "zookeeper-server" && size >= SERVER_BYTES_MAX {
+        if name == "zabra" && size >= SERVER_BYTES_MAX {
             bail!(
                 "{name} has {}, but must stay below {}",
                 megabytes(size),
@@ -132,7 +129,7 @@ pub(crate) fn build_pair(
 /// Builds the optimised images for amd64.
 pub(crate) fn build(project: &Project, progress: &Progress) -> Result<Images> {
     let pair = build_pair(project, progress, Platform::Amd64)?;
-    write(project, progress, &pair, "zookeeper")
+    write(project, progress, &pair, "zabra")
 }
 
 /// Writes both images to a docker-archive whose name starts with `name`.

@@ -95,7 +95,7 @@ impl Platform {
         }
         cargo
             .args(["build", "--release", "--locked", "--target", self.target()])
-            .args(["-p", "zookeeper-server", "-p", "zookeeper-operator", "-p", "zk-tools"])
+            .args(["-p", "zabra", "-p", "zabra-operator", "-p", "zk-tools"])
             .current_dir(&project.root)
             .env("CARGO_TARGET_DIR", build_directory(project))
             .env("SOURCE_DATE_EPOCH", SOURCE_DATE_EPOCH);

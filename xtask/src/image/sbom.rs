@@ -15,7 +15,7 @@ pub(crate) const HOST: &str = "host-tuple";
 /// `cargo xtask licenses`: writes the documents that `deploy/Dockerfile` adds to each program.
 pub(crate) fn write_documents(project: &Project) -> Result<()> {
     let metadata = metadata(project, HOST)?;
-    for program in ["zookeeper-server", "zookeeper-operator"] {
+    for program in ["zabra", "zabra-operator"] {
         let dir = project.target.join("licenses").join(program);
         fs::create_dir_all(&dir)?;
         let texts = licenses(&project.root, &metadata, program)?;

@@ -106,7 +106,7 @@ pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Pa
         run(&kubectl, &["wait", ready, "zk/demo", "--timeout=180s"])?;
         run(&kubectl, &["delete", "--filename", &example])
     };
-    let chart = format!("oci://{REGISTRY}/charts/zookeeper-operator");
+    let chart = format!("oci://{REGISTRY}/charts/zabra-operator");
     let namespace = format!("--namespace={OPERATOR_NAMESPACE}");
     run(
         &helm,
@@ -173,7 +173,7 @@ pub(crate) fn check_arm64(
     emulated
         .args(["--net", "--pid", "--fork", "--kill-child", "sh"])
         .arg(project.root.join("tests/packages/arm64.sh"))
-        .arg(Platform::Arm64.programs(project).join("zookeeper-server"))
+        .arg(Platform::Arm64.programs(project).join("zabra"))
         .arg(python);
     command::run_logged(&mut emulated, log)
 }

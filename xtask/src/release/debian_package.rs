@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use fs_err as fs;
 use local_cluster::command;
 use local_cluster::project::{Project, create_empty_dir};
+use zk_admin_api::api_group::DOMAIN;
 
 use super::plugin;
 use crate::image::Platform;
@@ -20,38 +21,38 @@ use crate::names::{SOURCE_DATE_EPOCH, VERSION};
 const POSTINST: &str = r#"#!/bin/sh
 set -e
 if [ "$1" = configure ]; then
-    getent passwd zookeeper-server >/dev/null ||
-        adduser --quiet --system --group --home /var/lib/zookeeper-server --no-create-home zookeeper-server
-    if [ ! -d /var/lib/zookeeper-server ]; then
-        install --directory --owner=zookeeper-server --group=zookeeper-server --mode=0750 /var/lib/zookeeper-server
+    getent passwd zabra >/dev/null ||
+        adduser --quiet --system --group --home /var/lib/zabra --no-create-home zabra
+    if [ ! -d /var/lib/zabra ]; then
+        install --directory --owner=zabra --group=zabra --mode=0750 /var/lib/zabra
     fi
-    password=/etc/zookeeper-server/super-password
+    password=/etc/zabra/super-password
     if [ ! -e $password ]; then
         (umask 077 && head --bytes=30 /dev/urandom | base64 >$password.new)
-        chown zookeeper-server: $password.new
+        chown zabra: $password.new
         mv $password.new $password
     fi
-    if [ -z "$2" ] && [ -e /var/lib/zookeeper-server/version-2/currentEpoch ]; then
+    if [ -z "$2" ] && [ -e /var/lib/zabra/version-2/currentEpoch ]; then
         # Makes upgrades leave the service disabled, too.
-        deb-systemd-helper update-state zookeeper-server.service >/dev/null || true
-        deb-systemd-helper disable zookeeper-server.service >/dev/null || true
-        echo "/var/lib/zookeeper-server has the data of an ensemble's member. List the members in /etc/zookeeper-server/zoo.cfg, then run:"
-        echo "  systemctl enable --now zookeeper-server"
+        deb-systemd-helper update-state zabra.service >/dev/null || true
+        deb-systemd-helper disable zabra.service >/dev/null || true
+        echo "/var/lib/zabra has the data of an ensemble's member. List the members in /etc/zabra/zoo.cfg, then run:"
+        echo "  systemctl enable --now zabra"
         exit
     fi
-    if deb-systemd-helper --quiet was-enabled zookeeper-server.service; then
-        deb-systemd-helper enable zookeeper-server.service >/dev/null || true
+    if deb-systemd-helper --quiet was-enabled zabra.service; then
+        deb-systemd-helper enable zabra.service >/dev/null || true
     fi
     if [ -d /run/systemd/system ]; then
         systemctl --system daemon-reload
     fi
-    if systemctl is-active --quiet zookeeper-server 2>/dev/null; then
+    if systemctl is-active --quiet zabra 2>/dev/null; then
         echo "The server keeps running the previous version. Restart the members of an ensemble one at a time:"
-        echo "  systemctl restart zookeeper-server"
+        echo "  systemctl restart zabra"
     elif [ -n "$2" ]; then
-        echo "The server stays stopped. To start it: systemctl start zookeeper-server"
+        echo "The server stays stopped. To start it: systemctl start zabra"
     else
-        deb-systemd-invoke start zookeeper-server.service || true
+        deb-systemd-invoke start zabra.service || true
     fi
 fi
 "#;
@@ -59,22 +60,22 @@ fi
 const PRERM: &str = r#"#!/bin/sh
 set -e
 if [ "$1" = remove ]; then
-    deb-systemd-invoke stop zookeeper-server.service || true
+    deb-systemd-invoke stop zabra.service || true
 fi
 "#;
 
 const POSTRM: &str = r#"#!/bin/sh
 set -e
 if [ "$1" = purge ]; then
-    rm -f /etc/zookeeper-server/super-password
-    deb-systemd-helper purge zookeeper-server.service >/dev/null || true
-    echo "The data in /var/lib/zookeeper-server stays. Delete it yourself if you no longer need it."
+    rm -f /etc/zabra/super-password
+    deb-systemd-helper purge zabra.service >/dev/null || true
+    echo "The data in /var/lib/zabra stays. Delete it yourself if you no longer need it."
 fi
 "#;
 
 /// The package's file name.
 pub(super) fn file_name(platform: Platform) -> String {
-    format!("zookeeper-server_{VERSION}_{}.deb", platform.name())
+    format!("zabra_{VERSION}_{}.deb", platform.name())
 }
 
 /// Builds the package from the image's program and the plugin, and returns its path.
@@ -87,10 +88,10 @@ pub(super) fn build(
     let root = project.target.join("debian").join(platform.name());
     create_empty_dir(&root)?;
     let control = format!(
-        "Package: zookeeper-server\nVersion: {VERSION}\nArchitecture: {}\nSection: database\nPriority: optional\n\
-         Maintainer: The ZooKeeper ensemble project <packages@ensemble.dev>\nDepends: adduser\n\
+        "Package: zabra\nVersion: {VERSION}\nArchitecture: {}\nSection: database\nPriority: optional\n\
+         Maintainer: The Zabra project <packages@{DOMAIN}>\nDepends: adduser\n\
          Conflicts: zookeeperd\n\
-         Description: ZooKeeper server with Apache ZooKeeper 3.9's protocols and disk formats\n \
+         Description: server that is compatible with Apache ZooKeeper 3.9\n \
          Coordinates distributed applications: naming, configuration, election and locks.\n",
         platform.name()
     );
@@ -98,15 +99,15 @@ pub(super) fn build(
     let program = |name: &str| fs::read(platform.programs(project).join(name));
     for (path, mode, content) in [
         ("DEBIAN/control", 0o644, control.into_bytes()),
-        ("DEBIAN/conffiles", 0o644, b"/etc/zookeeper-server/zoo.cfg\n".to_vec()),
+        ("DEBIAN/conffiles", 0o644, b"/etc/zabra/zoo.cfg\n".to_vec()),
         ("DEBIAN/postinst", 0o755, POSTINST.into()),
         ("DEBIAN/prerm", 0o755, PRERM.into()),
         ("DEBIAN/postrm", 0o755, POSTRM.into()),
-        ("usr/bin/zookeeper-server", 0o755, program("zookeeper-server")?),
+        ("usr/bin/zabra", 0o755, program("zabra")?),
         ("usr/bin/kubectl-zk", 0o755, program(plugin::PROGRAM)?),
-        ("usr/share/doc/zookeeper-server/copyright", 0o644, licenses),
-        ("etc/zookeeper-server/zoo.cfg", 0o644, source("zoo.cfg")?),
-        ("lib/systemd/system/zookeeper-server.service", 0o644, source("zookeeper-server.service")?),
+        ("usr/share/doc/zabra/copyright", 0o644, licenses),
+        ("etc/zabra/zoo.cfg", 0o644, source("zoo.cfg")?),
+        ("lib/systemd/system/zabra.service", 0o644, source("zabra.service")?),
     ] {
         let path = root.join(path);
         fs::create_dir_all(path.parent().context("a file has a directory")?)?;
@@ -128,18 +129,18 @@ pub(super) fn build(
 /// Writes completions and man pages. The programs for amd64 generate them, because they run on this machine.
 fn write_manuals(project: &Project, share: &Path) -> Result<()> {
     let programs = Platform::Amd64.programs(project);
-    let server = programs.join("zookeeper-server");
+    let server = programs.join("zabra");
     for (shell, dir, file) in [
-        ("bash", "bash-completion/completions", "zookeeper-server"),
-        ("zsh", "zsh/vendor-completions", "_zookeeper-server"),
-        ("fish", "fish/vendor_completions.d", "zookeeper-server.fish"),
+        ("bash", "bash-completion/completions", "zabra"),
+        ("zsh", "zsh/vendor-completions", "_zabra"),
+        ("fish", "fish/vendor_completions.d", "zabra.fish"),
     ] {
         let script = command::output(Command::new(&server).args(["completions", shell]))?;
         fs::create_dir_all(share.join(dir))?;
         fs::write(share.join(dir).join(file), script)?;
     }
     let pages = share.join("man/man1");
-    for name in ["zookeeper-server", plugin::PROGRAM] {
+    for name in ["zabra", plugin::PROGRAM] {
         command::run(Command::new(programs.join(name)).arg("man").arg(&pages))?;
     }
     let options = ["--best", "--no-name", "--recursive"];

@@ -36,7 +36,7 @@ fn from_helm(rendered: &str) -> String {
     let mut text = format!(
         "# The operator and its CustomResourceDefinitions:\n\
          #   kubectl apply --server-side -f deploy/operator.yaml\n\
-         # Generated from charts/zookeeper-operator by `cargo xtask manifest`.\n\
+         # Generated from charts/zabra-operator by `cargo xtask manifest`.\n\
          apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {OPERATOR_NAMESPACE}\n"
     );
     for line in rendered.lines().filter(|line| !is_for_helm(line)) {

@@ -100,7 +100,7 @@ pub(crate) fn release(
     let compose = read_and_replace(
         &project.root.join("deploy/compose/compose.yaml"),
         &format!("{SERVER_IMAGE}:{VERSION}"),
-        &format!("{registry}/zookeeper:{VERSION}"),
+        &format!("{registry}/zabra:{VERSION}"),
     )?;
     fs::write(dir.join("compose.yaml"), compose)?;
 
@@ -118,10 +118,10 @@ pub(crate) fn release(
         let archive = dir.join(plugin::file_name(plugin::LINUX, *platform));
         plugin::write_archive(&platform.programs(project), &licenses, &archive)?;
         // The server contains all crates of the plugin.
-        let licenses = sbom::licenses(&project.root, &metadata, "zookeeper-server")?;
+        let licenses = sbom::licenses(&project.root, &metadata, "zabra")?;
         let package = debian_package::build(project, *platform, licenses, &dir)?;
         progress.note(&package.display().to_string());
-        for program in ["zookeeper-server", "zookeeper-operator"] {
+        for program in ["zabra", "zabra-operator"] {
             let file = format!("{program}_{VERSION}_{}.cdx.json", platform.name());
             fs::write(dir.join(file), sbom::sbom(&metadata, program)?)?;
         }
@@ -136,8 +136,8 @@ pub(crate) fn release(
             push(project, &reference, variants, options.plain_http)
         })
     };
-    let server = push("zookeeper", &servers)?;
-    let operator = push("zookeeper-operator", &operators)?;
+    let server = push("zabra", &servers)?;
+    let operator = push("zabra-operator", &operators)?;
     progress.step(&format!("Push the chart to {registry}/charts"), |_| {
         push_chart(&helm, &chart, &dir, registry, options.plain_http)
     })?;
@@ -185,12 +185,12 @@ fn chart_for(project: &Project, registry: &str) -> Result<PathBuf> {
     let copy = project.target.join("release-chart");
     create_empty_dir(&copy)?;
     command::run(Command::new("cp").arg("--recursive").args([&project.root.join(CHART), &copy]))?;
-    let chart = copy.join("zookeeper-operator");
+    let chart = copy.join("zabra-operator");
     let values = chart.join("values.yaml");
     let text = read_and_replace(
         &values,
         &format!("repository: {OPERATOR_IMAGE}\n"),
-        &format!("repository: {registry}/zookeeper-operator\n"),
+        &format!("repository: {registry}/zabra-operator\n"),
     )?;
     fs::write(&values, text)?;
     Ok(chart)
@@ -200,7 +200,7 @@ fn push_chart(helm: &Path, chart: &Path, to: &Path, registry: &str, plain: bool)
     command::run(Command::new(helm).arg("package").arg(chart).arg("--destination").arg(to))?;
     let mut push = Command::new(helm);
     push.arg("push")
-        .arg(to.join(format!("zookeeper-operator-{VERSION}.tgz")))
+        .arg(to.join(format!("zabra-operator-{VERSION}.tgz")))
         .arg(format!("oci://{registry}/charts"));
     if plain {
         push.arg("--plain-http");

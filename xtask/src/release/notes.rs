@@ -14,16 +14,16 @@ pub(super) fn notes(registry: &str, plain_http: bool, images: &[Pushed], changes
         })
         .collect();
     format!(
-        "# ZooKeeper operator and server {VERSION}\n\n\
+        "# Zabra {VERSION}\n\n\
          ## Install\n\n\
          With Helm:\n\n\
          ```console\n\
-         helm install zookeeper-operator oci://{registry}/charts/zookeeper-operator --version {VERSION} \
+         helm install zabra-operator oci://{registry}/charts/zabra-operator --version {VERSION} \
          --namespace {OPERATOR_NAMESPACE} --create-namespace{options}\n\
          ```\n\n\
          Without Helm, with the file of this release: `kubectl apply --server-side -f operator.yaml`. \
-         With Docker Compose: `docker compose --project-name zookeeper --file compose.yaml up --detach`. \
-         On Debian: `apt install ./zookeeper-server_{VERSION}_amd64.deb`. \
+         With Docker Compose: `docker compose --project-name zabra --file compose.yaml up --detach`. \
+         On Debian: `apt install ./zabra_{VERSION}_amd64.deb`. \
          The archives `kubectl-zk_*.tar.gz` contain the plugin for kubectl.\n\n\
          ## Images\n\n\
          | image | digest | download |\n| --- | --- | --- |\n{rows}\n\

@@ -11,11 +11,11 @@ use crate::names::VERSION;
 
 /// Each file, and the text before the version in it. Cargo updates the workspace's `Cargo.lock` itself.
 const COPIES: [(&str, &str); 5] = [
-    ("charts/zookeeper-operator/Chart.yaml", "\nversion: "),
-    ("charts/zookeeper-operator/Chart.yaml", "\nappVersion: \""),
+    ("charts/zabra-operator/Chart.yaml", "\nversion: "),
+    ("charts/zabra-operator/Chart.yaml", "\nappVersion: \""),
     ("deploy/Dockerfile", ".image.version=\""),
-    ("deploy/compose/compose.yaml", "ensemble.dev/zookeeper:"),
-    ("docs/start/compose.md", "ensemble.dev/zookeeper:"),
+    ("deploy/compose/compose.yaml", "ensemble.dev/zabra:"),
+    ("docs/start/compose.md", "ensemble.dev/zabra:"),
 ];
 
 /// Updates the copies. With `check`, only fails if one is stale.

@@ -42,7 +42,7 @@ fn lengths(form: Form) -> &'static [(&'static str, &'static str)] {
             // The simulation requires every rare event, and the first 1,000 seeds have no failed truncation.
             ("SIMULATION_SEEDS", "2000"),
             ("PROPTEST_CASES", "10"),
-            ("ZOOKEEPER_DISK_CASES", "24"),
+            ("ZABRA_DISK_CASES", "24"),
             ("CONFORMANCE_SEQUENCES", "150"),
             ("MERGE_SEEDS", "50"),
             ("E2E_SHORT", "1"),
@@ -187,7 +187,7 @@ impl Session<'_> {
     fn configure(&self, tests: &mut Command) {
         let lengths = lengths(self.form).iter().copied();
         tests.envs(lengths.filter(|(name, _)| env::var_os(name).is_none()));
-        tests.env("ZOOKEEPER_SERVER", self.built("zookeeper-server"));
+        tests.env("ZABRA_SERVER", self.built("zabra"));
     }
 
     /// The command that runs the tests of a filterset.
@@ -294,9 +294,9 @@ impl Session<'_> {
             .env("HISTORIES_CHECKER", checker);
         if self.form == Form::Long {
             // The static program of a release would not load the library that stalls its disk.
-            let server = simulate::build(self.project, self.progress, "zookeeper-server", log)?;
+            let server = simulate::build(self.project, self.progress, "zabra", log)?;
             // On a disk, and open to the members that run as other users.
-            tests.env("ZOOKEEPER_SERVER", server).env("TMPDIR", "/var/tmp");
+            tests.env("ZABRA_SERVER", server).env("TMPDIR", "/var/tmp");
         }
         Ok(tests)
     }
@@ -457,7 +457,7 @@ impl Session<'_> {
                 .env("E2E_SOLR_CLASSPATH", java::solr_classpath(project, progress)?)
                 .env("E2E_CERT_MANAGER", cert_manager::build(project, progress, log)?)
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)
-                .env("ZOOKEEPER_SERVER", image::build_server(project, progress)?);
+                .env("ZABRA_SERVER", image::build_server(project, progress)?);
         }
         if let Ok(revision) = env::var("E2E_PREVIOUS") {
             let previous = self.check_out(&revision)?;

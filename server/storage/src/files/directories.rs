@@ -9,7 +9,7 @@ use std::io::{Read, Seek, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A server's directories. No other zookeeper-server process can open them until this is dropped.
+/// A server's directories. No other zabra process can open them until this is dropped.
 #[derive(Debug)]
 pub struct Directories {
     data_dir: PathBuf,
@@ -19,7 +19,7 @@ pub struct Directories {
 }
 
 /// The lock file, in `dataDir` and `dataLogDir`. Java ignores it.
-pub const LOCK_FILE: &str = "zookeeper-server.lock";
+pub const LOCK_FILE: &str = "zabra.lock";
 
 impl Directories {
     /// Creates missing directories if `create` is set, locks them, and checks that they are

@@ -8,7 +8,7 @@ use std::io;
 use std::path::Path;
 
 /// Exists only while free space is tested.
-const PROBE_FILE: &str = "zookeeper-server.room";
+const PROBE_FILE: &str = "zabra.space-probe";
 const REQUIRED_BYTES_MIN: u64 = 1 << 20;
 
 /// Free bytes that a member needs to resume after a full disk: two steps of the log, so that it

@@ -15,7 +15,7 @@ use zk_config::ServerConfig;
 use zk_protocol::ids::Zxid;
 
 fn cases() -> u32 {
-    let cases = std::env::var("ZOOKEEPER_DISK_CASES").ok();
+    let cases = std::env::var("ZABRA_DISK_CASES").ok();
     cases.and_then(|cases| cases.parse().ok()).unwrap_or(192)
 }
 

@@ -8,6 +8,7 @@ use crate::text::{format_bytes, printable, shell_quoted};
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use zk_admin_api::api_group::GROUP;
 
 #[derive(Args)]
 pub(crate) struct Backup {
@@ -33,7 +34,7 @@ impl Backup {
         let spec = json!({"clusterRef": {"name": name(resource)}});
         cluster.kubectl.create(&manifest("ZooKeeperBackup", &backup, &spec)).await?;
 
-        let object = format!("zookeeperbackups.zookeeper.ensemble.dev/{backup}");
+        let object = format!("zookeeperbackups.{GROUP}/{backup}");
         let mut result =
             json!({"cluster": target.name(), "name": backup, "completed": !request.no_wait});
         if request.no_wait {
@@ -62,7 +63,7 @@ impl Backup {
 }
 
 fn manifest(kind: &str, name: &str, spec: &Value) -> Value {
-    let version = "zookeeper.ensemble.dev/v1beta1";
+    let version = format!("{GROUP}/v1beta1");
     json!({"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 

@@ -5,11 +5,13 @@ use super::wait::{State, wait};
 use super::{KUBECTL_TIMEOUT, Request, condition, require_running};
 use crate::arguments::Output;
 use crate::process::{Exit, Failure, print_line};
-use crate::target::{CLUSTERS, Target, elements, name, text};
+use crate::target::{Target, elements, name, text};
 use crate::text::{count, printable};
 use serde_json::{Value, json};
+use zk_admin_api::api_group::CLUSTERS;
+use zk_admin_api::in_api_group;
 
-const ANNOTATION: &str = "zookeeper.ensemble.dev/restart-pod";
+const ANNOTATION: &str = in_api_group!("restart-pod");
 
 pub(super) async fn run(request: Request) -> Result<(), Failure> {
     let target = request.kubectl.find(request.cluster.as_deref(), KUBECTL_TIMEOUT).await?;

@@ -77,7 +77,7 @@ pub(super) async fn wait<T>(
 }
 
 fn no_operator(target: &Target) -> Failure {
-    let selector = "app.kubernetes.io/name=zookeeper-operator";
+    let selector = "app.kubernetes.io/name=zabra-operator";
     let check = target.cluster().kubectl.advice(&["get", "deployments", "-A", "-l", selector]);
     let text = format!(
         "the operator does not react. It carries out the request once it runs. To check it:\n  {check}"

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use zk_admin_api::in_api_group;
 use zk_admin_api::settings::is_live_key;
 
 const REDACTED: &str = "[redacted]";
@@ -48,7 +49,7 @@ fn is_private(parent: &str, key: &str, value: &Value) -> bool {
                     .any(|it| lower.contains(it))
         }
         "annotations" => true,
-        _ => is_in("value args command", key) && value[0] != "/zookeeper-server",
+        _ => is_in("value args command", key) && value[0] != "/zabra",
     }
 }
 
@@ -60,7 +61,7 @@ pub(super) fn is_server(pod: &Value, container: &str) -> bool {
     };
     let mut words = elements(&spec["command"]).iter().chain(elements(&spec["args"])).map(text);
     is_in("zookeeper init", container)
-        && words.next() == Some("/zookeeper-server")
+        && words.next() == Some("/zabra")
         // The kubelet expands variables, and the server repeats an invalid argument.
         && !words.any(|word| word.contains("$("))
         && matches!(text(&spec["terminationMessagePath"]), "" | "/dev/termination-log")
@@ -100,7 +101,7 @@ impl Redactor {
                 }
                 // These annotations repeat names, which sentences need.
                 let repeats = |key: &str| {
-                    ["default-container", "helm.sh/", "ensemble.dev/"]
+                    ["default-container", "helm.sh/", in_api_group!("")]
                         .iter()
                         .any(|it| key.contains(it))
                 };

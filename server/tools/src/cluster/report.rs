@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
+use zk_admin_api::api_group::GROUP;
 use zk_admin_api::member::VERSION;
 
 /// The cluster's objects besides its pods. ConfigMaps and Secrets are never read.
@@ -88,7 +89,7 @@ impl NotRead {
 
 async fn gather(target: &Target) -> Result<Value, Failure> {
     let (kubectl, resource) = (&target.cluster().kubectl, &target.cluster().resource);
-    let selector = format!("--selector=zookeeper.ensemble.dev/cluster={}", name(resource));
+    let selector = format!("--selector={GROUP}/cluster={}", name(resource));
     let (facts, doctor, lists, events, version) = tokio::join!(
         status::gather(target, resource.clone()),
         doctor::findings(target),
@@ -159,9 +160,7 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
 
 /// The containers of a pod that run the operator.
 fn operators(pod: &Value) -> impl Iterator<Item = &Value> {
-    elements(&pod["spec"]["containers"])
-        .iter()
-        .filter(|it| it["command"][0] == "/zookeeper-operator")
+    elements(&pod["spec"]["containers"]).iter().filter(|it| it["command"][0] == "/zabra-operator")
 }
 
 /// The current and previous logs of one program. Other programs may log anything.

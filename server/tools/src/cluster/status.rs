@@ -5,7 +5,7 @@ use super::{POLL_INTERVAL, Selection};
 use crate::arguments::{Output, Printing};
 use crate::doctor::{Severity, operator_lease};
 use crate::process::{Exit, Failure, print, print_part};
-use crate::target::{CLUSTERS, Kubectl, MemberAddress, Target, TargetError, elements, name, text};
+use crate::target::{Kubectl, MemberAddress, Target, TargetError, elements, name, text};
 use crate::text::{json_line, printable};
 use clap::Args;
 use crossterm::cursor::MoveTo;
@@ -15,6 +15,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
+use zk_admin_api::api_group::CLUSTERS;
 
 #[derive(Args)]
 pub(crate) struct Status {

@@ -46,7 +46,7 @@ impl Example {
             Prompt::Plugin => {
                 format!("kubectl zk {command}").replace("[S]", "[C]").replace("[C]", "-n prod bank")
             }
-            Prompt::Server => format!("zookeeper-server {command}")
+            Prompt::Server => format!("zabra {command}")
                 .replace("[S]", "[C] --user super")
                 .replace("[C]", "--server zk-1"),
             Prompt::Shell => (path.remove(0) == "shell").then(|| path.join(" "))?,

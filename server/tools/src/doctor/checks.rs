@@ -21,7 +21,7 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut DoctorReport) 
              the dataDir. If the error stays and the server still serves, don't stop it: first download a \
              snapshot. Restart a member only if a majority of the voters serves without it; it then copies \
              the leader's data. If no server serves, restore a backup, or see \
-             `zookeeper-server accept-loss --help`.",
+             `zabra accept-loss --help`.",
         ),
     }
     if let count @ 1.. = facts.digest_mismatches {
@@ -65,7 +65,7 @@ pub(super) fn disk_space(disks: &[Disk], report: &mut DoctorReport) {
                 disk.name
             ),
             "Enlarge the disk (spec.storage), or set autopurge.purgeInterval. If an archive fails, repair \
-             it: old logs wait for it. `zookeeper-server purge` would delete them without a backup.",
+             it: old logs wait for it. `zabra purge` would delete them without a backup.",
         );
     }
 }

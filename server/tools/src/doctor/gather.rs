@@ -18,7 +18,7 @@ pub(crate) async fn operator_lease(
     let Some(namespace) = resource["status"]["operator"].as_str() else {
         return Ok(Value::Null);
     };
-    cluster.kubectl.in_namespace(namespace).get(&["lease/zookeeper-operator"]).await
+    cluster.kubectl.in_namespace(namespace).get(&["lease/zabra-operator"]).await
 }
 
 pub(super) async fn ensemble(target: &Target) -> Result<EnsembleFacts, TargetError> {

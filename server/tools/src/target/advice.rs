@@ -1,13 +1,12 @@
 //! Whole command lines, for a person to paste into a shell.
 
-use super::{
-    CLUSTERS, DevEnsemble, Kubectl, Kubernetes, Route, SUPERUSER, Stream, Target, option_words,
-};
+use super::{DevEnsemble, Kubectl, Kubernetes, Route, SUPERUSER, Stream, Target, option_words};
 use crate::text::shell_quoted;
 use futures::future::join_all;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use zk_admin_api::api_group::CLUSTERS;
 use zk_client::{Login, within};
 
 fn shell_line(words: Vec<&str>) -> String {

@@ -1,4 +1,4 @@
-//! The record by which tools find the ensemble of `zookeeper-server dev`.
+//! The record by which tools find the ensemble of `zabra dev`.
 //!
 //! The record is valid only while `dev` holds the lock of its file. The kernel releases the lock
 //! when `dev` ends, so a remaining file never leads a tool to another server on the same ports.

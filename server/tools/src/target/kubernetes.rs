@@ -17,11 +17,10 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
+use zk_admin_api::api_group::{CLUSTERS, GROUP};
 use zk_auth::Credentials;
 use zk_client::{Login, within};
 use zk_protocol::server_list::HostPort;
-
-pub(crate) const CLUSTERS: &str = "zookeeperclusters.zookeeper.ensemble.dev";
 
 /// Selects a Kubernetes and a namespace.
 #[derive(Args, Clone)]
@@ -197,7 +196,7 @@ impl Kubernetes {
     }
 
     pub(crate) async fn pods(&self) -> Result<Vec<Value>, TargetError> {
-        let selector = format!("--selector=zookeeper.ensemble.dev/cluster={}", self.name());
+        let selector = format!("--selector={GROUP}/cluster={}", self.name());
         let list = self.kubectl.get(&["pods", &selector]).await?;
         Ok(elements(&list["items"]).to_vec())
     }

@@ -13,7 +13,7 @@ mod tls;
 pub use dev::{DevEnsemble, DevMember};
 pub use kubernetes::ClusterOptions;
 pub(crate) use kubernetes::{
-    CLUSTERS, Kubectl, KubectlOptions, Kubernetes, elements, failure as kubectl_failure, name, text,
+    Kubectl, KubectlOptions, Kubernetes, elements, failure as kubectl_failure, name, text,
 };
 pub use local::{FindMember, LocalMember};
 pub use options::{AddressOptions, Location};

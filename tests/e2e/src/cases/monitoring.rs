@@ -48,7 +48,7 @@ fn text(string: &Value) -> &str {
 
 /// The chart's objects for monitoring, by kind.
 fn render_chart(suite: &Suite) -> Outcome<Value> {
-    let chart = suite.environment.project.join("charts/zookeeper-operator");
+    let chart = suite.environment.project.join("charts/zabra-operator");
     let parts = ["serviceMonitor", "podMonitor", "prometheusRule", "dashboard"];
     let values = parts.map(|part| format!("monitoring.{part}.enabled=true"));
     let rendered = suite.kube.helm(&[
@@ -129,7 +129,7 @@ fn scrape_job(kube: &Kube, selector: &str, port: &Value, endpoint: &Value) -> Ou
 /// The queries of all panels and variables, as Grafana would fill them in.
 fn dashboard_queries(config_map: &Value, namespace: &str) -> Outcome<Vec<String>> {
     let mut queries = Vec::new();
-    for file in ["zookeeper-ensemble.json", "zookeeper-fleet.json"] {
+    for file in ["zabra-ensemble.json", "zabra-fleet.json"] {
         let source = text(&config_map["data"][file])
             .replace("$namespace", namespace)
             .replace("$name", NAME)

@@ -47,7 +47,7 @@ fn resource(image: &str) -> Value {
         "name": "sidecar",
         "image": image,
         "imagePullPolicy": "IfNotPresent",
-        "command": ["/zookeeper-server", "run", "/sidecar/zoo.cfg"],
+        "command": ["/zabra", "run", "/sidecar/zoo.cfg"],
         "volumeMounts": [
             {"name": "scratch", "mountPath": "/scratch"},
             {"name": "sidecar", "mountPath": "/sidecar"}

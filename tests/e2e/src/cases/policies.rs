@@ -52,7 +52,7 @@ fn spec(image: &str) -> Value {
     let init = json!({
         "name": "prepare",
         "image": image,
-        "command": ["/zookeeper-server", "--version"],
+        "command": ["/zabra", "--version"],
         "resources": resources,
         "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
     });

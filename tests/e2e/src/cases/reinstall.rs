@@ -38,7 +38,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     // An operator for some namespaces has no permissions in the others.
     let namespaces = [kube.namespace.as_str(), "default"];
     operator::install_for(kube, &suite.environment, &namespaces)?;
-    let selector = "--selector=app.kubernetes.io/name=zookeeper-operator";
+    let selector = "--selector=app.kubernetes.io/name=zabra-operator";
     let bindings = kube.list(&["clusterrolebindings", selector])?;
     ensure(bindings.is_empty(), || format!("the chart created {bindings:?}"))?;
     // The second reconciliation is caused by a change of the resource.

@@ -127,7 +127,7 @@ fn run_solr(suite: &Suite) -> Outcome {
 fn replace_leader(kube: &Kube) -> Outcome {
     let leader = kube.run(&["get", "zk", NAME, "--output=jsonpath={.status.leader}"])?;
     kube.run(&["delete", "pod", &leader])?;
-    let shell = ["exec", &leader, "--", "/zookeeper-server", "shell", "--server=127.0.0.1:2181"];
+    let shell = ["exec", &leader, "--", "/zabra", "shell", "--server=127.0.0.1:2181"];
     wait_until("the new member has the collection's state", READY_TIMEOUT, || {
         ensure_ready(&kube.get(&["zk", NAME])?)?;
         let state = kube.run(&[&shell[..], &["get", "/collections/it/state.json"]].concat())?;

@@ -165,7 +165,7 @@ fn copy_program(suite: &Suite) -> Outcome<PathBuf> {
     let uid = pods.first().and_then(|pod| pod["metadata"]["uid"].as_str());
     let pid = processes::operator_pid(uid.ok_or("the operator has no pod")?)?;
     let running = format!("/proc/{pid}/exe");
-    let program = suite.directory().join("zookeeper-operator");
+    let program = suite.directory().join("zabra-operator");
     std::fs::copy(&running, &program).map_err(|error| format!("copy {running}: {error}"))?;
     Ok(program)
 }

@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::Duration;
 use tokio::runtime::Builder;
+use zabra::engine::{self, StopHandle};
 use zk_config::{IdNeed, read_config};
-use zookeeper_server::engine::{self, StopHandle};
 
 const ZOO_CFG: &str = "/zoo.cfg";
 /// How long a member that is not paused takes to answer a four-letter word.
@@ -78,7 +78,7 @@ impl Member {
     }
 }
 
-/// What `zookeeper-server run` does.
+/// What `zabra run` does.
 fn serve(zoo_cfg: &str, stop: StopHandle) -> Outcome {
     // A reconfig changes this file, but the operator's pods always start with the original.
     while fs::write(ZOO_CFG, zoo_cfg).is_err() {

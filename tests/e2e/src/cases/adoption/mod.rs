@@ -224,7 +224,7 @@ impl<'a> Test<'a> {
             let leader = members.into_iter().find(|it| it.mode.as_deref() == Some("leader"));
             leader.ok_or_else(|| "no member leads".to_owned())
         })?;
-        let program = if leader.runs_apache { "java" } else { "zookeeper-server" };
+        let program = if leader.runs_apache { "java" } else { "zabra" };
         note!("  killed {program} in {} after {:.0} s", leader.pod.pod, now() - self.since);
         processes::signal("-KILL", &[processes::pid(program, &leader.pod.uid)?])
     }

@@ -1,7 +1,7 @@
 {{- if and .Values.rbac.create (not .Values.crds.only) }}
-{{- $name := include "zookeeper-operator.fullname" . -}}
-{{- $account := include "zookeeper-operator.serviceAccount" . -}}
-{{- $namespaces := include "zookeeper-operator.watchNamespaces" . -}}
+{{- $name := include "zabra-operator.fullname" . -}}
+{{- $account := include "zabra-operator.serviceAccount" . -}}
+{{- $namespaces := include "zabra-operator.watchNamespaces" . -}}
 {{- if $namespaces }}
 {{- range concat .Values.watchNamespaces (.Values.userNamespaces | default list) | uniq | sortAlpha }}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -9,12 +9,12 @@ kind: Role
 metadata:
   name: {{ $name | quote }}
   namespace: {{ . | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 rules:
   {{- if has . $.Values.watchNamespaces }}
-  {{- include "zookeeper-operator.rules" $ | nindent 2 }}
+  {{- include "zabra-operator.rules" $ | nindent 2 }}
   {{- else }}
-  {{- include "zookeeper-operator.userRules" $ | nindent 2 }}
+  {{- include "zabra-operator.userRules" $ | nindent 2 }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -22,7 +22,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name | quote }}
   namespace: {{ . | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -38,9 +38,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ .Release.Namespace }}-{{ $name }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 rules:
-  {{- include "zookeeper-operator.rules" . | nindent 2 }}
+  {{- include "zabra-operator.rules" . | nindent 2 }}
   # To check whether volumes can be expanded. A Role cannot grant this. Without the permission, the operator tries to
   # expand them and reports the error.
   - apiGroups: [storage.k8s.io]
@@ -54,14 +54,14 @@ rules:
   # this operator assumes that the other one runs.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    resourceNames: [zookeeper-operator]
+    resourceNames: [zabra-operator]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ .Release.Namespace }}-{{ $name }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -78,7 +78,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ .Release.Namespace }}-{{ $name }}-pravega
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 spec:
   policyName: rights.pravega.zookeeper.ensemble.dev
   validationActions: [{{ .Values.crds.enforceRights | ternary "Deny" "Audit" }}]
@@ -98,14 +98,14 @@ kind: Role
 metadata:
   name: {{ $name }}-lease
   namespace: {{ .Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    resourceNames: [zookeeper-operator]
+    resourceNames: [zabra-operator]
     verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -113,7 +113,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}-lease
   namespace: {{ .Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

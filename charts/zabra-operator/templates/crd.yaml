@@ -7,7 +7,7 @@
   "kustomize.toolkit.fluxcd.io/prune" "disabled"
   "argocd.argoproj.io/sync-options" "Prune=false,Delete=false,ServerSideApply=true"
 }}
-{{- $metadata := include "zookeeper-operator.metadata" (dict "root" . "annotations" $annotations) | fromYaml }}
+{{- $metadata := include "zabra-operator.metadata" (dict "root" . "annotations" $annotations) | fromYaml }}
 {{- range $name := list "zookeeperclusters" "zookeeperusers" "zookeeperbackups" "validation" }}
 {{- range $.Files.Get (printf "files/%s.yaml" $name) | splitList "\n---\n" }}
 {{- with fromYaml . }}

@@ -1,6 +1,6 @@
 # Only ZooKeeperQuorumLost pages. Warnings that follow from a lost quorum stay silent meanwhile.
 groups:
-  - name: zookeeper-operator
+  - name: zabra-operator
     rules:
       - alert: ZooKeeperQuorumLost
         # The members' own state counts while the operator reports nothing.
@@ -51,7 +51,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The ZooKeeper operator has failed to reconcile ensembles for 10 minutes"
+          summary: "The Zabra operator has failed to reconcile ensembles for 10 minutes"
           description: "The operator's log and the ensembles' condition Degraded (reason ReconcileFailed) contain the error."
       - alert: ZooKeeperOperatorDown
         expr: absent(zookeeper_operator_reconciles_total)
@@ -59,7 +59,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "No ZooKeeper operator reports metrics"
+          summary: "No Zabra operator reports metrics"
           description: "The ensembles keep serving clients. Their configuration and status do not change until the operator runs again."
       - alert: ZooKeeperDiskFillingUp
         expr: |-

@@ -1,5 +1,5 @@
 {{- if not .Values.crds.only }}
-{{- $name := include "zookeeper-operator.fullname" . -}}
+{{- $name := include "zabra-operator.fullname" . -}}
 {{- with .Values.monitoring }}
 {{- if .serviceMonitor.enabled }}
 apiVersion: v1
@@ -7,9 +7,9 @@ kind: Service
 metadata:
   name: {{ $name | trunc 55 | trimSuffix "-" }}-metrics
   namespace: {{ $.Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 spec:
-  selector: {{- include "zookeeper-operator.selector" $ | nindent 4 }}
+  selector: {{- include "zabra-operator.selector" $ | nindent 4 }}
   ports:
     - name: http
       port: 8080
@@ -20,10 +20,10 @@ kind: ServiceMonitor
 metadata:
   name: {{ $name | quote }}
   namespace: {{ $.Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $ "labels" .labels) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $ "labels" .labels) | nindent 2 }}
 spec:
   selector:
-    matchLabels: {{- include "zookeeper-operator.selector" $ | nindent 6 }}
+    matchLabels: {{- include "zabra-operator.selector" $ | nindent 6 }}
   endpoints:
     - port: http
       path: /metrics
@@ -38,10 +38,10 @@ kind: PodMonitor
 metadata:
   name: {{ $name }}-members
   namespace: {{ $.Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $ "labels" .labels) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $ "labels" .labels) | nindent 2 }}
 spec:
   namespaceSelector:
-    {{- with include "zookeeper-operator.watchNamespaces" $ }}
+    {{- with include "zabra-operator.watchNamespaces" $ }}
     matchNames: {{- splitList "," . | toYaml | nindent 6 }}
     {{- else }}
     any: true
@@ -72,7 +72,7 @@ kind: PrometheusRule
 metadata:
   name: {{ $name | quote }}
   namespace: {{ $.Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $ "labels" .labels) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $ "labels" .labels) | nindent 2 }}
 spec:
   {{- toYaml $alerts | nindent 2 }}
 ---
@@ -83,10 +83,10 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}-dashboard
   namespace: {{ $.Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $ "labels" .dashboard.labels) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $ "labels" .dashboard.labels) | nindent 2 }}
 data:
   {{- range $path, $_ := $.Files.Glob "files/dashboards/*.json" }}
-  zookeeper-{{ base $path }}: |-
+  zabra-{{ base $path }}: |-
     {{- $.Files.Get $path | nindent 4 }}
   {{- end }}
 {{- end }}

@@ -8,8 +8,8 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: {{ $.Release.Namespace }}-{{ include "zookeeper-operator.fullname" $ }}-{{ $role }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $ "labels" $labels) | nindent 2 }}
+  name: {{ $.Release.Namespace }}-{{ include "zabra-operator.fullname" $ }}-{{ $role }}
+  {{- include "zabra-operator.metadata" (dict "root" $ "labels" $labels) | nindent 2 }}
 rules:
   - apiGroups: [zookeeper.ensemble.dev]
     resources: [zookeeperclusters, zookeeperclusters/scale, zookeeperusers, zookeeperbackups]

@@ -1,6 +1,6 @@
 apiVersion: v2
-name: zookeeper-operator
-description: Runs ZooKeeper ensembles on Kubernetes and keeps their quorum.
+name: zabra-operator
+description: Zabra, a Kubernetes operator and a server that are compatible with Apache ZooKeeper.
 type: application
 # `cargo xtask manifest` copies both versions from Cargo.toml.
 version: 0.1.0

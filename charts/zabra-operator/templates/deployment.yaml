@@ -2,22 +2,22 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ include "zookeeper-operator.fullname" . | quote }}
+  name: {{ include "zabra-operator.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
   selector:
-    matchLabels: {{- include "zookeeper-operator.selector" . | nindent 6 }}
+    matchLabels: {{- include "zabra-operator.selector" . | nindent 6 }}
   template:
     metadata:
       {{- $own := dict "root" . "labels" .Values.podLabels "annotations" .Values.podAnnotations }}
-      {{- $metadata := include "zookeeper-operator.metadata" $own | fromYaml }}
+      {{- $metadata := include "zabra-operator.metadata" $own | fromYaml }}
       {{- /* Flux can give the chart a new version at every commit, which must not restart the operator. */}}
       {{- $_ := unset $metadata.labels "helm.sh/chart" }}
       {{- toYaml $metadata | nindent 6 }}
     spec:
-      serviceAccountName: {{ include "zookeeper-operator.serviceAccount" . | quote }}
+      serviceAccountName: {{ include "zabra-operator.serviceAccount" . | quote }}
       terminationGracePeriodSeconds: 30
       {{- $secrets := list }}
       {{- range concat (.Values.global.imagePullSecrets | default list) (.Values.imagePullSecrets | default list) }}
@@ -32,9 +32,9 @@ spec:
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       containers:
         - name: operator
-          image: {{ include "zookeeper-operator.image" . | quote }}
+          image: {{ include "zabra-operator.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [/zookeeper-operator, run]
+          command: [/zabra-operator, run]
           # After a failure, the pod's status contains the end of the log.
           terminationMessagePolicy: FallbackToLogsOnError
           env:
@@ -51,7 +51,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['app.kubernetes.io/name']
             - name: DEFAULT_SERVER_IMAGE
-              value: {{ include "zookeeper-operator.serverImage" . | quote }}
+              value: {{ include "zabra-operator.serverImage" . | quote }}
             - name: CLUSTER_DOMAIN
               value: {{ .Values.clusterDomain | quote }}
             - name: MAX_CONCURRENT_UPDATES
@@ -60,7 +60,7 @@ spec:
               value: {{ .Values.log.level | quote }}
             - name: LOG_FORMAT
               value: {{ .Values.log.format | quote }}
-            {{- with include "zookeeper-operator.watchNamespaces" . }}
+            {{- with include "zabra-operator.watchNamespaces" . }}
             - name: WATCH_NAMESPACE
               value: {{ . | quote }}
             {{- end }}
@@ -93,7 +93,7 @@ spec:
       affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- with .Values.topologySpreadConstraints }}
-      {{- $selector := dict "matchLabels" (include "zookeeper-operator.selector" $ | fromYaml) }}
+      {{- $selector := dict "matchLabels" (include "zabra-operator.selector" $ | fromYaml) }}
       topologySpreadConstraints:
         {{- range . }}
         {{- set (deepCopy .) "labelSelector" (.labelSelector | default $selector) | list | toYaml | nindent 8 }}
@@ -104,13 +104,13 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "zookeeper-operator.fullname" . | quote }}
+  name: {{ include "zabra-operator.fullname" . | quote }}
   namespace: {{ .Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $) | nindent 2 }}
+  {{- include "zabra-operator.metadata" (dict "root" $) | nindent 2 }}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
-    matchLabels: {{- include "zookeeper-operator.selector" . | nindent 6 }}
+    matchLabels: {{- include "zabra-operator.selector" . | nindent 6 }}
 {{- end }}
 {{- end }}

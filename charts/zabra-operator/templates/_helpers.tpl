@@ -1,53 +1,53 @@
 {{- /* An alias or a release's name may contain characters that the name of a Service must not have. */ -}}
-{{- define "zookeeper-operator.dnsLabel" -}}
+{{- define "zabra-operator.dnsLabel" -}}
 {{- regexReplaceAll "[^a-z0-9]" (lower .) "-" | trunc 63 | trimAll "-" -}}
 {{- end -}}
 
 {{- /* A version has a `+` before its build metadata, which Flux adds. */ -}}
-{{- define "zookeeper-operator.labelValue" -}}
+{{- define "zabra-operator.labelValue" -}}
 {{- regexReplaceAll "[^-A-Za-z0-9_.]" . "_" | trunc 63 | trimAll "-_." | quote -}}
 {{- end -}}
 
-{{- define "zookeeper-operator.name" -}}
-{{- include "zookeeper-operator.dnsLabel" (.Values.nameOverride | default .Chart.Name) -}}
+{{- define "zabra-operator.name" -}}
+{{- include "zabra-operator.dnsLabel" (.Values.nameOverride | default .Chart.Name) -}}
 {{- end -}}
 
-{{- define "zookeeper-operator.fullname" -}}
-{{- $name := include "zookeeper-operator.name" . -}}
+{{- define "zabra-operator.fullname" -}}
+{{- $name := include "zabra-operator.name" . -}}
 {{- $default := contains $name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $name) -}}
-{{- include "zookeeper-operator.dnsLabel" (.Values.fullnameOverride | default $default) -}}
+{{- include "zabra-operator.dnsLabel" (.Values.fullnameOverride | default $default) -}}
 {{- end -}}
 
 {{- /* Under the alias `zookeeper`, only the component tells these pods from an ensemble with the release's name. */ -}}
-{{- define "zookeeper-operator.selector" -}}
-app.kubernetes.io/name: {{ include "zookeeper-operator.name" . | quote }}
+{{- define "zabra-operator.selector" -}}
+app.kubernetes.io/name: {{ include "zabra-operator.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: operator
 {{- end -}}
 
-{{- define "zookeeper-operator.labels" -}}
-{{ include "zookeeper-operator.selector" . }}
-app.kubernetes.io/version: {{ include "zookeeper-operator.labelValue" .Chart.AppVersion }}
+{{- define "zabra-operator.labels" -}}
+{{ include "zabra-operator.selector" . }}
+app.kubernetes.io/version: {{ include "zabra-operator.labelValue" .Chart.AppVersion }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ include "zookeeper-operator.labelValue" (printf "%s-%s" .Chart.Name .Chart.Version) }}
+helm.sh/chart: {{ include "zabra-operator.labelValue" (printf "%s-%s" .Chart.Name .Chart.Version) }}
 {{- end -}}
 
 {{- /* The labels and annotations of an object. Takes `root`, and optionally its own `labels` and `annotations`. */ -}}
-{{- define "zookeeper-operator.metadata" -}}
+{{- define "zabra-operator.metadata" -}}
 {{- $labels := mergeOverwrite (dict) (.root.Values.commonLabels | default dict) (.labels | default dict) -}}
-{{- range $key, $_ := include "zookeeper-operator.selector" .root | fromYaml -}}
+{{- range $key, $_ := include "zabra-operator.selector" .root | fromYaml -}}
 {{- if hasKey $labels $key -}}
 {{- fail (printf "the chart selects its pods by the label %s: remove that label from the values" $key) -}}
 {{- end -}}
 {{- end -}}
-labels: {{- mergeOverwrite (include "zookeeper-operator.labels" .root | fromYaml) $labels | toYaml | nindent 2 }}
+labels: {{- mergeOverwrite (include "zabra-operator.labels" .root | fromYaml) $labels | toYaml | nindent 2 }}
 {{- with mergeOverwrite (dict) (.root.Values.commonAnnotations | default dict) (.annotations | default dict) }}
 annotations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
 {{- /* The name of `image` in the mirror, if there is one. A host has a dot or a port, or is localhost. */ -}}
-{{- define "zookeeper-operator.mirrored" -}}
+{{- define "zabra-operator.mirrored" -}}
 {{- with .root.Values.image.registry | default .root.Values.global.imageRegistry -}}
 {{- trimSuffix "/" . }}/{{ regexReplaceAll "^(localhost|[^/]*[.:][^/]*)/" $.image "" -}}
 {{- else -}}
@@ -55,34 +55,34 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end -}}
 {{- end -}}
 
-{{- define "zookeeper-operator.tag" -}}
+{{- define "zabra-operator.tag" -}}
 {{- .Values.image.tag | default .Chart.AppVersion | replace "+" "_" -}}
 {{- end -}}
 
-{{- define "zookeeper-operator.image" -}}
-{{- include "zookeeper-operator.mirrored" (dict "root" . "image" .Values.image.repository) -}}
-:{{ include "zookeeper-operator.tag" . }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
+{{- define "zabra-operator.image" -}}
+{{- include "zabra-operator.mirrored" (dict "root" . "image" .Values.image.repository) -}}
+:{{ include "zabra-operator.tag" . }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end -}}
 
 {{- /* The server's image. Default: the name and the tag of the operator's image, without `-operator`. */ -}}
-{{- define "zookeeper-operator.serverImage" -}}
+{{- define "zabra-operator.serverImage" -}}
 {{- $image := .Values.defaultServerImage -}}
 {{- if not $image -}}
 {{- if not (hasSuffix "-operator" .Values.image.repository) -}}
 {{- fail "the name in image.repository does not end in -operator: set defaultServerImage to the server's image" -}}
 {{- end -}}
-{{- $tag := include "zookeeper-operator.tag" . | splitList "@" | first -}}
+{{- $tag := include "zabra-operator.tag" . | splitList "@" | first -}}
 {{- $image = printf "%s:%s" (trimSuffix "-operator" .Values.image.repository) $tag -}}
 {{- end -}}
-{{- include "zookeeper-operator.mirrored" (dict "root" . "image" $image) -}}
+{{- include "zabra-operator.mirrored" (dict "root" . "image" $image) -}}
 {{- end -}}
 
-{{- define "zookeeper-operator.serviceAccount" -}}
-{{ .Values.serviceAccount.name | default (include "zookeeper-operator.fullname" .) }}
+{{- define "zabra-operator.serviceAccount" -}}
+{{ .Values.serviceAccount.name | default (include "zabra-operator.fullname" .) }}
 {{- end -}}
 
 {{- /* The operator's permissions in a namespace that has only ZooKeeperUsers. */ -}}
-{{- define "zookeeper-operator.userRules" -}}
+{{- define "zabra-operator.userRules" -}}
 - apiGroups: [zookeeper.ensemble.dev]
   resources: [zookeeperusers]
   verbs: [list, watch]
@@ -100,8 +100,8 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end -}}
 
 {{- /* The operator's permissions in the namespaces that it manages. */ -}}
-{{- define "zookeeper-operator.rules" -}}
-{{ include "zookeeper-operator.userRules" . }}
+{{- define "zabra-operator.rules" -}}
+{{ include "zabra-operator.userRules" . }}
 - apiGroups: [zookeeper.ensemble.dev]
   resources: [zookeeperclusters, zookeeperbackups]
   verbs: [get, list, watch]
@@ -170,6 +170,6 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end -}}
 
 {{- /* The namespaces that the operator manages, separated by commas. Empty: all namespaces. */ -}}
-{{- define "zookeeper-operator.watchNamespaces" -}}
+{{- define "zabra-operator.watchNamespaces" -}}
 {{- .Values.watchNamespaces | sortAlpha | join "," -}}
 {{- end -}}

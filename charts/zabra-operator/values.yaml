@@ -20,7 +20,7 @@ commonAnnotations: {}
 image:
   # A mirror, such as mirror.example.com/cache. It replaces the host in `repository` and in `defaultServerImage`.
   registry: ""
-  repository: ensemble.dev/zookeeper-operator
+  repository: ensemble.dev/zabra-operator
   # Default: the chart's appVersion, with `_` instead of `+`.
   tag: ""
   # Pins the operator's image, as sha256:…. To pin the server's image too, set `defaultServerImage`.

@@ -1,8 +1,0 @@
-{{- if and .Values.serviceAccount.create (not .Values.crds.only) }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ include "zookeeper-operator.serviceAccount" . | quote }}
-  namespace: {{ .Release.Namespace | quote }}
-  {{- include "zookeeper-operator.metadata" (dict "root" $ "annotations" .Values.serviceAccount.annotations) | nindent 2 }}
-{{- end }}
