@@ -19,7 +19,7 @@ WORKDIR /
 
 FROM base AS operator
 LABEL org.opencontainers.image.title="Zabra operator" \
-      org.opencontainers.image.description="Runs ZooKeeper ensembles on Kubernetes and keeps their quorum"
+      org.opencontainers.image.description="Runs Zabra ensembles on Kubernetes and keeps their quorum"
 COPY --from=build /src/target/release/zabra-operator /src/target/licenses/zabra-operator/ /
 USER 10001:10001
 EXPOSE 8080

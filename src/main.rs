@@ -22,7 +22,7 @@ use zk_admin_api::api_group::DOMAIN;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Runs ZooKeeper ensembles on Kubernetes and keeps their quorum.
+/// Runs Zabra ensembles on Kubernetes and keeps their quorum.
 #[derive(Parser)]
 #[command(version)]
 struct Cli {

@@ -120,3 +120,22 @@ fn the_reference_page_is_up_to_date() {
         "run: cargo run -p zabra-operator -- reference > docs/reference/zookeepercluster.md"
     );
 }
+
+#[test]
+fn the_programs_define_the_domain_of_the_api_group_once() {
+    let domain = zk_admin_api::api_group::DOMAIN;
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut unread = Vec::from(["src", "server", "xtask/src"].map(|dir| root.join(dir)));
+    let mut definitions = Vec::new();
+    while let Some(path) = unread.pop() {
+        if path.is_dir() && !path.ends_with("tests") && !path.ends_with("fuzz") {
+            unread.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let source = std::fs::read_to_string(&path).unwrap();
+            let lines = source.lines().map(str::trim).take_while(|line| *line != "mod tests {");
+            let uses = lines.filter(|line| !line.starts_with("//") && line.contains(domain));
+            definitions.extend(uses.map(|_| path.clone()));
+        }
+    }
+    assert_eq!(definitions, [root.join("server/admin-api/src/api_group.rs")]);
+}

@@ -1,10 +1,16 @@
 //! Names and versions of the images, the chart, the operator and the local cluster.
 
+use zk_admin_api::api_group::DOMAIN;
+
 /// The server's image, without a tag.
-pub(crate) const SERVER_IMAGE: &str = "ensemble.dev/zabra";
+pub(crate) fn server_image() -> String {
+    format!("{DOMAIN}/zabra")
+}
 
 /// The operator's image, without a tag. The chart derives the server's from it by removing `-operator`.
-pub(crate) const OPERATOR_IMAGE: &str = "ensemble.dev/zabra-operator";
+pub(crate) fn operator_image() -> String {
+    format!("{DOMAIN}/{OPERATOR}")
+}
 
 /// The workspace's version, which is also the tag of the images.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -13,6 +13,7 @@ use serde_json::Value;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -190,7 +191,10 @@ fn a_slow_disk_a_wrong_clock_and_a_stopped_member_are_shown_in_a_terminal() {
     let follower = usize::from(ensemble.leader().unwrap() == 0);
     ensemble.members[follower].kill();
 
-    let mut terminal = Terminal::start(doctor(&ensemble), 100, 60);
+    // The advice repeats the name of the program, and the book shows it.
+    let mut command = doctor(&ensemble);
+    command.arg0("zabra");
+    let mut terminal = Terminal::start(command, 100, 60);
     let screen = terminal.wait_for(" warnings");
     terminal.record("doctor");
     assert!(screen.starts_with("error    A member does not answer"), "{screen}");

@@ -33,7 +33,8 @@ impl Project {
                 None => root.join("target"),
             },
             cache: base_dir("XDG_CACHE_HOME", ".cache")?,
-            state: base_dir("XDG_STATE_HOME", ".local/state")?,
+            // `zabra dev` and the shell keep their files in the parent.
+            state: base_dir("XDG_STATE_HOME", ".local/state")?.join("clusters"),
             root,
         })
     }
@@ -105,4 +106,16 @@ pub fn create_empty_dir(dir: &Path) -> Result<()> {
         fs::remove_dir_all(dir)?;
     }
     Ok(fs::create_dir_all(dir)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `down` deletes the directory of its cluster.
+    #[test]
+    fn a_cluster_called_dev_does_not_use_the_directory_of_zabra_dev() {
+        let project = Project::new(PathBuf::from("/clone")).unwrap();
+        assert!(!project.state.join("dev").ends_with("zabra/dev"));
+    }
 }

@@ -20,7 +20,7 @@ use archive::{Entry, ImageConfig};
 pub(crate) use platform::Platform;
 
 use crate::cargo;
-use crate::names::{OPERATOR_IMAGE, SERVER_IMAGE, VERSION};
+use crate::names::{VERSION, operator_image, server_image};
 
 /// The maximum size of the server's program, which also contains the tools, Kerberos and the clients of object storage.
 const SERVER_BYTES_MAX: u64 = 25_000_000;
@@ -42,7 +42,7 @@ const OPERATOR: ImageConfig = ImageConfig {
     starts_as_root: false,
     volumes: &[],
     ports: &[8080],
-    about: ("Zabra operator", "Runs ZooKeeper ensembles on Kubernetes and keeps their quorum"),
+    about: ("Zabra operator", "Runs Zabra ensembles on Kubernetes and keeps their quorum"),
 };
 
 /// The images of the server and the operator in one file.
@@ -57,7 +57,7 @@ pub(crate) struct Images {
 impl Images {
     /// The names of the server's and the operator's image, with the unique tag.
     pub(crate) fn references(&self) -> [String; 2] {
-        [SERVER_IMAGE, OPERATOR_IMAGE].map(|image| format!("{image}:{}", self.unique_tag))
+        [server_image(), operator_image()].map(|image| format!("{image}:{}", self.unique_tag))
     }
 }
 
@@ -137,17 +137,18 @@ fn write(project: &Project, progress: &Progress, pair: &Pair, name: &str) -> Res
     let Pair { server, operator } = pair;
     let id = sha256::hex(format!("{}{}", server.id(), operator.id()).as_bytes());
     let unique_tag = format!("{VERSION}-{}", &id[..12]);
-    let names = |image: &str| [VERSION, &unique_tag].map(|tag| format!("{image}:{tag}")).into();
+    let names = |image: String| [VERSION, &unique_tag].map(|tag| format!("{image}:{tag}")).into();
     let dir = project.target.join("image");
     fs::create_dir_all(&dir)?;
     let tar = dir.join(format!("{name}-{VERSION}.tar"));
     let bytes =
-        archive::to_tar(&[(server, names(SERVER_IMAGE)), (operator, names(OPERATOR_IMAGE))])?;
+        archive::to_tar(&[(server, names(server_image())), (operator, names(operator_image()))])?;
     write_if_changed(&tar, &bytes)?;
     progress.note(&format!(
-        "{}: {}, {SERVER_IMAGE}:{unique_tag}",
+        "{}: {}, {}:{unique_tag}",
         tar.display(),
-        megabytes(bytes.len() as u64)
+        megabytes(bytes.len() as u64),
+        server_image()
     ));
     Ok(Images { tar, unique_tag })
 }

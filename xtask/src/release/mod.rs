@@ -21,7 +21,7 @@ use local_cluster::tools::Tools;
 use local_cluster::{command, sha256};
 
 use crate::image::{self, Archive, Pair, Platform, layout, sbom};
-use crate::names::{CHART, OPERATOR_IMAGE, SERVER_IMAGE, VERSION};
+use crate::names::{CHART, VERSION, operator_image, server_image};
 
 /// The programs that push images and build Debian packages.
 pub(crate) const PREREQUISITES: [Prerequisite; 2] =
@@ -99,7 +99,7 @@ pub(crate) fn release(
     fs::write(dir.join("operator.yaml"), manifest::render(&helm, &chart)?)?;
     let compose = read_and_replace(
         &project.root.join("deploy/compose/compose.yaml"),
-        &format!("{SERVER_IMAGE}:{VERSION}"),
+        &format!("{}:{VERSION}", server_image()),
         &format!("{registry}/zabra:{VERSION}"),
     )?;
     fs::write(dir.join("compose.yaml"), compose)?;
@@ -189,7 +189,7 @@ fn chart_for(project: &Project, registry: &str) -> Result<PathBuf> {
     let values = chart.join("values.yaml");
     let text = read_and_replace(
         &values,
-        &format!("repository: {OPERATOR_IMAGE}\n"),
+        &format!("repository: {}\n", operator_image()),
         &format!("repository: {registry}/zabra-operator\n"),
     )?;
     fs::write(&values, text)?;

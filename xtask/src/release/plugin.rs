@@ -88,7 +88,7 @@ metadata:
   name: zk
 spec:
   version: v{VERSION}
-  shortDescription: Inspect and repair ZooKeeper ensembles
+  shortDescription: Inspect and repair Zabra ensembles
   description: Reads and changes the nodes of a ZooKeeperCluster, shows its load, finds problems and undoes mistakes.
   platforms:
 "

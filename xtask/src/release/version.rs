@@ -14,8 +14,8 @@ const COPIES: [(&str, &str); 5] = [
     ("charts/zabra-operator/Chart.yaml", "\nversion: "),
     ("charts/zabra-operator/Chart.yaml", "\nappVersion: \""),
     ("deploy/Dockerfile", ".image.version=\""),
-    ("deploy/compose/compose.yaml", "ensemble.dev/zabra:"),
-    ("docs/start/compose.md", "ensemble.dev/zabra:"),
+    ("deploy/compose/compose.yaml", "/zabra:"),
+    ("docs/start/compose.md", "/zabra:"),
 ];
 
 /// Updates the copies. With `check`, only fails if one is stale.

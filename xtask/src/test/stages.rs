@@ -13,7 +13,7 @@ use local_cluster::tools::Tools;
 use local_cluster::{Cluster, command};
 
 use super::{Form, Stage, nextest};
-use crate::names::{SERVER_IMAGE, VERSION};
+use crate::names::{VERSION, server_image};
 use crate::programs::{ACTIONLINT, CARGO_DENY, MDBOOK, Program, S3_SERVER};
 use crate::up::EXAMPLE;
 use crate::{
@@ -434,7 +434,7 @@ impl Session<'_> {
             .env("E2E_NETNS", cluster.control_netns())
             .env("E2E_PYTHON", python::create_environment(project, progress)?)
             .env("ZOOKEEPER_CLASSPATH", java::classpath(project, progress)?)
-            .env("E2E_IMAGE", format!("{SERVER_IMAGE}:{VERSION}"))
+            .env("E2E_IMAGE", format!("{}:{VERSION}", server_image()))
             .env("E2E_NODE_DIR", cluster.dir())
             // For `$E2E_XTASK --instance $E2E_INSTANCE node stop 2`.
             .env("E2E_XTASK", env::current_exe().context("find this program")?)
