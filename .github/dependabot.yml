@@ -19,7 +19,7 @@ updates:
 
   # The tests choose these versions to fit Kubernetes and the clients' own suites. The limit leaves only security updates.
   - package-ecosystem: gomod
-    directories: [/tests/local-cluster/tools, /tests/e2e/cert-manager, /tests/e2e/sessions, /tests/histories/checker, /examples/logins/go]
+    directories: [/tests/local-cluster/tools, /tests/e2e/cert-manager, /tests/e2e/sessions, /tests/histories/checker, /tests/benchmark/go, /examples/logins/go]
     schedule: {interval: monthly}
     open-pull-requests-limit: 0
     groups:

@@ -115,7 +115,7 @@ enum Task {
         #[arg(long)]
         check: bool,
     },
-    /// Measure the server beside Apache ZooKeeper: see `cargo xtask bench --help`
+    /// Measure Zabra beside Apache ZooKeeper and etcd: see `cargo xtask bench --help`
     #[command(disable_help_flag = true)]
     Bench {
         /// The arguments of the benchmark

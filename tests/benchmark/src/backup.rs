@@ -1,11 +1,11 @@
 //! What archiving to an S3 server costs, how far the archive lags, and how long a restore takes.
 
 use crate::ensemble::{self, Servers};
-use crate::figures::{Figure, Figures, count, line, medians, number};
+use crate::figures::{Figure, Figures, count, line};
 use crate::load::{Load, Requests, WARM_UP};
 use crate::options::{Options, no_match};
-use crate::topics::Topic;
-use crate::tree;
+use crate::results::Sample;
+use crate::{report, tree};
 use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Context, Outcome, Programs, S3, Server, wait_until};
 use serde_json::Value;
@@ -19,13 +19,13 @@ const LOADS: [Load; 3] = [
 ];
 /// The shortest measurement. It includes two uploads.
 const SECONDS_MIN: u64 = 10;
+const WITH_ARCHIVE: &str = "with an archive";
 const LAG_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Measures and prints the results.
 pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
     let is_selected = |name: &str| name.contains(options.only.as_deref().unwrap_or_default());
-    let length = options.length(Topic::Backup).max(Duration::from_secs(SECONDS_MIN));
-    let last_round = options.rounds(Topic::Backup);
+    let length = options.length().max(Duration::from_secs(SECONDS_MIN));
     let trees =
         [1_000_000, 10_000_000].map(|nodes| (nodes, format!("{} nodes", count(nodes as u64))));
     let mut names = Vec::from(LOADS.map(|load| load.to_string()));
@@ -33,24 +33,26 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
     if !names.iter().any(|name| is_selected(name)) {
         return Err(no_match(&names));
     }
-    for load in LOADS.into_iter().filter(|load| is_selected(&load.to_string())) {
-        let mut results = [("without", Vec::new()), ("with", Vec::new())];
-        for round in 1..=last_round {
-            for ((name, rounds), archives) in results.iter_mut().zip([false, true]) {
-                let figures = measure_load(programs, load, archives, length)?;
-                eprintln!("[{round} of {last_round}] {name}: {}", line(&figures));
-                rounds.push(figures);
+    let mut samples = Vec::new();
+    for run in 1..=options.runs {
+        let mut record = |measurement: String, server: &str, figures| {
+            eprintln!(
+                "[run {run} of {}] {measurement}, {server}: {}",
+                options.runs,
+                line(&figures)
+            );
+            samples.push(Sample { measurement, server: server.into(), figures });
+        };
+        for load in LOADS.into_iter().filter(|load| is_selected(&load.to_string())) {
+            for (server, archives) in [("without an archive", false), (WITH_ARCHIVE, true)] {
+                record(load.to_string(), server, measure_load(programs, load, archives, length)?);
             }
         }
-        for (name, rounds) in results {
-            println!("{load}, {name} an archive: {}", line(&medians(rounds.iter())));
+        for (nodes, name) in trees.iter().filter(|(_, name)| is_selected(name)) {
+            record(name.clone(), WITH_ARCHIVE, measure_restore(programs, *nodes)?);
         }
     }
-    for (nodes, name) in trees {
-        if is_selected(&name) {
-            println!("{name}: {}", measure_restore(programs, nodes)?);
-        }
-    }
+    println!("{}", report::tables(&samples));
     Ok(())
 }
 
@@ -86,7 +88,10 @@ fn measure_load(
     length: Duration,
 ) -> Outcome<Figures> {
     let s3 = S3::start()?;
-    let mut servers = Servers::from(ensemble::start(programs, "SSS", &config(&s3))?);
+    let mut servers = Servers::ZooKeeper {
+        ensemble: ensemble::start(programs, "SSS", &config(&s3))?,
+        secure: None,
+    };
     let targets = servers.targets()?;
     let ensemble = servers.ensemble()?;
     // The first client connects to the member that archives.
@@ -108,11 +113,11 @@ fn measure_load(
     Ok(figures)
 }
 
-fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<String> {
+fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<Figures> {
     let s3 = S3::start()?;
     let mut ensemble = ensemble::start(programs, "S", &config(&s3))?;
     let member = &mut ensemble.members[0];
-    tree::fill(member, nodes, b"")?;
+    tree::fill(member, nodes)?;
     let nodes = member.metric("zk_znode_count")?;
     let backup = tree::time(|| {
         tree::take_snapshot(member)?;
@@ -134,6 +139,10 @@ fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<String> {
     if restored != nodes {
         return Err(format!("{restored} of {nodes} nodes were restored"));
     }
-    let size = number(megabytes);
-    Ok(format!("{size} MB, backup {backup:.1?}, restore {restore:.1?}, first start {start:.1?}"))
+    Ok(Figures::from([
+        (Figure::ArchiveMb, megabytes),
+        (Figure::BackupS, backup.as_secs_f64()),
+        (Figure::RestoreS, restore.as_secs_f64()),
+        (Figure::RestartS, start.as_secs_f64()),
+    ]))
 }

@@ -1,13 +1,15 @@
 //! The servers that are measured. They run on the loopback interface and on a real disk.
 
 use crate::floor::ReferenceServer;
-use crate::load::{DATA_BYTES, Target};
+use crate::library::{self, Protocol};
+use crate::load::{Target, leader_last};
 use crate::topics::{Config, Setup};
-use crate::{operator, tree};
+use crate::{apache, etcd, operator, tree};
 use harness::http::SUPER_DIGEST;
 use harness::pki::Authority;
 use harness::{Context, Ensemble, Outcome, Programs, free_ports};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
 use tempfile::TempDir;
 
@@ -30,44 +32,56 @@ const CONFIG: [&str; 8] = [
 ];
 const MEMBER_TLS_CONFIG: &str = "sslQuorum=true\n\
     ssl.quorum.keyStore.location=DIR/key.pem\nssl.quorum.trustStore.location=DIR/trust.pem\n";
-/// Options of Apache's JVM, chosen by measurements. The harness chooses options for a quick start,
-/// which the first ones revoke.
-const JVM_OPTIONS: [&str; 6] = [
-    "-XX:-UseSerialGC",
-    "-XX:TieredStopAtLevel=4",
-    "-XX:+UseParallelGC",
-    "-Xmx2g",
-    // The warm-up would miss the CPU time of a compiler thread that has ended.
-    "-XX:-UseDynamicNumberOfCompilerThreads",
-    "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-];
 
 /// A server that is measured.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
     pub(crate) name: &'static str,
-    /// `None` for a [`ReferenceServer`].
-    pub(crate) programs: Option<Programs>,
-    pub(crate) is_apache: bool,
-    /// Further options of its JVM.
-    pub(crate) jvm_options: Vec<String>,
+    pub(crate) kind: Kind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A build of this project's server.
+    Zabra(PathBuf),
+    Apache {
+        jvm_options: Vec<String>,
+    },
+    Etcd,
+    /// A [`ReferenceServer`].
+    Reference,
 }
 
 impl Candidate {
-    /// Starts an ensemble.
+    pub(crate) fn is_apache(&self) -> bool {
+        matches!(self.kind, Kind::Apache { .. })
+    }
+
+    /// Starts an ensemble, and creates the keys that its measurements need.
     pub(crate) fn start(&self, setup: &Setup) -> Outcome<Servers> {
-        let mut servers = Servers::default();
-        let Some(programs) = &self.programs else {
-            let references = setup.layout.chars().map(|_| ReferenceServer::start());
-            servers.references = references.collect::<Outcome<_>>()?;
-            return Ok(servers);
+        let servers = match &self.kind {
+            Kind::Zabra(server) => self.start_zookeeper(&Programs::ours(server), setup)?,
+            Kind::Apache { .. } => self.start_zookeeper(&Programs::from_env()?, setup)?,
+            Kind::Etcd => Servers::Etcd(etcd::Cluster::start(setup.layout.len())?),
+            Kind::Reference => {
+                let references = setup.layout.chars().map(|_| ReferenceServer::start());
+                Servers::References(references.collect::<Outcome<_>>()?)
+            }
         };
-        let (voter, observer) = if self.is_apache { ("J", "j") } else { ("S", "s") };
+        if setup.config == Config::Comparison {
+            library::fill(servers.protocol(), &servers.targets()?)?;
+        }
+        Ok(servers)
+    }
+
+    fn start_zookeeper(&self, programs: &Programs, setup: &Setup) -> Outcome<Servers> {
+        let (voter, observer) = if self.is_apache() { ("J", "j") } else { ("S", "s") };
         let layout = setup.layout.replace('x', voter).replace('o', observer);
         let secure_port = free_ports(1)[0];
         let mut config = match setup.config {
-            Config::Plain | Config::Operator => String::new(),
-            Config::ClientTls => client_tls_config(secure_port, self.is_apache),
+            Config::Comparison if self.is_apache() => apache::COMPARISON_CONFIG.into(),
+            Config::Plain | Config::Comparison => String::new(),
+            Config::ClientTls => client_tls_config(secure_port, self.is_apache()),
             Config::MemberTls => MEMBER_TLS_CONFIG.into(),
         };
         if setup.layout.contains('o') {
@@ -75,30 +89,32 @@ impl Candidate {
             config += SUPER_DIGEST;
         }
         let mut ensemble = configure(programs, &layout, &config)?;
-        if setup.config == Config::Operator {
-            operator::configure(&mut ensemble)?;
-        } else if setup.config != Config::Plain {
+
+        let mut secure = None;
+        if matches!(setup.config, Config::ClientTls | Config::MemberTls) {
             let authority = Arc::new(Authority::new("benchmark"));
             for member in &ensemble.members {
                 authority.write_stores(&member.dir).context("write the certificates")?;
             }
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, secure_port));
-            servers.secure = (setup.config == Config::ClientTls).then_some((address, authority));
+            secure = (setup.config == Config::ClientTls).then_some((address, authority));
         }
-        if self.is_apache {
+
+        if let Kind::Apache { jvm_options } = &self.kind {
+            let of_setup = match setup.config {
+                Config::Comparison => apache::COMPARISON_OPTIONS,
+                _ if setup.layout.contains('o') => &tree::JVM_OPTIONS,
+                _ => &[],
+            };
             for member in &mut ensemble.members {
-                if setup.layout.contains('o') {
-                    member.options.extend(tree::JVM_OPTIONS.map(String::from));
-                }
-                member.options.extend(self.jvm_options.iter().cloned());
+                member.options.extend(of_setup.iter().map(ToString::to_string));
+                member.options.extend_from_slice(jvm_options);
             }
+        } else if setup.config == Config::Comparison {
+            operator::configure(&mut ensemble)?;
         }
         ensemble.start_all()?;
-        if setup.config == Config::Operator {
-            tree::fill(&ensemble.members[ensemble.leader()?], operator::NODES, &[7; DATA_BYTES])?;
-        }
-        servers.ensemble = Some(ensemble);
-        Ok(servers)
+        Ok(Servers::ZooKeeper { ensemble, secure })
     }
 }
 
@@ -132,64 +148,66 @@ fn configure(programs: &Programs, layout: &str, config: &str) -> Outcome<Ensembl
     let mut ensemble = Ensemble::configure_in(dir, programs, layout, &config.join("\n"))?;
     for member in &mut ensemble.members {
         let options: &[&str] =
-            if member.is_java() { &JVM_OPTIONS } else { &["--log-level", "warn"] };
+            if member.is_java() { &apache::JVM_OPTIONS } else { &["--log-level", "warn"] };
         member.options = options.iter().map(ToString::to_string).collect();
     }
     Ok(ensemble)
 }
 
-/// Running servers.
-#[derive(Default)]
-pub(crate) struct Servers {
-    references: Vec<ReferenceServer>,
-    ensemble: Option<Ensemble>,
-    /// Where clients connect with TLS.
-    secure: Option<(SocketAddr, Arc<Authority>)>,
+/// Running servers. They are killed when this is dropped.
+pub(crate) enum Servers {
+    /// Zabra's or Apache's.
+    ZooKeeper {
+        ensemble: Ensemble,
+        /// Where clients connect with TLS.
+        secure: Option<(SocketAddr, Arc<Authority>)>,
+    },
+    Etcd(etcd::Cluster),
+    References(Vec<ReferenceServer>),
 }
 
 impl Servers {
-    pub(crate) fn ensemble(&mut self) -> Outcome<&mut Ensemble> {
-        let ensemble = self.ensemble.as_mut();
-        ensemble.ok_or_else(|| "a reference server is no ensemble".into())
+    pub(crate) fn protocol(&self) -> Protocol {
+        match self {
+            Servers::ZooKeeper { .. } | Servers::References(_) => Protocol::ZooKeeper,
+            Servers::Etcd(_) => Protocol::Etcd,
+        }
     }
 
-    /// Where clients connect without TLS. Followers come first, so that a single client always has
-    /// the longer way.
+    pub(crate) fn ensemble(&mut self) -> Outcome<&mut Ensemble> {
+        match self {
+            Servers::ZooKeeper { ensemble, .. } => Ok(ensemble),
+            _ => Err("this measurement needs Zabra or Apache's server".into()),
+        }
+    }
+
+    /// Waits until all members serve, and returns where clients connect without TLS. The leader
+    /// comes last, so that a single client always has the longer way.
     pub(crate) fn targets(&self) -> Outcome<Vec<Target>> {
-        let target = |client, pid| Target { client, pid, authority: None };
-        let references = self.references.iter();
-        let references = references.map(|server| Ok(target(server.client, server.process.id())));
-        let members = self.ensemble.iter().flat_map(|ensemble| &ensemble.members);
-        let mut members = members.collect::<Vec<_>>();
-        members.sort_by_cached_key(|member| member.mode().as_deref() != Some("follower"));
-        references
-            .chain(members.into_iter().map(|member| Ok(target(member.client, member.pid()?))))
-            .collect()
+        match self {
+            Servers::ZooKeeper { ensemble, .. } => leader_last(&ensemble.members, |member| {
+                let is_leader = matches!(member.mode()?.as_str(), "leader" | "standalone");
+                Some((Target::plain(member.client, member.pid().ok()?), is_leader))
+            }),
+            Servers::Etcd(cluster) => cluster.targets(),
+            Servers::References(servers) => {
+                let target =
+                    |server: &ReferenceServer| Target::plain(server.client, server.process.id());
+                Ok(servers.iter().map(target).collect())
+            }
+        }
     }
 
     /// Where clients connect with TLS.
     pub(crate) fn secure_targets(&self) -> Outcome<Vec<Target>> {
-        let (client, authority) = self.secure.clone().ok_or("the servers have no TLS")?;
+        let Servers::ZooKeeper { secure: Some((client, authority)), .. } = self else {
+            return Err("the servers have no TLS".into());
+        };
         let mut targets = self.targets()?;
         for target in &mut targets {
-            (target.client, target.authority) = (client, Some(authority.clone()));
+            (target.client, target.authority) = (*client, Some(authority.clone()));
         }
         Ok(targets)
-    }
-}
-
-impl From<Ensemble> for Servers {
-    fn from(ensemble: Ensemble) -> Self {
-        Servers { references: Vec::new(), ensemble: Some(ensemble), secure: None }
-    }
-}
-
-impl Drop for Servers {
-    /// Frees the processors before the next servers start.
-    fn drop(&mut self) {
-        for member in self.ensemble.iter_mut().flat_map(|all| &mut all.members) {
-            member.kill();
-        }
     }
 }
 

@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 
-/// What is measured. The tables' columns have this order.
+/// What is measured. The tables' rows have this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Figure {
@@ -16,11 +17,14 @@ pub(crate) enum Figure {
     P999Ms,
     CpuUs,
     GapMs,
-    ClosedPercent,
+    FailedWrites,
     LastEventMs,
     OpenedPerSecond,
     IdleCpuPercent,
     MemoryMib,
+    ArchiveMb,
+    BackupS,
+    RestoreS,
     SnapshotS,
     RestartS,
     CatchUpS,
@@ -28,23 +32,25 @@ pub(crate) enum Figure {
 }
 
 impl Figure {
-    /// The heading of its column.
-    pub(crate) fn heading(self) -> &'static str {
+    fn heading(self) -> &'static str {
         match self {
             Figure::ScatteredPerSecond => "writes to random nodes per second",
             Figure::PerSecond => "requests per second",
             Figure::PerSecondDuringSnapshot => "during a snapshot",
             Figure::GapDuringSnapshotMs => "time without writes during a snapshot",
-            Figure::MedianMs => "median",
-            Figure::P99Ms => "p99",
-            Figure::P999Ms => "p99.9",
+            Figure::MedianMs => "median latency",
+            Figure::P99Ms => "p99 latency",
+            Figure::P999Ms => "p99.9 latency",
             Figure::CpuUs => "CPU per request",
             Figure::GapMs => "time without writes",
-            Figure::ClosedPercent => "closed connections to other members",
+            Figure::FailedWrites => "failed writes",
             Figure::LastEventMs => "last event after",
             Figure::OpenedPerSecond => "sessions opened per second",
             Figure::IdleCpuPercent => "CPU while idle",
             Figure::MemoryMib => "memory",
+            Figure::ArchiveMb => "archive",
+            Figure::BackupS => "snapshot and upload",
+            Figure::RestoreS => "restore",
             Figure::SnapshotS => "snapshot",
             Figure::RestartS => "restart",
             Figure::CatchUpS => "catch-up from an empty disk",
@@ -52,12 +58,13 @@ impl Figure {
         }
     }
 
-    pub(crate) fn unit(self) -> &'static str {
+    fn unit(self) -> &'static str {
         match self {
             Figure::ScatteredPerSecond
             | Figure::PerSecond
             | Figure::PerSecondDuringSnapshot
-            | Figure::OpenedPerSecond => "",
+            | Figure::OpenedPerSecond
+            | Figure::FailedWrites => "",
             Figure::MedianMs
             | Figure::P99Ms
             | Figure::P999Ms
@@ -65,39 +72,57 @@ impl Figure {
             | Figure::GapDuringSnapshotMs
             | Figure::LastEventMs => " ms",
             Figure::CpuUs => " µs",
-            Figure::IdleCpuPercent | Figure::ClosedPercent => " %",
+            Figure::IdleCpuPercent => " %",
             Figure::MemoryMib => " MiB",
-            Figure::SnapshotS | Figure::RestartS | Figure::CatchUpS | Figure::LagS => " s",
+            Figure::ArchiveMb => " MB",
+            Figure::BackupS
+            | Figure::RestoreS
+            | Figure::SnapshotS
+            | Figure::RestartS
+            | Figure::CatchUpS
+            | Figure::LagS => " s",
         }
     }
 
-    /// How many times better `this` is than `other`.
-    pub(crate) fn ratio(self, this: f64, other: f64) -> f64 {
-        match self {
-            Figure::ScatteredPerSecond
-            | Figure::PerSecond
-            | Figure::PerSecondDuringSnapshot
-            | Figure::OpenedPerSecond => this / other,
-            _ => other / this,
+    /// Its name, with its unit if it has one.
+    pub(crate) fn title(self) -> String {
+        match self.unit() {
+            "" => self.heading().to_owned(),
+            unit => format!("{},{unit}", self.heading()),
         }
     }
 }
 
 pub(crate) type Figures = BTreeMap<Figure, f64>;
 
-/// The median of each figure.
-pub(crate) fn medians<'a>(samples: impl Iterator<Item = &'a Figures>) -> Figures {
-    let mut rounds = BTreeMap::<Figure, Vec<f64>>::new();
-    for (figure, value) in samples.flatten() {
-        rounds.entry(*figure).or_default().push(*value);
-    }
-    let median = |mut values: Vec<f64>| {
+/// The values of a figure in several runs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Spread {
+    pub(crate) runs: usize,
+    pub(crate) lowest: f64,
+    /// Always the value of a run: the mean of two very different runs would describe neither.
+    pub(crate) median: f64,
+    pub(crate) highest: f64,
+}
+
+impl Spread {
+    /// `None` without values.
+    pub(crate) fn of(values: impl Iterator<Item = f64>) -> Option<Self> {
+        let mut values = Vec::from_iter(values);
         values.sort_unstable_by(f64::total_cmp);
-        let upper = values[values.len() / 2];
-        (values[(values.len() - 1) / 2] + upper) / 2.0
-    };
-    let figures = rounds.into_iter();
-    figures.map(|(figure, values)| (figure, median(values))).collect()
+        Some(Spread {
+            runs: values.len(),
+            lowest: *values.first()?,
+            median: values[values.len() / 2],
+            highest: *values.last()?,
+        })
+    }
+}
+
+impl fmt::Display for Spread {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({}–{})", number(self.median), number(self.lowest), number(self.highest))
+    }
 }
 
 /// A whole number with separators.
@@ -113,13 +138,10 @@ pub(crate) fn count(value: u64) -> String {
     grouped
 }
 
-/// A measured value with at least three digits.
+/// A measured value, rounded to two significant digits.
 pub(crate) fn number(value: f64) -> String {
-    match value {
-        0.0 | 100.0.. => count(value.round() as u64),
-        10.0.. => format!("{value:.1}"),
-        _ => format!("{value:.2}"),
-    }
+    let rounded = format!("{value:.1e}").parse().unwrap_or(value);
+    if rounded < 10.0 { rounded.to_string() } else { count(rounded as u64) }
 }
 
 /// The figures of a measurement for a progress line.
@@ -129,4 +151,15 @@ pub(crate) fn line(figures: &Figures) -> String {
         format!("{heading} {}{unit}", number(*value))
     });
     figures.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_have_two_significant_digits() {
+        let printed = [0.0, 0.0234, 1.26, 3.0, 9.96, 996.0, 14_947.0, 120_221.0].map(number);
+        assert_eq!(printed, ["0", "0.023", "1.3", "3", "10", "1,000", "15,000", "120,000"]);
+    }
 }

@@ -4,7 +4,9 @@ use crate::figures::{Figure, Figures};
 use harness::pki::Authority;
 use harness::random::Rng;
 use harness::wire::{Decoder, Encoder, create_mode, op};
-use harness::{Client, Connect, Context, Outcome, connect_tcp, request};
+use harness::{
+    Client, Connect, Context, Memory, Outcome, PATIENCE, connect_tcp, request, wait_for,
+};
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::net::SocketAddr;
@@ -37,6 +39,31 @@ pub(crate) struct Target {
     pub(crate) pid: u32,
     /// Clients use TLS if this is set.
     pub(crate) authority: Option<Arc<Authority>>,
+}
+
+impl Target {
+    /// For clients without TLS.
+    pub(crate) fn plain(client: SocketAddr, pid: u32) -> Self {
+        Target { client, pid, authority: None }
+    }
+}
+
+/// Waits until all members serve and exactly one leads. Returns them with the leader last. `ask`
+/// returns a member that serves, and whether it leads.
+pub(crate) fn leader_last<M>(
+    members: &[M],
+    ask: impl Fn(&M) -> Option<(Target, bool)>,
+) -> Outcome<Vec<Target>> {
+    wait_for("all members to serve under one leader", PATIENCE, || {
+        let (mut followers, mut leaders) = (Vec::new(), Vec::new());
+        for member in members {
+            match ask(member)? {
+                (target, true) => leaders.push(target),
+                (target, false) => followers.push(target),
+            }
+        }
+        (leaders.len() == 1).then(|| [followers, leaders].concat())
+    })
 }
 
 /// What clients request.
@@ -189,26 +216,13 @@ impl Load {
         })
     }
 
-    /// Waits for `least`, and then as long as the members compile. On a slow machine, three JVMs
-    /// need a minute for that.
     fn warm_up(self, members: &[Target], least: Duration) -> Outcome {
         if self.requests == Requests::Deletes {
             // Deleting is faster than creating, so the nodes last only about half as long.
             std::thread::sleep(least / 2);
             return Ok(());
         }
-        let (started, period) = (Instant::now(), least.min(COMPILING_PERIOD));
-        std::thread::sleep(least.saturating_sub(period));
-        while started.elapsed() < WARM_UP_MAX {
-            let before = (cpu_time(members)?, compiler_time(members));
-            std::thread::sleep(period);
-            let total = cpu_time(members)?.saturating_sub(before.0);
-            let compiling = compiler_time(members).saturating_sub(before.1);
-            if compiling <= total.mul_f64(COMPILING_SHARE_MAX) {
-                return Ok(());
-            }
-        }
-        Err(format!("the JVMs still compile after {WARM_UP_MAX:?} of {self}"))
+        wait_until_warm(members, least)
     }
 
     /// Returns the latencies of the replies in the window, in microseconds.
@@ -391,6 +405,29 @@ pub(crate) fn latency_figures(latencies_us: &mut [u32]) -> Figures {
         (Figure::P99Ms, ms(0.99)),
         (Figure::P999Ms, ms(0.999)),
     ])
+}
+
+/// Waits for `least`, and then as long as the members compile. On a slow machine, three JVMs
+/// need a minute for that.
+pub(crate) fn wait_until_warm(members: &[Target], least: Duration) -> Outcome {
+    let (started, period) = (Instant::now(), least.min(COMPILING_PERIOD));
+    std::thread::sleep(least.saturating_sub(period));
+    while started.elapsed() < WARM_UP_MAX {
+        let before = (cpu_time(members)?, compiler_time(members));
+        std::thread::sleep(period);
+        let total = cpu_time(members)?.saturating_sub(before.0);
+        let compiling = compiler_time(members).saturating_sub(before.1);
+        if compiling <= total.mul_f64(COMPILING_SHARE_MAX) {
+            return Ok(());
+        }
+    }
+    Err(format!("the JVMs still compile after {WARM_UP_MAX:?}"))
+}
+
+/// The mean memory of the members, without mapped files such as their programs or etcd's database.
+pub(crate) fn memory_mib(members: &[Target]) -> Outcome<f64> {
+    let bytes = members.iter().map(|member| Memory::Anonymous.bytes_of(member.pid));
+    Ok(bytes.sum::<Outcome<u64>>()? as f64 / members.len() as f64 / f64::from(1 << 20))
 }
 
 /// The CPU time that the members have used.

@@ -1,16 +1,20 @@
-//! Measures this project's server beside Apache ZooKeeper's: in turns, on the same machine and with the
-//! same configuration. `cargo xtask bench` builds and starts this program.
+//! Measures Zabra beside Apache ZooKeeper and etcd, in turns and on the same machine.
+//! `cargo xtask bench` builds and starts this program.
 //!
-//! Reading order: [`topics`] lists what is measured, and [`mod@plan`] orders it. [`load`] has the
-//! clients, [`ensemble`] the servers, [`results`] and [`report`] the output.
+//! Reading order: [`topics`] lists what is measured, and [`mod@plan`] orders it. [`library`] and
+//! [`load`] have the clients. [`ensemble`] starts the servers, with the settings of [`operator`],
+//! [`apache`] and [`etcd`]. [`results`] and [`report`] are the output.
 
+mod apache;
 mod backup;
 mod client;
 mod ensemble;
+mod etcd;
 mod failover;
 mod figures;
 mod floor;
 mod hostile;
+mod library;
 mod load;
 mod operator;
 mod options;
@@ -29,13 +33,13 @@ use figures::Figures;
 use harness::{Context, Outcome, Programs};
 use options::{Options, no_match};
 use plan::{Run, candidates, plan};
-use results::Sample;
+use results::{Conditions, Results, Sample};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Child, ExitCode};
 use std::time::{Duration, Instant};
-use topics::{Step, Topic, Work};
+use topics::{Topic, Work};
 
 fn main() -> ExitCode {
     let outcome = if std::env::var_os(floor::REFERENCE_SERVER).is_some() {
@@ -53,13 +57,11 @@ fn main() -> ExitCode {
 }
 
 fn run(options: &Options) -> Outcome {
-    let results = options.root.join(report::RESULTS);
     if options.report {
-        return report::write(&options.root, &results::read(&results)?);
+        return report::publish(&options.root);
     }
     sessions::raise_descriptor_limit()?;
-    let server = std::env::var("BENCHMARK_SERVER");
-    let server = server.context("BENCHMARK_SERVER, which `cargo xtask bench` sets")?;
+    let server = variable("ZABRA_SERVER")?;
     let is_server =
         |file: &PathBuf| file.canonicalize().ok() == Path::new(&server).canonicalize().ok();
     if options.baseline.as_ref().is_some_and(is_server) {
@@ -67,10 +69,7 @@ fn run(options: &Options) -> Outcome {
             "--baseline names the build that is measured: copy the earlier build to another file";
         return Err(problem.into());
     }
-    let mut topics = options.topics.clone();
-    if topics.is_empty() {
-        topics = Topic::DEFAULT.into();
-    }
+    let topics = &options.topics;
     let is_experiment = options.baseline.is_some() || !options.jvm.is_empty();
     if is_experiment && topics.iter().any(|topic| topic.setups().is_empty()) {
         return Err("hostile and backup measure only this build: omit --baseline and --jvm".into());
@@ -82,7 +81,7 @@ fn run(options: &Options) -> Outcome {
         backup::run(&Programs::ours(&server), options)?;
     }
     let candidates = candidates(options, server);
-    let runs = plan(options, &topics, &candidates);
+    let runs = plan(options, topics, &candidates);
     if runs.is_empty() {
         let labels = topics.iter().flat_map(|topic| {
             let steps = topic.setups().into_iter().flat_map(|setup| setup.steps);
@@ -94,49 +93,37 @@ fn run(options: &Options) -> Outcome {
         }
         return Err(no_match(&labels));
     }
-    let save = |samples: &[Sample]| {
-        if is_experiment {
-            return Ok(());
-        }
-        report::write(&options.root, &results::merge(&results, samples)?)
-    };
-    println!("{}", report::tables(&measure(options, &runs, save)?));
+
+    let conditions = Conditions::now(options.length());
+    let samples = measure(&runs, options.length())?;
+    println!("{}", report::tables(&samples));
+    if options.publishes() {
+        let results = Results { conditions, samples }.to_json()?;
+        std::fs::write(options.root.join(report::RESULTS), results).context(report::RESULTS)?;
+        report::publish(&options.root)?;
+    }
     Ok(())
 }
 
-/// Calls `save` with all samples so far whenever a comparison is complete, so that an aborted
-/// benchmark keeps them.
-fn measure(
-    options: &Options,
-    runs: &[Run<'_>],
-    save: impl Fn(&[Sample]) -> Outcome,
-) -> Outcome<Vec<Sample>> {
-    let date = jiff::Timestamp::now().to_string();
-    let date = date.get(..10).unwrap_or_default();
-    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-    let sample = |topic, step: &Step, server: &str, figures| Sample {
-        topic,
-        name: step.name.clone(),
-        size: step.size,
-        server: match step.work {
-            Work::Disk => "none",
-            _ => server,
-        }
-        .into(),
-        date: date.into(),
-        cpus,
-        seconds: options.length(topic).as_secs(),
-        figures,
-    };
-    let expected_lengths = runs.iter().flat_map(|run| {
-        run.turns.iter().map(|turn| turn.expected_length(options.length(run.topic)))
-    });
+/// The path of a program, from the environment.
+fn variable(name: &str) -> Outcome<String> {
+    std::env::var(name).context(format!("{name}, which `cargo xtask bench` sets"))
+}
+
+/// Kills a process unless it has ended, and waits for its end.
+fn kill(process: &mut Child) {
+    let _ended = process.kill();
+    let _status = process.wait();
+}
+
+fn measure(runs: &[Run<'_>], length: Duration) -> Outcome<Vec<Sample>> {
+    let turns = runs.iter().flat_map(|run| &run.turns);
+    let expected_lengths = turns.map(|turn| turn.expected_length(length));
     let count = expected_lengths.clone().count();
     let total: Duration = expected_lengths.sum();
     let (begun, mut past) = (Instant::now(), Duration::ZERO);
     let mut samples = Vec::new();
-    for (index, run) in runs.iter().enumerate() {
-        let length = options.length(run.topic);
+    for run in runs {
         let mut running = BTreeMap::new();
         for turn in &run.turns {
             // Corrects the estimate by how wrong it has been so far. The added minute keeps a short
@@ -153,11 +140,8 @@ fn measure(
             };
             let figures = turn.step.work.run(servers, turn.warm_up, length)?;
             eprintln!("  {}", figures::line(&figures));
-            samples.push(sample(run.topic, &turn.step, name, figures));
+            samples.push(Sample { measurement: label, server: name.into(), figures });
             past += turn.expected_length(length);
-        }
-        if runs.get(index + 1).is_none_or(|next| next.setup != run.setup) {
-            save(&samples)?;
         }
     }
     Ok(samples)
@@ -166,9 +150,12 @@ fn measure(
 impl Work {
     fn run(self, servers: &mut Servers, warm_up: Duration, length: Duration) -> Outcome<Figures> {
         match self {
+            Work::Library(workers) => {
+                workers.run(servers.protocol(), &servers.targets()?, warm_up, length)
+            }
             Work::Load(load) => load.run(&servers.targets()?, warm_up, length),
             Work::SecureLoad(load) => load.run(&servers.secure_targets()?, warm_up, length),
-            Work::FailOver(signal) => failover::measure(servers.ensemble()?, signal),
+            Work::FailOver(signal) => failover::measure(servers, signal),
             Work::Tree { nodes } => tree::measure(servers.ensemble()?, nodes, warm_up, length),
             Work::Disk => floor::measure_disk(length).context("write to a file"),
             Work::Watches { watches } => sessions::measure_watches(&servers.targets()?, watches),

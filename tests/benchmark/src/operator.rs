@@ -5,15 +5,6 @@ use harness::pki::Authority;
 use harness::{Context, Ensemble, Outcome, Server, free_ports};
 use std::fs;
 
-/// The nodes that such an ensemble has before it is measured.
-pub(crate) const NODES: usize = 1_000_000;
-const JVM_OPTIONS: [&str; 3] = [
-    // A heap that grows would cost full garbage collections.
-    "-Xms3g",
-    "-Xmx3g",
-    // Closing a TLS connection to a silent leader would take `syncLimit` again.
-    "-Dzookeeper.learner.closeSocketAsync=true",
-];
 /// The operator's test `the_objects_are_as_recorded` keeps this file current.
 const OBJECTS: &str = include_str!(
     "../../reconcile/snapshots/operator__reconcile__objects__the_objects_are_as_recorded.snap"
@@ -35,11 +26,7 @@ pub(crate) fn configure(ensemble: &mut Ensemble) -> Outcome {
             let is_kept = |line: &&str| kept.iter().any(|start| line.starts_with(start));
             settings + &String::from_iter(harness.split_inclusive('\n').filter(is_kept))
         })?;
-        if member.is_java() {
-            member.options.extend(JVM_OPTIONS.map(String::from));
-        } else {
-            member.options = vec!["--log-format=json".into()];
-        }
+        member.options = vec!["--log-format=json".into()];
     }
     Ok(())
 }
@@ -53,8 +40,6 @@ fn settings(member: &Server) -> Outcome<String> {
         "secureClientPortAddress=127.0.0.1\nmetricsProvider.httpHost=127.0.0.1\n".to_owned();
     for (key, value) in lines.filter_map(|line| line.split_once('=')) {
         let value = match key {
-            // Apache's server refuses this key beside a server list.
-            "dynamicConfigFile" => continue,
             "quorumListenOnAllIPs" | "admin.serverPort" => continue,
             _ if key.starts_with("server.") => continue,
             _ if key.ends_with("Port") => free_ports(1)[0].to_string(),

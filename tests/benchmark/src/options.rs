@@ -1,35 +1,44 @@
 //! The command line.
 
+use crate::plan::{APACHE, ETCD, ZABRA};
+use crate::report::RUNS_MIN;
 use crate::topics::Topic;
 use clap::Parser;
+use clap::builder::RangedU64ValueParser;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Measure the server beside Apache ZooKeeper, and write the results to the documentation
+/// Measure Zabra beside Apache ZooKeeper and etcd
+///
+/// A whole comparison with at least five runs replaces the figures of the README and the book. All
+/// other results are only printed.
 #[derive(Debug, Parser)]
 #[command(bin_name = "cargo xtask bench")]
 pub(crate) struct Options {
-    /// What to measure [default: operator failover]
+    /// What to measure
+    #[arg(default_value = "comparison")]
     pub(crate) topics: Vec<Topic>,
-    /// Measure only what has this in its name, such as `reads` or `one client`,
+    /// Measure only what has this in its name, such as `reads` or `one writer`,
     /// or `1,000,000 nodes`
     #[arg(long, value_name = "TEXT")]
     pub(crate) only: Option<String>,
-    /// Compare with this build of the server instead of Apache's; the results are only printed
+    /// Compare with this build of the server instead of Apache's and etcd
     #[arg(long, value_name = "FILE")]
     pub(crate) baseline: Option<PathBuf>,
-    /// Seconds for which each load is measured; `backup` takes at least 10 [default: 3, and 20 for
-    /// `operator`]
+    /// Measure only this server
+    #[arg(long, value_parser = [ZABRA, APACHE, ETCD], ignore_case = true, conflicts_with = "baseline")]
+    pub(crate) server: Option<String>,
+    /// Seconds for which each load is measured; `backup` takes at least 10 [default: 8 with
+    /// `comparison`, otherwise 3]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: Option<u64>,
-    /// How often each is repeated; the tables have the medians [default: 3, and 1 for `operator`
-    /// and `failover`]
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
-    rounds: Option<u32>,
-    /// A further option of Apache's JVM; the results are only printed
+    /// How often each measurement is repeated
+    #[arg(long, default_value_t = RUNS_MIN, value_parser = RangedU64ValueParser::<usize>::from(1..))]
+    pub(crate) runs: usize,
+    /// A further option of Apache's JVM
     #[arg(long, value_name = "OPTION", allow_hyphen_values = true, conflicts_with = "baseline")]
     pub(crate) jvm: Vec<String>,
-    /// Measure nothing, and generate the tables and plots from the last results
+    /// Measure nothing, and generate the tables and the plot from the last results
     #[arg(long)]
     pub(crate) report: bool,
     /// The directory whose README.md and docs/inside get the results
@@ -38,13 +47,21 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// How long a load is measured. The median of short rounds would hide the snapshots.
-    pub(crate) fn length(&self, topic: Topic) -> Duration {
-        Duration::from_secs(self.seconds.unwrap_or(if topic == Topic::Operator { 20 } else { 3 }))
+    /// How long a load is measured.
+    pub(crate) fn length(&self) -> Duration {
+        // The other topics delete no logs, so longer loads could fill the disk.
+        let default = if self.topics.contains(&Topic::Comparison) { 8 } else { 3 };
+        Duration::from_secs(self.seconds.unwrap_or(default))
     }
 
-    pub(crate) fn rounds(&self, topic: Topic) -> u32 {
-        self.rounds.unwrap_or(if Topic::DEFAULT.contains(&topic) { 1 } else { 3 })
+    /// Only a whole comparison is published, so that all figures share one commit and one machine.
+    pub(crate) fn publishes(&self) -> bool {
+        self.topics == [Topic::Comparison]
+            && self.runs >= RUNS_MIN
+            && self.only.is_none()
+            && self.server.is_none()
+            && self.baseline.is_none()
+            && self.jvm.is_empty()
     }
 }
 

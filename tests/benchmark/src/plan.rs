@@ -1,58 +1,42 @@
 //! The order of the measurements.
 //!
-//! The speed of a shared machine changes within minutes, and a JVM needs up to a minute to compile
-//! its code. So all servers of a comparison start once, and take turns under each load.
+//! The speed of a shared machine changes within minutes, so the servers take turns.
 
-use crate::ensemble::Candidate;
+use crate::apache;
+use crate::ensemble::{Candidate, Kind};
 use crate::load::{Requests, WARM_UP};
 use crate::options::Options;
-use crate::results::{NOTHING, THIS};
 use crate::topics::{Config, Setup, Step, Topic, Work};
-use harness::Programs;
 use std::time::Duration;
 
-const APACHE: &str = "Apache";
+// The headings of the tables' columns.
+pub(crate) const ZABRA: &str = "Zabra";
+pub(crate) const APACHE: &str = "Apache";
+pub(crate) const ETCD: &str = "etcd";
 const NETTY: &str = "Apache, Netty";
-const NETTY_OPTION: &str =
-    "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory";
-/// On two cores, Apache's default network layer is faster without worker threads. Netty is not.
-const NO_WORKERS: [&str; 2] =
-    ["-Dzookeeper.nio.numWorkerThreads=0", "-Dzookeeper.commitProcessor.numWorkerThreads=0"];
+const NOTHING: &str = "does nothing";
 
-/// The servers that are compared. This project's is the last one.
+/// The servers that are compared.
 pub(crate) fn candidates(options: &Options, server: String) -> Vec<Candidate> {
-    let candidate =
-        |name, programs| Candidate { name, programs, is_apache: false, jvm_options: Vec::new() };
     // The last option wins, so `--jvm` can override the others.
-    let jvm_options = |own: &[&str]| {
-        let own = own.iter().map(ToString::to_string);
-        own.chain(options.jvm.clone()).collect()
+    let apache_with = |own: &[&str]| Kind::Apache {
+        jvm_options: own.iter().map(ToString::to_string).chain(options.jvm.clone()).collect(),
     };
-    let other = match &options.baseline {
-        Some(baseline) => candidate("baseline", Some(Programs::ours(baseline))),
-        None => Candidate {
-            is_apache: true,
-            jvm_options: jvm_options(&NO_WORKERS),
-            ..candidate(
-                APACHE,
-                Some(Programs {
-                    server: server.clone().into(),
-                    classpath: std::env::var("BENCHMARK_JAVA_CLASSPATH").ok(),
-                }),
-            )
-        },
-    };
-    let mut candidates = vec![candidate(NOTHING, None), other.clone()];
-    if other.is_apache {
+    let mut kinds = vec![(ZABRA, Kind::Zabra(server.into()))];
+    match &options.baseline {
+        Some(baseline) => kinds.push(("baseline", Kind::Zabra(baseline.clone()))),
         // Each of Apache's two network layers is the faster one under some loads.
-        candidates.push(Candidate {
-            name: NETTY,
-            jvm_options: jvm_options(&[NETTY_OPTION]),
-            ..other
-        });
+        None => kinds.extend([
+            (APACHE, apache_with(&apache::NO_WORKERS)),
+            (NETTY, apache_with(&[apache::NETTY])),
+            (ETCD, Kind::Etcd),
+        ]),
     }
-    candidates.push(candidate(THIS, Some(Programs::ours(server))));
-    candidates
+    kinds.push((NOTHING, Kind::Reference));
+    if let Some(selected) = &options.server {
+        kinds.retain(|(name, _)| name.eq_ignore_ascii_case(selected));
+    }
+    kinds.into_iter().map(|(name, kind)| Candidate { name, kind }).collect()
 }
 
 /// Measurements whose ensembles run at the same time, one ensemble for each server.
@@ -73,10 +57,12 @@ pub(crate) struct Turn<'a> {
 impl Turn<'_> {
     /// A rough estimate, for the time left. `length` is how long a load is measured.
     pub(crate) fn expected_length(&self, length: Duration) -> Duration {
-        let is_apache = self.candidate.is_apache;
+        let is_apache = self.candidate.is_apache();
         match self.step.work {
-            Work::Load(_) | Work::SecureLoad(_) | Work::Disk => self.warm_up + length,
-            Work::FailOver(_) => Duration::from_secs(if is_apache { 20 } else { 6 }),
+            Work::Library(_) | Work::Load(_) | Work::SecureLoad(_) | Work::Disk => {
+                self.warm_up + length
+            }
+            Work::FailOver(_) => Duration::from_secs(8),
             Work::Tree { nodes } => {
                 let nodes_per_second = if is_apache { 30_000.0 } else { 100_000.0 };
                 self.warm_up + Duration::from_secs_f64(10.0 + nodes as f64 / nodes_per_second)
@@ -104,9 +90,9 @@ pub(crate) fn plan<'a>(
             });
             // Two processes of one build differ, too. So each pair of builds gets new processes.
             if topic.shares_ensembles() && options.baseline.is_none() {
-                runs.push(Run::new(topic, &setup, candidates, options.rounds(topic)));
+                runs.push(Run::new(topic, &setup, candidates, options.runs));
             } else {
-                let alone = (0..options.rounds(topic)).flat_map(|_| candidates.chunks(1));
+                let alone = (0..options.runs).flat_map(|_| candidates.chunks(1));
                 runs.extend(alone.map(|candidate| Run::new(topic, &setup, candidate, 1)));
             }
         }
@@ -118,7 +104,7 @@ pub(crate) fn plan<'a>(
 impl<'a> Run<'a> {
     /// All rounds of a load precede the next load, so that Java's code is optimised for it. Creates
     /// and deletes alternate, because the nodes last for only one round of deletes.
-    fn new(topic: Topic, setup: &Setup, candidates: &'a [Candidate], rounds: u32) -> Self {
+    fn new(topic: Topic, setup: &Setup, candidates: &'a [Candidate], rounds: usize) -> Self {
         let deletes = |step: &Step| match step.work {
             Work::Load(load) => load.requests == Requests::Deletes,
             _ => false,
@@ -148,20 +134,21 @@ fn is_measured(candidate: &Candidate, topic: Topic, setup: &Setup, work: Work) -
             topic == Topic::Throughput
                 && matches!(work, Work::Load(load) if load.requests == Requests::Reads)
         }
-        // A port with TLS for clients needs Netty.
-        (APACHE, _) => setup.config != Config::Operator,
-        (NETTY, _) => setup.config != Config::ClientTls,
+        (ETCD, _) => matches!(work, Work::Library(_) | Work::FailOver(_)),
+        // In the comparison and with TLS for clients, `APACHE` has Netty already.
+        (NETTY, _) => matches!(setup.config, Config::Plain | Config::MemberTls),
         _ => true,
     }
 }
 
 /// Java compiles most of its code during the first load, and some more for each new load.
 fn warm_up(candidate: &Candidate, step: &Step, earlier: &[Turn<'_>]) -> Duration {
-    if candidate.programs.is_none() {
-        return WARM_UP / 3;
-    }
-    if !candidate.is_apache {
-        return WARM_UP;
+    match candidate.kind {
+        Kind::Reference => return WARM_UP / 3,
+        Kind::Zabra(_) => return WARM_UP,
+        // Longer than it takes to commit the previous load to its database.
+        Kind::Etcd => return 2 * WARM_UP,
+        Kind::Apache { .. } => {}
     }
     let is_own = |turn: &&Turn<'_>| turn.candidate.name == candidate.name;
     let mut own = earlier.iter().filter(is_own).peekable();
@@ -181,7 +168,7 @@ mod tests {
 
     /// The turns of each run: the server, the first word of the step, and the warm-up in seconds.
     fn turns(topic: Topic, only: &str) -> Vec<String> {
-        let options = Options::parse_from(["bench", "--rounds=2", "--only", only]);
+        let options = Options::parse_from(["bench", "--runs=2", "--only", only]);
         let mut candidates = candidates(&options, "server".into());
         candidates.retain(|candidate| candidate.name != NETTY);
         let describe = |turn: &Turn<'_>| {
@@ -195,22 +182,36 @@ mod tests {
 
     #[test]
     fn servers_take_turns_and_java_warms_up_for_each_new_load() {
-        let expected = "Apache writes 30, this writes 1.5, Apache writes 3, this writes 1.5, \
-            does nothing reads 0.5, Apache reads 6, this reads 1.5, \
-            does nothing reads 0.5, Apache reads 3, this reads 1.5";
+        let expected = "Zabra writes 1.5, Apache writes 30, Zabra writes 1.5, Apache writes 3, \
+            Zabra reads 1.5, Apache reads 6, does nothing reads 0.5, \
+            Zabra reads 1.5, Apache reads 3, does nothing reads 0.5";
         assert_eq!(turns(Topic::Throughput, "99 clients"), [expected]);
     }
 
     #[test]
     fn each_round_of_deletes_follows_a_round_of_creates() {
-        let expected = "Apache creates 30, this creates 1.5, Apache deletes 6, this deletes 1.5, \
-            Apache creates 3, this creates 1.5, Apache deletes 3, this deletes 1.5";
+        let expected = "Zabra creates 1.5, Apache creates 30, Zabra deletes 1.5, Apache deletes 6, \
+            Zabra creates 1.5, Apache creates 3, Zabra deletes 1.5, Apache deletes 3";
         assert_eq!(turns(Topic::Throughput, "deletes"), [expected]);
     }
 
     #[test]
+    fn each_run_of_the_comparison_has_new_processes_and_the_servers_take_turns() {
+        let expected = ["Zabra 64 1.5", "Apache 64 30", "etcd 64 3"].repeat(2);
+        assert_eq!(turns(Topic::Comparison, "64 writers"), expected);
+    }
+
+    #[test]
+    fn a_part_of_the_comparison_or_an_experiment_is_not_published() {
+        assert!(Options::parse_from(["bench"]).publishes());
+        for option in ["--runs=4", "--only=x", "--server=etcd", "--baseline=x", "--jvm=x", "tls"] {
+            assert!(!Options::parse_from(["bench", option]).publishes(), "{option}");
+        }
+    }
+
+    #[test]
     fn each_large_tree_is_the_only_ensemble() {
-        let expected = ["Apache all 30", "this all 1.5"].repeat(2);
+        let expected = ["Zabra all 1.5", "Apache all 30"].repeat(2);
         assert_eq!(turns(Topic::Tree, "10,000,000"), expected);
     }
 }

@@ -1,19 +1,20 @@
-//! The page of the book with all tables and plots, and the README's tables.
+//! Tables of results: for the terminal, for the book and for the README.
 
-use crate::figures::{Figure, Figures, count, medians, number};
+use crate::figures::{Figure, Spread};
 use crate::plot::{self, Panel};
-use crate::results::{NOTHING, Sample, THIS};
-use crate::topics::Topic;
+use crate::results::{Conditions, Results, Sample};
+use crate::topics::MANY_WRITERS;
 use harness::{Context, Outcome};
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
+/// A published figure has at least this many runs.
+pub(crate) const RUNS_MIN: usize = 5;
+
 pub(crate) const RESULTS: &str = "docs/inside/performance/results.json";
+const PLOT: &str = "docs/inside/performance/comparison.svg";
 const PAGE: &str = "docs/inside/measurements.md";
-/// The directory beside the page that has the plots.
-const DIRECTORY: &str = "performance";
 const README: &str = "README.md";
 /// The lines around the generated part of the README.
 const README_MARKERS: [&str; 2] =
@@ -24,272 +25,212 @@ const INTRODUCTION: &str = "\
 
 # All measurements
 
-These are the results of `cargo xtask bench`. [Performance](performance.md) describes the method, and how to repeat them.
+These are the results of `cargo xtask bench`. [Performance](performance.md) describes the method and \
+explains the figures, and [results.json](performance/results.json) has each run.
 
-| in the tables | meaning |
-| --- | --- |
-| this | this project's server |
-| Apache | Apache ZooKeeper with its default network layer, or with Netty if clients can use TLS |
-| Apache, Netty | Apache ZooKeeper with Netty |
-| does nothing | a server that answers each read at once, which shows what the machine allows |
-| (2.0 ×) | this server's figure is twice as good as the better one of Apache's |
+CPU time is the sum of the three members. Memory is that of one member, on average.
 ";
 
-/// The figures of one measurement, by server.
+/// A line of a table, with a cell for each server.
 struct Row<'a> {
-    name: &'a str,
-    size: Option<u64>,
-    servers: Vec<(&'a str, Figures)>,
+    label: String,
+    measurement: &'a str,
+    figure: Figure,
 }
 
-/// The measurements of a topic by size, then in the order in which they were made, with medians.
-fn rows(samples: &[Sample], topic: Topic) -> Vec<Row<'_>> {
-    let mut rows = Vec::<Row<'_>>::new();
-    for sample in samples.iter().filter(|sample| sample.topic == topic) {
-        if rows.iter().any(|row| (row.name, row.size) == (&sample.name, sample.size)) {
-            continue;
-        }
-        let mut servers = Vec::<(&str, Figures)>::new();
-        for other in samples.iter().filter(|other| other.is_like(sample)) {
-            if servers.iter().all(|(server, _)| *server != other.server) {
-                let of_server = samples.iter().filter(|it| it.is_like(sample));
-                let of_server = of_server.filter(|it| it.server == other.server);
-                servers.push((&other.server, medians(of_server.map(|it| &it.figures))));
-            }
-        }
-        rows.push(Row { name: &sample.name, size: sample.size, servers });
+/// The samples, seen as measurements, figures and servers.
+#[derive(Clone, Copy)]
+struct Samples<'a>(&'a [Sample]);
+
+impl<'a> Samples<'a> {
+    /// The distinct values of a field, in the order of their first samples.
+    fn distinct(self, field: fn(&Sample) -> &str) -> Vec<&'a str> {
+        let mut seen = BTreeSet::new();
+        self.0.iter().map(field).filter(|value| seen.insert(*value)).collect()
     }
-    rows.sort_by_key(|row| row.size);
-    rows
-}
 
-fn topics(samples: &[Sample]) -> BTreeSet<Topic> {
-    samples.iter().map(|sample| sample.topic).collect()
-}
-
-/// A section with a table for each topic.
-pub(crate) fn tables(samples: &[Sample]) -> String {
-    let sections = topics(samples).into_iter();
-    let sections =
-        sections.map(|topic| format!("## {}\n\n{}", topic.title(), table(samples, topic)));
-    sections.collect::<Vec<_>>().join("\n")
-}
-
-fn table(samples: &[Sample], topic: Topic) -> String {
-    let rows = rows(samples, topic);
-    let of_topic = samples.iter().filter(|sample| sample.topic == topic);
-    let figures = of_topic.flat_map(|sample| sample.figures.keys());
-    let figures = figures.copied().collect::<BTreeSet<Figure>>();
-    let mut headings = vec!["measurement"];
-    if !topic.size_unit().is_empty() {
-        headings.push(topic.size_unit());
+    fn servers(self) -> Vec<&'a str> {
+        self.distinct(|sample| &sample.server)
     }
-    headings.push("server");
-    headings.extend(figures.iter().map(|figure| figure.heading()));
-    let mut text = format!("| {} |\n", headings.join(" | "));
-    text += &format!("|{}\n", " --- |".repeat(headings.len()));
-    for row in rows {
-        let others = row.servers.iter().filter(|(server, _)| ![THIS, NOTHING].contains(server));
-        for (server, values) in &row.servers {
-            let mut cells = vec![row.name.to_owned()];
-            cells.extend(row.size.map(count));
-            cells.push((*server).to_owned());
-            for figure in &figures {
-                let Some(value) = values.get(figure) else {
-                    cells.push(String::new());
+
+    fn measurements(self) -> Vec<&'a str> {
+        self.distinct(|sample| &sample.measurement)
+    }
+
+    /// A row for each figure of a measurement.
+    fn rows_of_measurement(self, measurement: &'a str) -> Vec<Row<'a>> {
+        let samples = self.0.iter().filter(|sample| sample.measurement == measurement);
+        let figures = BTreeSet::from_iter(samples.flat_map(|sample| sample.figures.keys()));
+        let row = |&figure: &Figure| Row { label: figure.title(), measurement, figure };
+        figures.into_iter().map(row).collect()
+    }
+
+    fn all_rows(self) -> impl Iterator<Item = Row<'a>> {
+        self.measurements().into_iter().flat_map(move |name| self.rows_of_measurement(name))
+    }
+
+    /// A row for each measurement that has a figure.
+    fn rows_of_figure(self, figure: Figure) -> Vec<Row<'a>> {
+        let rows = self.all_rows().filter(|row| row.figure == figure);
+        rows.map(|row| Row { label: row.measurement.to_owned(), ..row }).collect()
+    }
+
+    /// `None` if the server did not take part.
+    fn cell(self, row: &Row<'_>, server: &str) -> Option<Spread> {
+        let is_run =
+            |sample: &&Sample| sample.measurement == row.measurement && sample.server == server;
+        let runs = self.0.iter().filter(is_run);
+        Spread::of(runs.filter_map(|sample| sample.figures.get(&row.figure).copied()))
+    }
+
+    fn table(self, heading: &str, rows: &[Row<'_>]) -> String {
+        let servers = self.servers();
+        let mut text = format!("| {heading} | {} |\n", servers.join(" | "));
+        text += &format!("| --- |{}\n", " --- |".repeat(servers.len()));
+        for row in rows {
+            let cells = servers.iter().map(|server| match self.cell(row, server) {
+                Some(spread) => spread.to_string(),
+                None => "not measured".to_owned(),
+            });
+            text += &format!("| {} | {} |\n", row.label, Vec::from_iter(cells).join(" | "));
+        }
+        text
+    }
+
+    /// The least number of runs behind a figure. Fails if that is too few to publish.
+    fn check_runs(self) -> Outcome<usize> {
+        let mut counts = Vec::new();
+        for row in self.all_rows() {
+            for server in self.servers() {
+                let Some(Spread { runs, .. }) = self.cell(&row, server) else {
                     continue;
                 };
-                let mut cell = format!("{}{}", number(*value), figure.unit());
-                // Compared with the best of the others.
-                let compared = others.clone().filter_map(|(_, values)| values.get(figure));
-                let ratio =
-                    compared.map(|other| figure.ratio(*value, *other)).min_by(f64::total_cmp);
-                if let Some(ratio) = ratio.filter(|ratio| *server == THIS && ratio.is_finite()) {
-                    let _ = write!(cell, " ({ratio:.1} ×)");
+                if runs < RUNS_MIN {
+                    return Err(format!(
+                        "{server} has {runs} of {RUNS_MIN} runs for `{}` of `{}`: run `cargo xtask bench`",
+                        row.label, row.measurement
+                    ));
                 }
-                cells.push(cell);
-            }
-            let _ = writeln!(text, "| {} |", cells.join(" | "));
-        }
-    }
-    text
-}
-
-/// When and how a topic was measured.
-fn conditions(samples: &[Sample], topic: Topic) -> String {
-    let of_topic = samples.iter().filter(|sample| sample.topic == topic);
-    let of_topic = of_topic.collect::<Vec<_>>();
-    let all = |of: fn(&Sample) -> String| {
-        let values = of_topic.iter().map(|sample| of(sample));
-        let values = values.collect::<BTreeSet<_>>().into_iter();
-        values.collect::<Vec<_>>().join(" or ")
-    };
-    let repeats = of_topic.iter().map(|sample| {
-        let like = of_topic.iter().filter(|other| other.is_like(sample));
-        like.filter(|other| other.server == sample.server).count()
-    });
-    let length = match topic {
-        Topic::Failover | Topic::Watches | Topic::Sessions => String::new(),
-        _ => format!(", {} s each", all(|sample| sample.seconds.to_string())),
-    };
-    format!(
-        "Measured on {} with {} CPUs{length}; medians of up to {}.",
-        all(|sample| sample.date.clone()),
-        all(|sample| sample.cpus.to_string()),
-        repeats.max().unwrap_or(1),
-    )
-}
-
-/// A table with two figures of Apache's server and of this one side by side.
-fn summary(samples: &[Sample], topic: Topic, figures: [Figure; 2]) -> String {
-    let [first, second] = figures.map(Figure::heading);
-    let mut text = format!("| | {first} | Apache | {second} | Apache |\n");
-    text += "| --- | --- | --- | --- | --- |\n";
-    for mut row in rows(samples, topic) {
-        row.servers.sort_by_key(|(server, _)| *server != THIS);
-        let _ = write!(text, "| {} |", row.name);
-        for figure in figures {
-            for (_, values) in &row.servers {
-                let value = values.get(&figure).copied().map(number).unwrap_or_default();
-                let _ = write!(text, " {value}{} |", figure.unit());
+                counts.push(runs);
             }
         }
-        text.push('\n');
+        counts.into_iter().min().ok_or_else(|| "there are no results".into())
     }
-    text
-}
 
-fn update_readme(path: &Path, samples: &[Sample]) -> Outcome {
-    let text = fs::read_to_string(path).context(path.display())?;
-    let [start, end] = README_MARKERS;
-    let parts = text.split_once(start).zip(text.split_once(end));
-    let ((before, _), (_, after)) = parts.ok_or(format!("{README} lacks {README_MARKERS:?}"))?;
-    let loads = summary(samples, Topic::Operator, [Figure::PerSecond, Figure::P999Ms]);
-    let fail_overs = summary(samples, Topic::Failover, [Figure::GapMs, Figure::ClosedPercent]);
-    fs::write(path, format!("{before}{start}\n{loads}\n{fail_overs}\n{end}{after}"))
-        .context(path.display())
-}
-
-/// Writes the page, its plots and the README's tables below `root`.
-pub(crate) fn write(root: &Path, samples: &[Sample]) -> Outcome {
-    let page = root.join(PAGE);
-    let dir = page.with_file_name(DIRECTORY);
-    fs::create_dir_all(&dir).context(dir.display())?;
-    let mut text = INTRODUCTION.to_owned();
-    for topic in topics(samples) {
-        let title = topic.title();
-        let file = format!("{}.svg", title.to_lowercase().replace(' ', "-"));
-        fs::write(dir.join(&file), plot(samples, topic)).context(&file)?;
-        let _ = write!(
-            text,
-            "\n## {title}\n\n![{title}, plotted]({DIRECTORY}/{file})\n\n{}\n\n{}",
-            conditions(samples, topic),
-            table(samples, topic)
-        );
+    fn readme_tables(self) -> String {
+        let of_figure = |figure: Figure| self.table(&figure.title(), &self.rows_of_figure(figure));
+        let mut costs = self.rows_of_measurement(MANY_WRITERS);
+        costs.retain(|row| matches!(row.figure, Figure::P99Ms | Figure::CpuUs | Figure::MemoryMib));
+        let tables = [
+            of_figure(Figure::PerSecond),
+            self.table(&format!("with {MANY_WRITERS}"), &costs),
+            of_figure(Figure::GapMs),
+            of_figure(Figure::FailedWrites),
+        ];
+        tables.join("\n")
     }
-    fs::write(&page, text).context(page.display())?;
-    update_readme(&root.join(README), samples)
-}
 
-/// Curves over the size, or bars if the topic has no sizes.
-fn plot(samples: &[Sample], topic: Topic) -> String {
-    let rows = rows(samples, topic);
-    let mut names = Vec::new();
-    for row in &rows {
-        if !names.contains(&row.name) {
-            names.push(row.name);
-        }
-    }
-    let figures = rows.iter().flat_map(|row| &row.servers);
-    let figures = figures.flat_map(|(_, figures)| figures.keys());
-    let is_plotted = |figure: &&Figure| {
-        !matches!(figure, Figure::MedianMs | Figure::P99Ms | Figure::P999Ms | Figure::CpuUs)
-    };
-    let figures = figures.filter(is_plotted).collect::<BTreeSet<_>>();
-    let mut panels = Vec::new();
-    for name in &names {
-        for figure in &figures {
-            let of_name = rows.iter().filter(|row| row.name == *name);
-            let points = of_name.flat_map(|row| {
-                // The bars of the others would be too short beside it.
-                let servers = row.servers.iter().filter(|(server, _)| *server != NOTHING);
-                servers.filter_map(|(server, figures)| {
-                    let value = figures.get(figure)?;
-                    Some(((*server).to_owned(), row.size.unwrap_or(1) as f64, *value))
-                })
-            });
-            let points = points.collect::<Vec<_>>();
-            if points.iter().all(|(server, ..)| server != THIS) {
-                continue;
+    fn plot(self) -> String {
+        let mut panels = Vec::new();
+        for row in self.all_rows() {
+            if matches!(row.figure, Figure::PerSecond | Figure::GapMs) {
+                let bar = |server| Some((server, self.cell(&row, server)?));
+                panels.push(Panel {
+                    title: format!("{}: {}", row.measurement, row.label),
+                    bars: self.servers().into_iter().filter_map(bar).collect(),
+                });
             }
-            let unit = figure.unit();
-            panels.push(Panel {
-                title: match (topic.size_unit(), names.len()) {
-                    ("", _) => format!("{name}: {}", figure.heading()),
-                    (_, 1) => format!("{}{}", figure.heading(), unit.replace(' ', ", ")),
-                    _ => format!("{name}: {}{}", figure.heading(), unit.replace(' ', ", ")),
-                },
-                unit,
-                points,
-            });
         }
-    }
-    if topic.size_unit().is_empty() {
         plot::bars(&panels)
-    } else {
-        plot::curves(&panels, topic.size_unit())
     }
+}
+
+/// A table for each measurement, with all of its figures.
+pub(crate) fn tables(samples: &[Sample]) -> String {
+    let samples = Samples(samples);
+    let table = |name| samples.table(name, &samples.rows_of_measurement(name));
+    Vec::from_iter(samples.measurements().into_iter().map(table)).join("\n")
+}
+
+/// The paths and contents of the generated files. `readme` is the README's current text.
+fn render(results: &Results, readme: &str) -> Outcome<[(&'static str, String); 3]> {
+    let samples = Samples(&results.samples);
+    let runs = samples.check_runs()?;
+    let Conditions { date, commit, cpus, processor, java, seconds } = &results.conditions;
+    let conditions = format!(
+        "Each figure is the median of {runs} runs, with the lowest and the highest in brackets. \
+         Measured on {date} at commit `{commit}`, with {cpus} CPUs ({processor})."
+    );
+    let page = format!(
+        "{INTRODUCTION}\n{conditions} Each load was measured for {seconds} s. Java was `{java}`.\n\n{}",
+        tables(&results.samples)
+    );
+
+    let [start, end] = README_MARKERS;
+    let missing = |marker: &str| format!("{README} lacks the line {}", marker.trim());
+    let (before, rest) = readme.split_once(start).ok_or_else(|| missing(start))?;
+    let (_, after) = rest.split_once(end).ok_or_else(|| missing(end))?;
+    let readme =
+        format!("{before}{start}\n{conditions}\n\n{}\n{end}{after}", samples.readme_tables());
+    Ok([(PAGE, page), (PLOT, samples.plot()), (README, readme)])
+}
+
+/// Writes the book's page, its plot and the README's tables from [`RESULTS`] below `root`.
+pub(crate) fn publish(root: &Path) -> Outcome {
+    let readme = fs::read_to_string(root.join(README)).context(README)?;
+    for (file, content) in render(&Results::read(&root.join(RESULTS))?, &readme)? {
+        fs::write(root.join(file), content).context(file)?;
+        eprintln!("Wrote {file}");
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::figures::Figures;
 
-    fn sample(server: &str, per_second: f64) -> Sample {
-        Sample {
-            topic: Topic::Values,
-            name: "writes".into(),
-            size: Some(1_000),
+    fn read(file: &str) -> String {
+        fs::read_to_string(Path::new("../..").join(file)).unwrap()
+    }
+
+    fn published() -> Results {
+        serde_json::from_str(&read(RESULTS)).unwrap()
+    }
+
+    #[test]
+    fn a_table_has_the_median_and_the_range_of_each_server() {
+        let sample = |measurement: &str, server: &str, gap| Sample {
+            measurement: measurement.into(),
             server: server.into(),
-            date: "2026-12-23".into(),
-            cpus: 2,
-            seconds: 4,
-            figures: Figures::from([(Figure::PerSecond, per_second), (Figure::MedianMs, 0.5)]),
-        }
-    }
-
-    #[test]
-    fn tables_have_medians_and_compare_this_server_with_the_best_of_apaches() {
+            figures: Figures::from([(Figure::GapMs, gap)]),
+        };
         let samples = [
-            sample("Apache", 1_000.0),
-            sample("this", 2_000.0),
-            sample("Apache", 3_000.0),
-            sample("this", 50_000.0),
-            sample("Apache, Netty", 500.0),
-            sample(NOTHING, 90_000.0),
+            sample("killed", "Zabra", 26_600.0),
+            sample("silent", "etcd", 7.0),
+            sample("killed", "Zabra", 3_349.0),
+            sample("killed", "Zabra", 21.4),
         ];
-        let table = table(&samples, Topic::Values);
-        let lines = table.lines().collect::<Vec<_>>();
-        assert_eq!(lines[2], "| writes | 1,000 | Apache | 2,000 | 0.50 ms |");
-        assert_eq!(lines[3], "| writes | 1,000 | this | 26,000 (13.0 ×) | 0.50 ms (1.0 ×) |");
-        assert_eq!(lines[5], "| writes | 1,000 | does nothing | 90,000 | 0.50 ms |");
-        assert_eq!(lines.len(), 6);
+        let expected = "| killed | Zabra | etcd |\n| --- | --- | --- |\n\
+            | time without writes, ms | 3,300 (21–27,000) | not measured |\n";
+        assert!(tables(&samples).starts_with(expected), "{}", tables(&samples));
     }
 
     #[test]
-    fn the_page_the_plots_and_the_readme_are_those_of_the_results() {
-        let root = Path::new("../..");
-        let samples = crate::results::read(&root.join(RESULTS));
-        let dir = tempfile::TempDir::new().expect("a directory");
-        fs::copy(root.join(README), dir.path().join(README)).expect("a README");
-        write(dir.path(), &samples.expect("results")).expect("a report");
-        let plot_dir = Path::new(PAGE).with_file_name(DIRECTORY);
-        let plots = fs::read_dir(dir.path().join(&plot_dir)).expect("plots").flatten();
-        let plots = plots.map(|plot| plot_dir.join(plot.file_name()));
-        for file in plots.chain([PAGE.into(), README.into()]) {
-            let is_current =
-                fs::read(dir.path().join(&file)).ok() == fs::read(root.join(&file)).ok();
-            assert!(is_current, "{} is stale: run `cargo xtask bench --report`", file.display());
+    fn the_published_figures_are_those_of_five_recorded_runs() {
+        for (file, content) in render(&published(), &read(README)).unwrap() {
+            assert!(content == read(file), "{file} is stale: run `cargo xtask bench --report`");
         }
+    }
+
+    #[test]
+    fn a_figure_with_four_runs_is_not_published() {
+        let mut results = published();
+        results.samples = vec![results.samples[0].clone(); 5];
+        render(&results, &read(README)).unwrap();
+
+        results.samples[2].figures.remove(&Figure::CpuUs);
+        let error = render(&results, &read(README)).unwrap_err();
+        assert!(error.contains("4 of 5 runs for `CPU per request"), "{error}");
     }
 }

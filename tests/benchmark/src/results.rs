@@ -1,63 +1,75 @@
 //! Results, as `results.json` stores them.
 
 use crate::figures::Figures;
-use crate::topics::Topic;
 use harness::{Context, Outcome};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
 
-/// The server to which the others are compared.
-pub(crate) const THIS: &str = "this";
-/// The server that answers without doing anything.
-pub(crate) const NOTHING: &str = "does nothing";
-
-/// The figures of one server in one round.
+/// One whole run of the default benchmark.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Sample {
-    pub(crate) topic: Topic,
-    pub(crate) name: String,
-    /// The size by which the topic's costs grow, such as the number of nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) size: Option<u64>,
-    pub(crate) server: String,
+pub(crate) struct Results {
+    pub(crate) conditions: Conditions,
+    pub(crate) samples: Vec<Sample>,
+}
+
+/// What was measured, when and where.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Conditions {
     /// The day in UTC.
     pub(crate) date: String,
-    /// The machine's CPUs.
+    /// It ends with `-dirty` if files differed from the commit.
+    pub(crate) commit: String,
     pub(crate) cpus: usize,
-    /// How long a load was measured.
+    pub(crate) processor: String,
+    pub(crate) java: String,
+    /// How long each load was measured.
     pub(crate) seconds: u64,
+}
+
+/// The figures of one server in one run of a measurement.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Sample {
+    pub(crate) measurement: String,
+    pub(crate) server: String,
     pub(crate) figures: Figures,
 }
 
-impl Sample {
-    /// Whether both are of the same measurement, perhaps of different servers.
-    pub(crate) fn is_like(&self, other: &Sample) -> bool {
-        (self.topic, &self.name, self.size) == (other.topic, &other.name, other.size)
+impl Conditions {
+    /// Those of this machine and this clone.
+    pub(crate) fn now(length: Duration) -> Self {
+        let cpu_info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+        let model = cpu_info.lines().find_map(|line| line.strip_prefix("model name\t: "));
+        Conditions {
+            date: jiff::Timestamp::now().strftime("%F").to_string(),
+            commit: first_line("git", &["describe", "--always", "--dirty"]),
+            cpus: std::thread::available_parallelism().map_or(1, usize::from),
+            processor: model.unwrap_or(std::env::consts::ARCH).to_owned(),
+            java: first_line("java", &["--version"]),
+            seconds: length.as_secs(),
+        }
     }
 }
 
-/// Reads the results in a file; none if it does not exist.
-pub(crate) fn read(path: &Path) -> Outcome<Vec<Sample>> {
-    if !path.exists() {
-        return Ok(Vec::new());
-    }
-    let text = fs::read(path).context(path.display())?;
-    serde_json::from_slice(&text).context(path.display())
+fn first_line(program: &str, arguments: &[&str]) -> String {
+    let output = Command::new(program).args(arguments).output();
+    let printed = output.map(|output| output.stdout).unwrap_or_default();
+    String::from_utf8_lossy(&printed).lines().next().unwrap_or("unknown").to_owned()
 }
 
-/// Writes new results to a file, in place of older ones of the same measurements.
-pub(crate) fn merge(path: &Path, new: &[Sample]) -> Outcome<Vec<Sample>> {
-    let mut all = read(path)?;
-    all.retain(|old| !new.iter().any(|new| new.is_like(old)));
-    all.extend_from_slice(new);
-    // One sample a line, so that changes are easy to read.
-    let lines = all.iter().map(serde_json::to_string);
-    let lines = lines.collect::<Result<Vec<_>, _>>().context("results")?;
-    let text = format!("[\n{}\n]\n", lines.join(",\n"));
-    if let Some(dir) = path.parent() {
-        fs::create_dir_all(dir).context(dir.display())?;
+impl Results {
+    pub(crate) fn read(path: &Path) -> Outcome<Self> {
+        let text = fs::read(path).context(path.display())?;
+        serde_json::from_slice(&text).context(path.display())
     }
-    fs::write(path, text).context(path.display())?;
-    Ok(all)
+
+    /// JSON with one sample a line, so that runs are easy to compare.
+    pub(crate) fn to_json(&self) -> Outcome<String> {
+        let conditions = serde_json::to_string(&self.conditions).context("the conditions")?;
+        let lines = self.samples.iter().map(serde_json::to_string);
+        let lines = lines.collect::<Result<Vec<_>, _>>().context("the samples")?.join(",\n");
+        Ok(format!("{{\"conditions\":{conditions},\n\"samples\":[\n{lines}\n]}}\n"))
+    }
 }

@@ -1,26 +1,20 @@
-//! What can be measured. Each topic is a section of `docs/inside/measurements.md`.
+//! What can be measured. The comparison is published; the other topics help to find costs.
 
 use crate::figures::count;
 use crate::floor::RECORD_BYTES;
+use crate::library::{KEYS, Workers};
 use crate::load::Load;
 use crate::load::Requests::{Creates, Deletes, Mix, Multis, Reads, Scattered, Writes};
-use crate::operator::NODES;
 use clap::ValueEnum;
 use nix::sys::signal::Signal;
-use serde::{Deserialize, Serialize};
 
-/// How often the leader ends with each signal in a round.
-const FAIL_OVERS: usize = 2;
+/// The measurement whose costs the README shows.
+pub(crate) const MANY_WRITERS: &str = "512 writers";
 
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ValueEnum,
-)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Topic {
-    /// Reads, writes and inserts with the operator's zoo.cfg and a million nodes
-    Operator,
-    /// Such an ensemble loses its leader: the time without writes, and closed connections
-    Failover,
+    /// Loads and fail-overs through ordinary client libraries, beside Apache's server and etcd
+    Comparison,
     /// Each kind of request, with few nodes and without snapshots or TLS
     Throughput,
     /// Values of 100 bytes to 100 KB
@@ -46,6 +40,9 @@ pub(crate) enum Topic {
 /// What runs on one ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
+    /// Requests through an ordinary client library.
+    Library(Workers),
+    /// Requests from the benchmark's own client.
     Load(Load),
     /// The same with TLS.
     SecureLoad(Load),
@@ -90,8 +87,8 @@ pub(crate) enum Config {
     /// With TLS on a second port of a single server.
     ClientTls,
     MemberTls,
-    /// As by the operator, and filled with [`NODES`].
-    Operator,
+    /// Filled with [`KEYS`]. Zabra has the operator's settings, and its peers have their best ones.
+    Comparison,
 }
 
 /// An ensemble and the measurements that run on it one after the other.
@@ -128,26 +125,6 @@ fn sized(layout: &'static str, steps: impl IntoIterator<Item = (String, usize, W
 }
 
 impl Topic {
-    /// What a benchmark without arguments measures.
-    pub(crate) const DEFAULT: [Topic; 2] = [Topic::Operator, Topic::Failover];
-
-    pub(crate) fn title(self) -> &'static str {
-        match self {
-            Topic::Operator => "As the operator runs it",
-            Topic::Throughput => "Throughput and latency",
-            Topic::Failover => "Fail-over",
-            Topic::Values => "Length of values",
-            Topic::Members => "Number of members",
-            Topic::Tls => "TLS",
-            Topic::Connections => "Number of connections",
-            Topic::Tree => "Number of nodes",
-            Topic::Watches => "Watches",
-            Topic::Sessions => "Idle sessions",
-            Topic::Hostile => "Hostile clients",
-            Topic::Backup => "Backup",
-        }
-    }
-
     /// What [`Step::size`] counts.
     pub(crate) fn size_unit(self) -> &'static str {
         match self {
@@ -157,16 +134,13 @@ impl Topic {
             Topic::Tree => "nodes",
             Topic::Watches => "watches",
             Topic::Sessions => "sessions",
-            Topic::Operator
-            | Topic::Throughput
-            | Topic::Failover
-            | Topic::Tls
-            | Topic::Hostile
-            | Topic::Backup => "",
+            Topic::Comparison | Topic::Throughput | Topic::Tls | Topic::Hostile | Topic::Backup => {
+                ""
+            }
         }
     }
 
-    /// Whether all rounds use the same ensembles. The other topics measure the memory or the start
+    /// Whether all runs use the same ensembles. The other topics measure the memory or the start
     /// of new servers, or leave sessions or snapshots that would disturb another server's turn.
     pub(crate) fn shares_ensembles(self) -> bool {
         matches!(
@@ -178,21 +152,7 @@ impl Topic {
     pub(crate) fn setups(self) -> Vec<Setup> {
         match self {
             Topic::Throughput => throughput_setups(),
-            Topic::Operator => {
-                let mix = |read_percent| Scattered { nodes: NODES, read_percent };
-                // Inserts come last, because they leave the faster server with the larger tree.
-                let steps =
-                    [("50 % reads", mix(50)), ("95 % reads", mix(95)), ("inserts", Creates)];
-                operator_setups(&steps.map(|(name, it)| (name, Work::Load(Load::new(it, 30, 32)))))
-            }
-            Topic::Failover => {
-                let steps = [
-                    ("the leader is stopped in order", Work::FailOver(Signal::SIGTERM)),
-                    ("the leader is killed", Work::FailOver(Signal::SIGKILL)),
-                    ("the leader goes silent", Work::FailOver(Signal::SIGSTOP)),
-                ];
-                operator_setups(&steps.repeat(FAIL_OVERS))
-            }
+            Topic::Comparison => vec![comparison_setup()],
             Topic::Values => {
                 let sizes = [100, 1_000, 10_000, 100_000].into_iter();
                 let steps = sizes.flat_map(|data_bytes| {
@@ -261,9 +221,21 @@ fn writes_and_reads(clients: usize, outstanding: usize) -> [Load; 2] {
     [Writes, Reads].map(|requests| Load::new(requests, clients, outstanding))
 }
 
-fn operator_setups(steps: &[(&str, Work)]) -> Vec<Setup> {
-    let steps = steps.iter().map(|&(name, work)| Step { name: name.into(), size: None, work });
-    vec![Setup { config: Config::Operator, ..Setup::new("xxx", steps.collect()) }]
+fn comparison_setup() -> Setup {
+    let workers = |count, read_percent| Work::Library(Workers { count, read_percent });
+    let batches = Load::new(Scattered { nodes: KEYS, read_percent: 0 }, 16, 32);
+    let steps = [
+        (MANY_WRITERS, workers(512, 0)),
+        ("64 writers", workers(64, 0)),
+        ("one writer", workers(1, 0)),
+        ("95 % reads, 512 workers", workers(512, 95)),
+        ("writes in batches of 32, which common libraries do not send", Work::Load(batches)),
+        // In this order no member restarts. A JVM that has just started would be slow in an election.
+        ("the leader goes silent", Work::FailOver(Signal::SIGSTOP)),
+        ("the leader is killed", Work::FailOver(Signal::SIGKILL)),
+    ];
+    let steps = steps.map(|(name, work)| Step { name: name.into(), size: None, work });
+    Setup { config: Config::Comparison, ..Setup::new("xxx", steps.into()) }
 }
 
 fn throughput_setups() -> Vec<Setup> {

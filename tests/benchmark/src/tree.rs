@@ -35,13 +35,13 @@ pub(crate) fn measure(
     let [leader, observer] = ensemble.members.as_mut_slice() else {
         return Err("a voter and an observer are needed".into());
     };
-    fill(leader, nodes, b"")?;
+    fill(leader, nodes)?;
     let mut figures = Figures::new();
     collect_garbage(leader)?;
     let memory = leader.memory_bytes(Memory::Resident)?;
     figures.insert(Figure::MemoryMib, (memory >> 20) as f64);
 
-    let target = [Target { client: leader.client, pid: leader.pid()?, authority: None }];
+    let target = [Target::plain(leader.client, leader.pid()?)];
     let per_second = |load: Load, warm_up, length| {
         let figures = load.run(&target, warm_up, length)?;
         figures.get(&Figure::PerSecond).copied().ok_or(format!("{load} had no result"))
@@ -82,7 +82,7 @@ fn time_beside_writer(leader: &Server, work: impl FnOnce() -> Outcome) -> Outcom
 }
 
 /// Creates the tree of [`Requests::Scattered`].
-pub(crate) fn fill(leader: &Server, nodes: usize, data: &[u8]) -> Outcome {
+pub(crate) fn fill(leader: &Server, nodes: usize) -> Outcome {
     let mut client = ReconnectingClient::new(leader.client);
     // Without the usual limit for a response, which a garbage collection can exceed.
     let session = Client::connect(leader.client, &Connect::new_session(LONG_TIMEOUT));
@@ -91,7 +91,7 @@ pub(crate) fn fill(leader: &Server, nodes: usize, data: &[u8]) -> Outcome {
         let path = format!("/{parent}");
         client.create(&path, b"")?;
         let children = TREE_CHILDREN.min(nodes - parent * TREE_CHILDREN);
-        client.create_children(&path, children, data, create_mode::PERSISTENT)?;
+        client.create_children(&path, children, b"", create_mode::PERSISTENT)?;
     }
     Ok(())
 }

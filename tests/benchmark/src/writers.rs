@@ -21,8 +21,6 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 struct Write {
     writer: usize,
-    /// Each connection has its own session.
-    session: i64,
     /// When it was acknowledged, since the start of the writers.
     at: Duration,
     latency: Duration,
@@ -136,15 +134,6 @@ impl Record {
         longest.max(self.end - last)
     }
 
-    /// The share of the writers that have written on more than one connection.
-    pub(crate) fn reconnected_share(&self) -> f64 {
-        let has_reconnected = |writer: &usize| {
-            let writes = self.writes.iter().filter(|write| write.writer == *writer);
-            BTreeSet::from_iter(writes.map(|write| write.session)).len() > 1
-        };
-        (0..self.writers).filter(has_reconnected).count() as f64 / self.writers as f64
-    }
-
     /// The 99th percentile of the latencies.
     pub(crate) fn p99(&self) -> Duration {
         let writes = self.writes.iter().filter(|write| write.at >= self.since);
@@ -170,12 +159,7 @@ fn write(shared: &Shared, writer: usize, server: SocketAddr) -> io::Result<()> {
             return Err(io::Error::other(format!("error {error}")));
         }
         let at = shared.started.elapsed();
-        shared.writes().push(Write {
-            writer,
-            session: client.session.id,
-            at,
-            latency: at - sent_at,
-        });
+        shared.writes().push(Write { writer, at, latency: at - sent_at });
         sleep(PAUSE);
     }
     client.close().map(drop)

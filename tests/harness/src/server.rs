@@ -123,6 +123,27 @@ pub enum Memory {
     Peak,
 }
 
+impl Memory {
+    /// This figure of a process.
+    ///
+    /// # Errors
+    /// The process has ended.
+    pub fn bytes_of(self, pid: u32) -> Outcome<u64> {
+        let path = format!("/proc/{pid}/status");
+        let status = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
+        let field = match self {
+            Memory::Resident => "VmRSS:",
+            Memory::Anonymous => "RssAnon:",
+            Memory::Peak => "VmHWM:",
+        };
+        let kib = status
+            .lines()
+            .find_map(|line| line.strip_prefix(field)?.trim().strip_suffix(" kB"))
+            .and_then(|number| number.parse::<u64>().ok());
+        kib.map(|kib| kib << 10).ok_or_else(|| format!("process {pid} has ended"))
+    }
+}
+
 #[allow(clippy::missing_errors_doc)]
 impl Server {
     /// A server that does not run. Its files are the caller's.
@@ -277,18 +298,7 @@ impl Server {
 
     /// The memory that its process uses, in bytes.
     pub fn memory_bytes(&self, which: Memory) -> Outcome<u64> {
-        let path = format!("/proc/{}/status", self.pid()?);
-        let status = fs::read_to_string(path).map_err(|error| format!("{self}: {error}"))?;
-        let field = match which {
-            Memory::Resident => "VmRSS:",
-            Memory::Anonymous => "RssAnon:",
-            Memory::Peak => "VmHWM:",
-        };
-        let kib = status
-            .lines()
-            .find_map(|line| line.strip_prefix(field)?.trim().strip_suffix(" kB"))
-            .and_then(|number| number.parse::<u64>().ok());
-        kib.map(|kib| kib << 10).ok_or_else(|| format!("{self} has ended"))
+        which.bytes_of(self.pid()?).map_err(|error| format!("{self}: {error}"))
     }
 
     /// The response to a four-letter word, if there is one.

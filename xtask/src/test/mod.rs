@@ -95,6 +95,8 @@ enum Stage {
     Applications,
     /// Compare the CPU instructions of each step of a request with the recorded ones
     Instructions,
+    /// The figures that the benchmark's clients compute
+    BenchClients,
     /// Run each fuzz target
     Fuzz,
     /// Check that the workspace compiles for macOS
@@ -143,6 +145,7 @@ const PHASES: [&[Lane]; 3] = {
                     Dependencies,
                     Workflows,
                     Instructions,
+                    BenchClients,
                     Fuzz,
                     Macos,
                 ],

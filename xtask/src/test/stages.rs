@@ -17,7 +17,8 @@ use crate::names::{VERSION, server_image};
 use crate::programs::{ACTIONLINT, CARGO_DENY, MDBOOK, Program, S3_SERVER};
 use crate::up::EXAMPLE;
 use crate::{
-    argocd, cargo, cert_manager, chart, fuzz, image, java, macos, pages, python, release, simulate,
+    argocd, bench, cargo, cert_manager, chart, fuzz, image, java, macos, pages, python, release,
+    simulate,
 };
 
 // The filtersets of the stages that run ignored tests. `Stage::Interop` runs all other ignored tests.
@@ -126,6 +127,7 @@ impl Session<'_> {
                 self.run_xtask(&["fuzz", "--seconds=300"], log)
             }
             Stage::Fuzz => fuzz::check(project, progress, log),
+            Stage::BenchClients => bench::test_clients(project, progress, log),
             Stage::Macos => macos::check(project, progress, log),
             Stage::Book => tool(&MDBOOK, &["build", "docs"]),
             Stage::Dependencies => tool(&CARGO_DENY, &["check", "licenses", "bans", "sources"]),

@@ -1,0 +1,114 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	fillWorkers   = 256
+	keysPerCreate = 20
+)
+
+func key(number int) string {
+	return fmt.Sprintf("/%d/%d", number / *children, number%*children)
+}
+
+func randomKey() string { return key(rand.IntN(*keys)) }
+
+func milliseconds(duration time.Duration) float64 { return duration.Seconds() * 1000 }
+
+// runWorkers spreads workers over the clients, waits for all, and returns one of their errors.
+func runWorkers(clients []client, count int, work func(worker int, c client) error) error {
+	errs := make([]error, count)
+	var group sync.WaitGroup
+	for worker := range count {
+		group.Go(func() { errs[worker] = work(worker, clients[worker%len(clients)]) })
+	}
+	group.Wait()
+	return cmp.Or(errs...)
+}
+
+func fill(clients []client) error {
+	var parents []string
+	shares := make([][]string, fillWorkers)
+	for number := range *keys {
+		if number%*children == 0 {
+			parents = append(parents, fmt.Sprintf("/%d", len(parents)))
+		}
+		shares[number%fillWorkers] = append(shares[number%fillWorkers], key(number))
+	}
+	if err := clients[0].create(parents, nil); err != nil {
+		return err
+	}
+
+	value := make([]byte, *valueBytes)
+	return runWorkers(clients, fillWorkers, func(worker int, c client) error {
+		for chunk := range slices.Chunk(shares[worker], keysPerCreate) {
+			if err := c.create(chunk, value); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// load fails if any request fails, so that errors never count as speed.
+func load(clients []client, measured window) (figures, error) {
+	length := make(chan time.Duration, 1)
+	go func() {
+		<-measured.begun
+		start := time.Now()
+		<-measured.ended
+		length <- time.Since(start)
+	}()
+
+	value := make([]byte, *valueBytes)
+	byWorker := make([][]time.Duration, *workers)
+	err := runWorkers(clients, *workers, func(worker int, c client) error {
+		for {
+			sent := time.Now()
+			if err := request(c, value); err != nil || isClosed(measured.ended) {
+				return err
+			}
+			if isClosed(measured.begun) {
+				byWorker[worker] = append(byWorker[worker], time.Since(sent))
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	latencies := slices.Concat(byWorker...)
+	if len(latencies) == 0 {
+		return nil, errors.New("no request was answered")
+	}
+	slices.Sort(latencies)
+	percentile := func(share float64) float64 {
+		return milliseconds(latencies[int(share*float64(len(latencies)))])
+	}
+	return figures{
+		"per_second": float64(len(latencies)) / (<-length).Seconds(),
+		"median_ms":  percentile(0.5),
+		"p99_ms":     percentile(0.99),
+		"p999_ms":    percentile(0.999),
+	}, nil
+}
+
+func request(c client, value []byte) error {
+	chosen := randomKey()
+	if rand.IntN(100) >= *readPercent {
+		return c.write(chosen, value)
+	}
+	found, err := c.read(chosen)
+	if err == nil && len(found) != len(value) {
+		return fmt.Errorf("%s has %d bytes instead of %d", chosen, len(found), len(value))
+	}
+	return err
+}
