@@ -68,7 +68,10 @@ mod tests {
         let text = fs::read_to_string(ensemble.members[0].dir.join("zoo.cfg")).unwrap();
         assert!(text.contains("\nsslQuorum=true\n") && !text.contains("preAllocSize"), "{text}");
         assert_eq!(text.matches("\nserver.").count(), 3, "{text}");
-        for value in text.split(['=', '\n']).filter(|value| value.starts_with('/')) {
+        // The server creates the dynamic files itself.
+        let inputs = text.lines().filter(|line| !line.starts_with("dynamicConfigFile="));
+        for value in inputs.flat_map(|line| line.split('=')).filter(|value| value.starts_with('/'))
+        {
             assert!(Path::new(value).exists(), "{value}");
         }
     }
