@@ -70,9 +70,13 @@ fn run(options: &Options) -> Outcome {
         return Err(problem.into());
     }
     let topics = &options.topics;
-    let is_experiment = options.baseline.is_some() || !options.jvm.is_empty();
+    let is_experiment =
+        options.baseline.is_some() || options.server.is_some() || !options.jvm.is_empty();
     if is_experiment && topics.iter().any(|topic| topic.setups().is_empty()) {
-        return Err("hostile and backup measure only this build: omit --baseline and --jvm".into());
+        return Err(
+            "hostile and backup measure only this build: omit --baseline, --server and --jvm"
+                .into(),
+        );
     }
     if topics.contains(&Topic::Hostile) {
         hostile::run(&Programs::ours(&server), options.only.as_deref())?;

@@ -96,7 +96,7 @@ enum Stage {
     /// Compare the CPU instructions of each step of a request with the recorded ones
     Instructions,
     /// The figures that the benchmark's clients compute
-    BenchClients,
+    Benchmark,
     /// Run each fuzz target
     Fuzz,
     /// Check that the workspace compiles for macOS
@@ -145,7 +145,7 @@ const PHASES: [&[Lane]; 3] = {
                     Dependencies,
                     Workflows,
                     Instructions,
-                    BenchClients,
+                    Benchmark,
                     Fuzz,
                     Macos,
                 ],

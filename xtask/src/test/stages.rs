@@ -127,7 +127,7 @@ impl Session<'_> {
                 self.run_xtask(&["fuzz", "--seconds=300"], log)
             }
             Stage::Fuzz => fuzz::check(project, progress, log),
-            Stage::BenchClients => bench::test_clients(project, progress, log),
+            Stage::Benchmark => bench::test_clients(project, progress, log),
             Stage::Macos => macos::check(project, progress, log),
             Stage::Book => tool(&MDBOOK, &["build", "docs"]),
             Stage::Dependencies => tool(&CARGO_DENY, &["check", "licenses", "bans", "sources"]),
