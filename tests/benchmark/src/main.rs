@@ -70,9 +70,7 @@ fn run(options: &Options) -> Outcome {
         return Err(problem.into());
     }
     let topics = &options.topics;
-    let is_experiment =
-        options.baseline.is_some() || options.server.is_some() || !options.jvm.is_empty();
-    if is_experiment && topics.iter().any(|topic| topic.setups().is_empty()) {
+    if options.is_experiment() && topics.iter().any(|topic| topic.setups().is_empty()) {
         return Err(
             "hostile and backup measure only this build: omit --baseline, --server and --jvm"
                 .into(),

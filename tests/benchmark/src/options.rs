@@ -54,14 +54,17 @@ impl Options {
         Duration::from_secs(self.seconds.unwrap_or(default))
     }
 
+    /// Whether the servers or their settings differ from the usual ones.
+    pub(crate) fn is_experiment(&self) -> bool {
+        self.baseline.is_some() || self.server.is_some() || !self.jvm.is_empty()
+    }
+
     /// Only a whole comparison is published, so that all figures share one commit and one machine.
     pub(crate) fn publishes(&self) -> bool {
         self.topics == [Topic::Comparison]
             && self.runs >= RUNS_MIN
             && self.only.is_none()
-            && self.server.is_none()
-            && self.baseline.is_none()
-            && self.jvm.is_empty()
+            && !self.is_experiment()
     }
 }
 
