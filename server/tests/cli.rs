@@ -288,7 +288,7 @@ fn txnlog_verify_accepts_a_gap_that_a_leaders_snapshot_has_left() {
         || server(&["txnlog", "verify", log_dir, "--data-dir", data_dir]).status.success();
     fs::write(data.path().join("snapshot.9"), "").unwrap();
     assert!(!is_whole(), "the member took that snapshot itself");
-    // The marks of this server, and an epoch file of Apache's.
+    // The marks of Zabra, and an epoch file of Apache's.
     for name in ["gap.9", "apache.9", "acceptedEpoch"] {
         fs::write(data.path().join(name), "1").unwrap();
         assert!(is_whole(), "{name}");

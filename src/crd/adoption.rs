@@ -23,7 +23,7 @@ pub struct Adopt {
     pub access_lists: Option<AccessLists>,
 }
 
-/// How far the adoption goes. Hold: all members run this server, and can return. Revert: they return
+/// How far the adoption goes. Hold: all members run Zabra, and can return. Revert: they return
 /// to Apache's server. Finish: reconfiguration and TLS are turned on, and there is no way back.
 /// Defaults to Hold.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
@@ -61,7 +61,7 @@ pub struct AdoptionStatus {
     pub plan_id: Option<String>,
     /// What the operator has found, and what it will change.
     pub plan: String,
-    /// Number of members whose pods run this server.
+    /// Number of members whose pods run Zabra.
     pub moved_members: i32,
 }
 
@@ -74,7 +74,7 @@ pub enum AdoptionPhase {
     AwaitingApproval,
     /// Apache's members are being replaced.
     MovingIn,
-    /// All members run this server, and can return.
+    /// All members run Zabra, and can return.
     Holding,
     /// The members return to Apache's server.
     Reverting,

@@ -93,7 +93,7 @@ spec:
                     type: string
                   goal:
                     description: |-
-                      How far the adoption goes. Hold: all members run this server, and can return. Revert: they return
+                      How far the adoption goes. Hold: all members run Zabra, and can return. Revert: they return
                       to Apache's server. Finish: reconfiguration and TLS are turned on, and there is no way back.
                       Defaults to Hold.
                     enum:
@@ -2726,7 +2726,7 @@ spec:
                 nullable: true
                 properties:
                   movedMembers:
-                    description: Number of members whose pods run this server.
+                    description: Number of members whose pods run Zabra.
                     format: int32
                     type: integer
                   phase:

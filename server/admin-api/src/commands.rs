@@ -1,4 +1,4 @@
-//! The answers of this server's own commands below `/commands`.
+//! The answers of Zabra's own commands below `/commands`.
 
 use serde::{Deserialize, Serialize};
 use zk_protocol::ids::ServerId;

@@ -51,7 +51,7 @@ pub(crate) fn substitute_flag(key: &str, text: &str) -> Option<Substitute> {
     (is_odd && !is_among(key, FILE_KEYS)).then(|| Substitute::Value("false".into()))
 }
 
-/// Apache's value for a number, moved into this server's range, unless `text` plainly has that value.
+/// Apache's value for a number, moved into Zabra's range, unless `text` plainly has that value.
 pub(crate) fn substitute_number(key: &str, text: &str, low: i64, high: i64) -> Option<Substitute> {
     let is_file_key = is_among(key, FILE_KEYS);
     let is_decimal = is_file_key || is_among(key, DECIMAL_PROPERTIES);

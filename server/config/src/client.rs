@@ -54,8 +54,8 @@ section! {
         local_sessions_enabled: bool = flag("localSessionsEnabled", false);
         /// Turns a local session into a global one when its client creates an ephemeral node.
         local_sessions_upgrading_enabled: bool = flag("localSessionsUpgradingEnabled", false);
-        /// Milliseconds from the end of an upgrade until new sessions get passwords that only this
-        /// server can check. -1: never, so that all members can be replaced by Apache's servers.
+        /// Milliseconds from the end of an upgrade until new sessions get passwords that only Zabra
+        /// can check. -1: never, so that all members can be replaced by Apache's servers.
         keyed_passwords_delay_ms: i64 =
             number("keyedPasswordsDelayMs", -1, i64::MAX, 86_400_000).only_here();
         /// Serves reads without a quorum to clients that ask for it.

@@ -28,7 +28,7 @@ pub(crate) fn find_section<'a>(
     if section.is_some_and(Section::uses_kerberos) {
         return Err(settings.wrong(
             "java.security.auth.login.config",
-            format!("section {name} uses Kerberos, which this server does not support between members; use sslQuorum or DigestLoginModule"),
+            format!("section {name} uses Kerberos, which Zabra does not support between members; use sslQuorum or DigestLoginModule"),
         ));
     }
     Ok(section)

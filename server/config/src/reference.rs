@@ -26,7 +26,7 @@ const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
     (
         "Authentication",
         &[
-            ("sasl.user.NAME", "Password of the SASL user `NAME`. Only in this server."),
+            ("sasl.user.NAME", "Password of the SASL user `NAME`. Only in Zabra."),
             ("superUser.X", "Another SASL user who is a superuser."),
             (
                 "authProvider.N",
@@ -54,7 +54,7 @@ fn write(page: &mut String) -> fmt::Result {
     writeln!(
         page,
         "Printed by `zabra keys`. Names and defaults are those of Apache ZooKeeper 3.9; keys \
-         marked * exist only in this server. Each key can also be set by `-D`, with or without the prefix \
+         marked * exist only in Zabra. Each key can also be set by `-D`, with or without the prefix \
          `zookeeper.`; zoo.cfg takes precedence. Some [odd values](differences.md#odd-values-and-ignored-settings) are \
          replaced, with a warning.\n\n\
          A running server applies changes of the keys marked *live* within three seconds, and a removed key \

@@ -46,7 +46,7 @@ section! {
                 .default_text("an eighth of the memory").only_here();
         /// A learner gets missing transactions from the log on disk while they are at most this
         /// share of the tree's size, and otherwise the whole tree. A negative value always sends the
-        /// tree. If it is not set, a learner that runs this server gets up to 64 MiB also with a
+        /// tree. If it is not set, a learner that runs Zabra gets up to 64 MiB also with a
         /// small tree, so that a restart leaves no gap in its history.
         snapshot_size_factor: Option<f64> =
             fraction("snapshotSizeFactor", f64::MIN, f64::MAX, SNAPSHOT_SIZE_FACTOR)

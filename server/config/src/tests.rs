@@ -292,7 +292,7 @@ fn unknown_repeated_and_ineffective_keys_cause_warnings() {
         [
             "DIR/zoo.cfg:6: snapCount: replaces the value set at DIR/zoo.cfg:5, as in Java",
             "DIR/zoo.cfg:3: clientport: is unknown and ignored; did you mean clientPort?",
-            "DIR/zoo.cfg:4: nio.numWorkerThreads: has no effect: this server has no thread pools to size",
+            "DIR/zoo.cfg:4: nio.numWorkerThreads: has no effect: Zabra has no thread pools to size",
         ]
     );
     assert_eq!(config.storage.snap_count, Some(6));
@@ -426,7 +426,7 @@ fn a_key_without_effect_causes_a_warning_unless_it_has_its_default_value() {
     assert_eq!(dir.read(&format!("{start}{defaults}")).unwrap().warnings, Vec::<String>::new());
     for (line, reason) in [
         ("leaderServes=no", "has no effect: the leader serves clients like every other member"),
-        ("nio.numWorkerThreads=9", "has no effect: this server has no thread pools to size"),
+        ("nio.numWorkerThreads=9", "has no effect: Zabra has no thread pools to size"),
         ("nonsense=9", "is unknown and ignored"),
     ] {
         let warnings = dir.read(&format!("{start}{line}\n")).unwrap().warnings;

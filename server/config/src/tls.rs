@@ -277,7 +277,7 @@ pub(crate) fn peer_keys() -> Vec<crate::KeyInfo> {
 }
 
 /// Whether connections may use TLS 1.2 and TLS 1.3. By default, Java accepts only the newest
-/// version. This server accepts both, for clients without TLS 1.3.
+/// version. Zabra accepts both, for clients without TLS 1.3.
 fn protocols(
     settings: &RawSettings,
     prefix: &str,
@@ -320,8 +320,7 @@ fn store(
         "PEM" => StoreKind::Pem,
         "JKS" | "PKCS12" | "P12" | "PFX" => StoreKind::JksOrPkcs12,
         _ => {
-            let problem =
-                format!("`{name}` is not a format that this server reads: PEM, JKS or PKCS12");
+            let problem = format!("`{name}` is not a format that Zabra reads: PEM, JKS or PKCS12");
             return Err(settings.wrong(&key, problem));
         }
     };

@@ -304,7 +304,7 @@ metrics! {
         process_virtual_memory_bytes: Polled(Gauge) "Virtual memory."
         process_start_time_seconds: Polled(Gauge) "When the server started, since 1970."
     }
-    "Only in this server" {
+    "Only in Zabra" {
         serving: Polled(Gauge) "1 while this member serves clients, otherwise 0."
         member_state: Polled(Gauge, "state")
             "1 for the current state: leader, follower, observer, standalone, read-only or not- \
@@ -400,7 +400,7 @@ metrics! {
 
 const NO_CACHE: &str = "There is no cache: replies are encoded directly from the tree.";
 
-/// Apache's metrics that this server does not have, and why.
+/// Apache's metrics that Zabra does not have, and why.
 pub(crate) const EXCEPTIONS: &[(&str, &str)] = &[
     ("response_packet_cache_hits", NO_CACHE),
     ("response_packet_cache_misses", NO_CACHE),

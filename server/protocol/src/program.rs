@@ -8,7 +8,7 @@ pub enum Program {
     Apache34,
     /// Apache ZooKeeper 3.5 or later.
     Apache,
-    /// This server.
+    /// Zabra.
     #[default]
     Ours,
 }

@@ -32,7 +32,7 @@ pub(super) enum ArchiveCommand {
     Verify(Verify),
     /// Create the data directory of a new ensemble from a moment of the past.
     ///
-    /// This server and Apache ZooKeeper 3.9 can start from the result. For several members, restore
+    /// Zabra and Apache ZooKeeper 3.9 can start from the result. For several members, restore
     /// once and copy the directory version-2 to each of them. Exits with 3 if it has restored the
     /// data with warnings.
     Restore(Restore),

@@ -52,7 +52,7 @@ pub(super) struct Init {
     cluster_id: Option<String>,
     /// The disk may have the files of Apache's server. Once for each ID, mark them: the member votes
     /// with them, and replaces them by its next leader's snapshot. It keeps them if it leads first, or
-    /// if its tree matches the log's digest and the leader runs this server.
+    /// if its tree matches the log's digest and the leader runs Zabra.
     #[arg(long, value_name = "ID", conflicts_with = "restore_from")]
     adopt: Option<String>,
     /// As root, first give dataDir and dataLogDir with all their files to this user and group, and

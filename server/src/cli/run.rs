@@ -69,7 +69,7 @@ fn stop_on_signal() -> Result<StopHandle, EngineError> {
                 _ = terminate.recv() => break "SIGTERM",
                 _ = interrupt.recv() => break "SIGINT",
                 // Runbooks for Apache's server send it.
-                Some(()) = quit.recv() => info!("ignoring SIGQUIT: this server has no thread dumps"),
+                Some(()) = quit.recv() => info!("ignoring SIGQUIT: Zabra has no thread dumps"),
             }
         };
         info!(signal, "stopping");

@@ -89,7 +89,7 @@ impl Mode {
         member.is_some_and(|member| member.link.is_some() && member.last_link == link)
     }
 
-    /// Whether this member learns from one that runs this server, not Apache's.
+    /// Whether this member learns from one that runs Zabra, not Apache's.
     pub(super) fn is_leader_ours(&self) -> bool {
         self.zab().is_some_and(Zab::is_leader_ours)
     }

@@ -1,7 +1,7 @@
 //! Finds out whose tree is wrong after a digest mismatch, and replaces that tree.
 //!
 //! A mismatch alone proves nothing: the leader may be wrong, or Apache's server may have computed the
-//! digest. So the learner reports it, and the leader asks all learners that run this server for their
+//! digest. So the learner reports it, and the leader asks all learners that run Zabra for their
 //! digests. The request follows the same commit on every connection, so the answers are comparable.
 //! A member that differs from a quorum takes its leader's snapshot. A leader first hands over.
 

@@ -9,7 +9,7 @@
 //! 4. The remaining requests are submitted again, in order.
 //!
 //! A transaction names its request only by session and xid, and the client may have moved and started
-//! its xids again. But this server's leader logs each move (`TxnEntry::session_resumed`), which closes
+//! its xids again. But Zabra's leader logs each move (`TxnEntry::session_resumed`), which closes
 //! the old connection in step 2. So the connections are closed if a part of the history is unknown, or
 //! may be from Apache's leader.
 
@@ -31,7 +31,7 @@ const BATCH_OVERHEAD_BYTES: usize = 192;
 /// Connections are closed up to this much early, so that they are not visited for each timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How this member's requests reach a leader that runs this server.
+/// How this member's requests reach a leader that runs Zabra.
 #[derive(Clone, Copy)]
 pub(super) struct Route {
     epoch: Epoch,

@@ -162,7 +162,7 @@ impl TestMember {
         (member, leader)
     }
 
-    /// Starts a follower of this server's leader, with a client that has resumed [`SESSION`].
+    /// Starts a follower of a leader that runs Zabra, with a client that has resumed [`SESSION`].
     async fn with_client() -> (Self, Leader, Client) {
         let (member, mut leader) = Self::connecting().await;
         leader.synchronise(Epoch(1), true, &[session_creation(SESSION, 30_000)]);

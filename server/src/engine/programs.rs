@@ -33,7 +33,7 @@ impl Programs {
         self.known.insert(member, program);
     }
 
-    /// The handshake between leader and learner shows only whether the other side runs this server.
+    /// The handshake between leader and learner shows only whether the other side runs Zabra.
     pub(super) fn after_handshake(&self, member: ServerId, is_ours: bool) -> Program {
         match self.known.get(&member) {
             _ if is_ours => Program::Ours,
@@ -47,7 +47,7 @@ impl Programs {
         member == self.me || self.known.get(&member) == Some(&Program::Ours)
     }
 
-    /// Whether every voter runs this server. One that has sent nothing counts as `presumed`.
+    /// Whether every voter runs Zabra. One that has sent nothing counts as `presumed`.
     pub(super) fn are_voters_ours(&self, zab: &Zab, presumed: Program) -> bool {
         let is_ours = |id| self.known.get(id).unwrap_or(&presumed) == &Program::Ours;
         zab.config().membership.voters().iter().all(|id| *id == self.me || is_ours(id))

@@ -69,7 +69,7 @@ enum Disconnect {
 struct Conn {
     member: ServerId,
     address: SocketAddr,
-    /// Whether the learner runs this server.
+    /// Whether the learner runs Zabra.
     is_ours: bool,
     role: Role,
     /// Whether the last heartbeat has announced another one.

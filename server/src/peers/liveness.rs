@@ -1,7 +1,7 @@
 //! Shows whether the other end of a connection between a leader and a learner is alive.
 //!
 //! The consensus has Apache's timeouts, `initLimit` and `syncLimit`. It learns here of the progress of
-//! large transfers. Members of this server also exchange heartbeats, and report a silence after
+//! large transfers. Members of Zabra also exchange heartbeats, and report a silence after
 //! `leaderTimeoutMs`. The connections' tasks do that alone, so neither a busy engine nor a slow disk
 //! looks like a failure. Only `syncLimit` detects an engine that hangs.
 

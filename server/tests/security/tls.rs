@@ -160,7 +160,7 @@ fn a_configuration_with_missing_or_invalid_stores_is_refused_in_one_line() {
         ),
         (
             &format!("{stores}ssl.keyStore.location=DIR/key.bin"),
-            "ssl.keyStore.location: `bin` is not a format that this server reads: PEM, JKS or PKCS12",
+            "ssl.keyStore.location: `bin` is not a format that Zabra reads: PEM, JKS or PKCS12",
         ),
         (
             &format!("{stores}ssl.keyStore.location=DIR/key.pem\nssl.clientAuth=maybe"),
@@ -168,7 +168,7 @@ fn a_configuration_with_missing_or_invalid_stores_is_refused_in_one_line() {
         ),
         (
             &format!("{stores}ssl.keyStore.location=DIR/key.pem\nssl.crl=true"),
-            "ssl.crl: asks for a check of revoked certificates, which this server cannot do",
+            "ssl.crl: asks for a check of revoked certificates, which Zabra cannot do",
         ),
         (
             &format!("{stores}ssl.keyStore.location=DIR/key.pem\nssl.enabledProtocols=TLSv1.1"),

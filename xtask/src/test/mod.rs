@@ -69,7 +69,7 @@ enum Stage {
     Simulation,
     /// Members on file systems without free space
     Disks,
-    /// Ensembles of this server and Apache ZooKeeper, and each on the other's files
+    /// Ensembles of Zabra and Apache ZooKeeper, and each on the other's files
     Interop,
     /// Check the histories of ensembles with faults for linearizability
     Histories,
@@ -87,7 +87,7 @@ enum Stage {
     CargoTest,
     /// An ensemble with 20,000 sessions, half of which expire
     Sessions,
-    /// Archives on an S3 server, restored into this server and into Apache ZooKeeper
+    /// Archives on an S3 server, restored into Zabra and into Apache ZooKeeper
     Backup,
     /// The test suites of the clients kazoo, go-zookeeper and Curator
     Suites,

@@ -295,7 +295,7 @@ impl<'a> Dispatcher<'a> {
             self.refuse_read_only(request);
         } else if !frontend.announces_keeper_writes() && keeper::has_write(request.op, request.body)
         {
-            let reason = "ClickHouse Keeper's writes need every voter to run this server";
+            let reason = "ClickHouse Keeper's writes need every voter to run Zabra";
             frontend.report_limit(state.session.id, reason);
             self.turn.refuse(request.xid, request.op, ErrorCode::UNIMPLEMENTED);
         } else if self.turn.reserve_large(request.body.len()) {

@@ -41,7 +41,7 @@ impl ErrorCode {
     pub const QUOTA_EXCEEDED: ErrorCode = ErrorCode(-125);
     pub const THROTTLED_OP: ErrorCode = ErrorCode(-127);
 
-    /// For limits that only this server has. Clients don't send their version, and those before 3.7
+    /// For limits that only Zabra has. Clients don't send their version, and those before 3.7
     /// crash on QuotaExceeded and ThrottledOp. Curator takes OperationTimeout for a lost connection.
     pub const OVER_LIMIT: ErrorCode = ErrorCode::SYSTEM_ERROR;
 }

@@ -14,7 +14,7 @@ pub fn is_discovery(path: &str) -> bool {
     matches!(path, "/keeper/feature_flags" | "/keeper/api_version")
 }
 
-/// An extension that this server has.
+/// An extension that Zabra has.
 #[derive(Clone, Copy, Debug)]
 pub struct Feature {
     bit: u8,

@@ -404,7 +404,7 @@ pub struct TxnEntry<'a> {
 }
 
 impl<'a> TxnEntry<'a> {
-    /// Records that a client has resumed its session on another connection. Only this server's leader
+    /// Records that a client has resumed its session on another connection. Only Zabra's leader
     /// proposes it. For Apache's members it is a refused request, with an xid that no client sends.
     #[must_use]
     pub fn session_resumed(session: SessionId, zxid: Zxid, time: WallMs) -> Self {

@@ -239,7 +239,7 @@ impl Peers {
         info!(%leader, at = %first.address, "following");
         let mut settings = self.link_settings.clone();
         if is_leader_ours && !observes {
-            // This server always listens, so it has probably stopped. Apache's first loads its data.
+            // Zabra always listens, so it has probably stopped. Apache's first loads its data.
             settings.total_dial_timeout =
                 settings.total_dial_timeout.min(settings.heartbeat_timeout);
         }

@@ -65,7 +65,7 @@ impl Sessions {
     }
 
     /// The server of a member that this leader knows nothing about. The mode leaves `Apache` only
-    /// when all members run this server, and it survives their restarts.
+    /// when all members run Zabra, and it survives their restarts.
     pub(crate) fn presumed_program(&self) -> Program {
         let PasswordMode { proposed, is_ensemble_new, .. } = &self.password_mode;
         let may_be_mixed = proposed.mode() == KeyingMode::Apache && !is_ensemble_new;

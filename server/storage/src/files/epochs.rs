@@ -1,7 +1,7 @@
 //! `acceptedEpoch` and `currentEpoch`, as decimal text beside the snapshots.
 //! Source: `QuorumPeer.java` loadDataBase, readLongFromFile, writeLongToFile.
 //!
-//! Java writes only the digits, so damage can turn one epoch into another. This server writes a `+`
+//! Java writes only the digits, so damage can turn one epoch into another. Zabra writes a `+`
 //! before them and a checksum in a second line. Java accepts the sign and reads only one line.
 
 use crate::error::StorageError;

@@ -62,7 +62,7 @@ pub struct SnapshotInfo {
     /// From the file name: every transaction up to here is included.
     pub zxid: Zxid,
     /// Transactions up to here may be included in part, because Java writes snapshots while it
-    /// applies transactions. In this server's snapshots, it equals `zxid`.
+    /// applies transactions. In Zabra's snapshots, it equals `zxid`.
     pub fuzzy_until: Zxid,
     /// The last transaction as recorded in the file, which is optional.
     pub last_processed: Option<Zxid>,

@@ -1,4 +1,4 @@
-//! The history in a member's directories, written by this server or by Apache's.
+//! The history in a member's directories, written by Zabra or by Apache's.
 //!
 //! The logs alone are not a history. A member that receives a leader's snapshot keeps its old logs.
 //! They can end in proposals that were never committed. If a new epoch follows the snapshot, the

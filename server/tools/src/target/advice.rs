@@ -103,7 +103,7 @@ impl Target {
     }
 }
 
-/// After the hyphen, this server has its own version, and Apache's has a commit (`Version.java`).
+/// After the hyphen, Zabra has its own version, and Apache's has a commit (`Version.java`).
 fn has_own_version(line: &str) -> bool {
     line.split(['-', ','])
         .nth(1)

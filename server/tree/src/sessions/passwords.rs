@@ -16,9 +16,9 @@
 //!
 //! | second byte | created by | the session's password |
 //! | --- | --- | --- |
-//! | 64 to 127, the current generation | this server, in [`KeyingMode::Keyed`] | the keyed hash, and nothing else |
+//! | 64 to 127, the current generation | Zabra, in [`KeyingMode::Keyed`] | the keyed hash, and nothing else |
 //! | 64 to 127, an earlier generation | the same, before another server took part | either the keyed hash or Apache's |
-//! | 128 to 255 | this server, in another mode | Apache's |
+//! | 128 to 255 | Zabra, in another mode | Apache's |
 //! | usually 0 | Apache's servers, which put the time since the machine's start there | Apache's |
 //!
 //! Each change to [`KeyingMode::Keyed`] begins a generation that no existing session has. So the passwords

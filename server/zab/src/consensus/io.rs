@@ -162,7 +162,7 @@ pub enum Output {
         end: Zxid,
         /// The log is known to be complete after this position.
         log_from: Zxid,
-        /// Whether the learner runs this server, and not Apache's.
+        /// Whether the learner runs Zabra, and not Apache's.
         is_ours: bool,
     },
     /// Send the committed and durable transactions after `after` from the log on disk: PROPOSAL and

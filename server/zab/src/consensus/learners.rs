@@ -63,7 +63,7 @@ pub(super) struct LearnerState {
     pub(super) id: ServerId,
     pub(super) role: Role,
     pub(super) stage: Stage,
-    /// Whether it runs this server, and so needs only the last of consecutive COMMITs.
+    /// Whether it runs Zabra, and so needs only the last of consecutive COMMITs.
     pub(super) is_ours: bool,
     /// The kind of transfer that synchronises it; `None` before and after.
     pub(super) transfer: Option<Transfer>,

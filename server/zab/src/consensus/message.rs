@@ -117,7 +117,7 @@ pub enum LeaderMessage {
     },
     /// PING. The answer reports the learner's active sessions.
     Ping {
-        /// A number that the learner returns unchanged. This server sends the time on its clock, a
+        /// A number that the learner returns unchanged. Zabra sends the time on its clock, a
         /// Java leader its last proposal (`LearnerHandler.java` ping).
         stamp: i64,
     },

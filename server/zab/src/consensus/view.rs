@@ -40,14 +40,14 @@ impl Zab {
         self.known_learners()?.id(conn)
     }
 
-    /// Whether a learner runs this server, not Apache's.
+    /// Whether a learner runs Zabra, not Apache's.
     #[must_use]
     pub fn is_learner_ours(&self, conn: LearnerConn) -> bool {
         let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
         learners.any(|(at, it)| at == conn && it.is_ours)
     }
 
-    /// Whether this member learns from one that runs this server. False until LEADERINFO arrives.
+    /// Whether this member learns from one that runs Zabra. False until LEADERINFO arrives.
     #[must_use]
     pub fn is_leader_ours(&self) -> bool {
         matches!(&self.phase, Phase::Learning(learner) if learner.is_leader_ours())

@@ -115,7 +115,7 @@ pub enum FromLeader {
         length_ms: i64,
         /// The reported sessions that get no lease.
         refused: Vec<SessionId>,
-        /// Whether every voter runs this server.
+        /// Whether every voter runs Zabra.
         are_voters_ours: bool,
     },
 }

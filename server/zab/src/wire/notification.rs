@@ -17,7 +17,7 @@ const LEGACY_40: usize = 40;
 /// Source: `FastLeaderElection.java` WorkerReceiver, `QuorumPeer.java` configFromString.
 const PROPOSED_MARKER: &str = "\n#proposed\n#";
 
-/// Ends this server's notifications. Apache's members read nothing after the configuration, whose
+/// Ends Zabra's notifications. Apache's members read nothing after the configuration, whose
 /// text never ends with this byte. Source: `FastLeaderElection.java` WorkerReceiver.
 const OUR_MARK: u8 = 1;
 

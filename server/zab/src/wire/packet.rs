@@ -31,7 +31,7 @@ impl PacketType {
     pub const LEADER_INFO: PacketType = PacketType(17);
     pub const ACK_EPOCH: PacketType = PacketType(18);
     pub const INFORM_AND_ACTIVATE: PacketType = PacketType(19);
-    // Only between members that run this server.
+    // Only between members that run Zabra.
     pub const RELAYED_PING: PacketType = PacketType(100);
     pub const LEASE: PacketType = PacketType(101);
     pub const DIGEST: PacketType = PacketType(102);
@@ -55,7 +55,7 @@ pub struct QuorumPacket {
     pub auth: Option<Arc<[Id]>>,
 }
 
-/// Ends this server's FOLLOWERINFO, OBSERVERINFO and LEADERINFO: the sender accepts one ACK
+/// Ends Zabra's FOLLOWERINFO, OBSERVERINFO and LEADERINFO: the sender accepts one ACK
 /// or COMMIT for several proposals. Apache's members don't send it, and ignore it
 /// (`LearnerHandler.java` run, `Learner.java` registerWithLeader).
 pub(super) const CUMULATIVE_MARK: u8 = 1;

@@ -139,7 +139,7 @@ impl Leader {
     }
 
     /// Sends commits to all synchronised learners. Only a reconfiguration names a `leader`.
-    /// This server's followers get only the last one, and none if the next COMMIT covers it.
+    /// Zabra's followers get only the last one, and none if the next COMMIT covers it.
     fn send_commits(
         &self,
         batch: &Batch,
