@@ -3,8 +3,9 @@
 use crate::load::{Target, leader_last};
 use harness::http::Request;
 use harness::{Context, Outcome, free_ports};
-use std::fs::File;
+use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::process::{Child, Command};
 use tempfile::TempDir;
 
@@ -17,6 +18,9 @@ const SETTINGS: [(&str, &str); 5] = [
     ("GOGC", "400"),
 ];
 
+/// The number of lines of each member's log that an error shows.
+const LOG_TAIL_LINES: usize = 10;
+
 pub(crate) struct Cluster {
     members: Vec<Member>,
     _dir: TempDir,
@@ -26,6 +30,7 @@ pub(crate) struct Cluster {
 struct Member {
     client: SocketAddr,
     process: Child,
+    log: PathBuf,
 }
 
 impl Cluster {
@@ -40,9 +45,10 @@ impl Cluster {
         let mut members = Vec::new();
         for (index, port) in client_ports.iter().enumerate() {
             let client = SocketAddr::from((Ipv4Addr::LOCALHOST, *port));
-            let log = File::create(dir.path().join(format!("{index}.log")));
+            let log = dir.path().join(format!("{index}.log"));
+            let stderr = File::create(&log).context("create etcd's log")?;
             let mut command = Command::new(crate::variable("BENCHMARK_ETCD")?);
-            command.current_dir(&dir).stderr(log.context("create etcd's log")?).args([
+            command.current_dir(&dir).stderr(stderr).args([
                 format!("--name={index}"),
                 format!("--listen-client-urls=http://{client}"),
                 format!("--advertise-client-urls=http://{client}"),
@@ -52,19 +58,34 @@ impl Cluster {
             ]);
             command.envs(SETTINGS).env("GOMAXPROCS", cpus.div_ceil(size).to_string());
             let process = command.spawn().context("start etcd")?;
-            members.push(Member { client, process });
+            members.push(Member { client, process, log });
         }
         Ok(Cluster { members, _dir: dir })
     }
 
     /// Waits until all members serve, and returns them. The leader is the last one.
     pub(crate) fn targets(&self) -> Outcome<Vec<Target>> {
-        leader_last(&self.members, |member| {
+        let targets = leader_last(&self.members, |member| {
             let page = |path| Request::new(member.client, "GET", path).fetch().ok();
             let _ready = page("/readyz")?;
             let is_leader = page("/metrics")?.contains("\netcd_server_is_leader 1\n");
             Some((Target::plain(member.client, member.process.id()), is_leader))
+        });
+
+        // The logs are deleted with the cluster, so the error has to show them.
+        targets.map_err(|error| {
+            let logs = Vec::from_iter(self.members.iter().map(Member::log_tail));
+            format!("{error}\n{}", logs.join("\n"))
         })
+    }
+}
+
+impl Member {
+    fn log_tail(&self) -> String {
+        let log = fs::read_to_string(&self.log).unwrap_or_else(|error| error.to_string());
+        let lines = Vec::from_iter(log.lines());
+        let tail = &lines[lines.len().saturating_sub(LOG_TAIL_LINES)..];
+        format!("the log of etcd at {} ends with:\n{}", self.client, tail.join("\n"))
     }
 }
 
