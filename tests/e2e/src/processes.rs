@@ -5,9 +5,6 @@ use harness::Outcome;
 use std::fs;
 use std::process::Command;
 
-/// The kernel stores the first 15 characters of a process's name.
-const NAME_LENGTH_MAX: usize = 15;
-
 /// The process id of the server in a pod.
 pub(crate) fn server_pid(pod_uid: &str) -> Outcome<u32> {
     pid("zabra", pod_uid)
@@ -30,9 +27,7 @@ pub(crate) fn pid(program: &str, pod_uid: &str) -> Outcome<u32> {
         };
         // The files of a process that has ended meanwhile are missing.
         let read = |file: &str| fs::read_to_string(entry.path().join(file)).unwrap_or_default();
-        if read("comm").trim() == program.get(..NAME_LENGTH_MAX).unwrap_or(program)
-            && uids.iter().any(|uid| read("cgroup").contains(uid))
-        {
+        if read("comm").trim() == program && uids.iter().any(|uid| read("cgroup").contains(uid)) {
             found.push(pid);
         }
     }
