@@ -8,6 +8,7 @@ import java.net.ServerSocket;
 import java.nio.file.Path;
 import java.util.Set;
 import javassist.ClassPool;
+import javassist.Modifier;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.launcher.TestExecutionListener;
@@ -35,6 +36,7 @@ public class Suite {
         var spec = ClassPool.getDefault().get("org.apache.curator.test.InstanceSpec");
         spec.getDeclaredMethod("getRandomPort").setBody("return org.apache.curator.test.Suite.nextPort();");
         spec.writeFile(directory);
+        makeInjectedExpiryAtomic(directory);
         if (System.getProperty("suite.server") != null) {
             // The client's jar contains Apache's server. No test may pass by using that one.
             var server = ClassPool.getDefault().get("org.apache.zookeeper.server.ZooKeeperServer");
@@ -43,6 +45,41 @@ public class Suite {
             }
             server.writeFile(directory);
         }
+    }
+
+    /**
+     * Tests end a session through a hook of Apache's client, without the server. A real expiry happens in the
+     * client's send thread, in one step. The hook runs in the test's thread, and so has two races with any server:
+     *
+     * <ul>
+     *   <li>It reports the expiry before it marks the client as closed. Curator may close the session in between,
+     *       which deletes the ephemeral nodes early.
+     *   <li>A reply may register a watch after the expiry was reported. That watch never fires.
+     * </ul>
+     */
+    private static void makeInjectedExpiryAtomic(String directory) throws Exception {
+        var pool = ClassPool.getDefault();
+        pool.importPackage("org.apache.zookeeper");
+
+        var hook = pool.get("org.apache.zookeeper.ZooKeeperTestable");
+        hook.getDeclaredMethod("injectSessionExpiration").setBody("""
+            {
+                synchronized (clientCnxn.sendThread) {
+                    clientCnxn.state = ZooKeeper$States.CLOSED;
+                    clientCnxn.eventThread.queueEvent(
+                        new WatchedEvent(Watcher$Event$EventType.None, Watcher$Event$KeeperState.Expired, null));
+                    clientCnxn.eventThread.queueEventOfDeath();
+                }
+                clientCnxn.sendThread.getClientCnxnSocket().onClosing();
+            }""");
+        hook.writeFile(directory);
+
+        var sendThread = pool.get("org.apache.zookeeper.ClientCnxn$SendThread");
+        var readResponse = sendThread.getDeclaredMethod("readResponse");
+        readResponse.setModifiers(readResponse.getModifiers() | Modifier.SYNCHRONIZED);
+        readResponse.insertBefore(
+            "if (this$0.state == ZooKeeper$States.CLOSED) throw new java.io.IOException(\"the client is closed\");");
+        sendThread.writeFile(directory);
     }
 
     /** A free port of this JVM's range. The kernel would hand out the port of a server that is stopped or starting. */

@@ -122,7 +122,7 @@ type Lane = (i32, &'static [Stage]);
 
 /// The phases run one after the other. The lanes of a phase run in parallel, because most tests wait most of the
 /// time: for elections, timeouts and pods.
-const PHASES: [&[Lane]; 3] = {
+const PHASES: [&[Lane]; 4] = {
     use Stage::*;
     [
         &[(0, &[Fmt, Build]), (0, &[Download])],
@@ -132,7 +132,7 @@ const PHASES: [&[Lane]; 3] = {
         &[
             // Kubernetes has the shortest timeouts.
             (0, &[Pages, Compose, Release, Up, E2e, Down]),
-            (5, &[Unit, Disks, Histories, Interop, Backup, Suites, Applications, CargoTest]),
+            (5, &[Unit, Disks, Histories, Interop, Backup, Applications, CargoTest]),
             // These use the CPU all the time.
             (
                 10,
@@ -151,6 +151,8 @@ const PHASES: [&[Lane]; 3] = {
                 ],
             ),
         ],
+        // Curator's tests run twelve JVMs at a time, and some of their timeouts are below a second.
+        &[(0, &[Suites])],
     ]
 };
 
