@@ -1,6 +1,7 @@
 //! A program in a pseudo-terminal, its screen, and pictures of the screen for the book.
 
 use harness::{PATIENCE, wait_for};
+use nix::sys::signal::{SIGHUP, SigHandler, signal};
 use rustix::fs::{Mode, OFlags, open};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{grantpt, ptsname, unlockpt};
@@ -43,10 +44,13 @@ impl Terminal {
         let device = device();
         tcsetwinsize(&device, size).unwrap();
         let control_terminal = move || {
+            // Tests that run under `nohup` would pass on that this signal is ignored.
+            // SAFETY: The default action runs no code of this program.
+            unsafe { signal(SIGHUP, SigHandler::SigDfl) }?;
             rustix::process::setsid()?;
             Ok(rustix::process::ioctl_tiocsctty(&device)?)
         };
-        // SAFETY: The closure makes two system calls. It allocates nothing and takes no lock.
+        // SAFETY: The closure makes three system calls. It allocates nothing and takes no lock.
         let program = unsafe { command.pre_exec(control_terminal) }.spawn().unwrap();
         let (sender, output) = mpsc::channel();
         let mut reader = keyboard.try_clone().unwrap();
