@@ -3,7 +3,7 @@
 use crate::load::{Target, leader_last};
 use harness::http::Request;
 use harness::{Context, Outcome, free_ports};
-use std::fs::{self, File};
+use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::{Child, Command};
@@ -82,10 +82,8 @@ impl Cluster {
 
 impl Member {
     fn log_tail(&self) -> String {
-        let log = fs::read_to_string(&self.log).unwrap_or_else(|error| error.to_string());
-        let lines = Vec::from_iter(log.lines());
-        let tail = &lines[lines.len().saturating_sub(LOG_TAIL_LINES)..];
-        format!("the log of etcd at {} ends with:\n{}", self.client, tail.join("\n"))
+        let tail = harness::log_tail(&self.log, LOG_TAIL_LINES);
+        format!("the log of etcd at {} ends with:\n{tail}", self.client)
     }
 }
 

@@ -66,6 +66,19 @@ pub fn create_fifo(path: &Path) -> std::io::Result<()> {
     Ok(nix::unistd::mkfifo(path, nix::sys::stat::Mode::S_IRWXU)?)
 }
 
+/// The last `lines` of a log file, for an error message. If the file can't be read, the reason.
+#[must_use]
+pub fn log_tail(path: &Path, lines: usize) -> String {
+    let bytes = match std::fs::read(path) {
+        Ok(bytes) => bytes,
+        Err(error) => return format!("read {}: {error}", path.display()),
+    };
+
+    let text = String::from_utf8_lossy(&bytes);
+    let all = Vec::from_iter(text.lines());
+    all[all.len().saturating_sub(lines)..].join("\n")
+}
+
 /// Puts a description in front of an error.
 pub trait Context<T> {
     /// Turns an error into the text `what: error`.

@@ -209,7 +209,7 @@ impl Server {
         let log = fs::OpenOptions::new()
             .create(true)
             .append(true)
-            .open(self.dir.join("log.txt"))
+            .open(self.log_path())
             .map_err(failed)?;
         let line = self.command_line();
         let child = Command::new(&line[0])
@@ -373,19 +373,21 @@ impl Server {
         logs.into_iter().rev().find(contains)
     }
 
+    fn log_path(&self) -> PathBuf {
+        self.dir.join("log.txt")
+    }
+
     /// All output of its processes.
     #[must_use]
     pub fn log(&self) -> String {
-        let bytes = fs::read(self.dir.join("log.txt")).unwrap_or_default();
+        let bytes = fs::read(self.log_path()).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
     /// The last lines of its log, with a heading.
     #[must_use]
     pub fn log_tail(&self, lines: usize) -> String {
-        let log = self.log();
-        let all = log.lines().collect::<Vec<_>>();
-        let tail = all[all.len().saturating_sub(lines)..].join("\n");
+        let tail = crate::log_tail(&self.log_path(), lines);
         format!("--- the end of the log of {self}\n{tail}")
     }
 }

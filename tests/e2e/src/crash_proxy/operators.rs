@@ -112,9 +112,7 @@ impl Operators {
 
     /// The end of the log.
     pub(super) fn log_tail(&self) -> String {
-        let text = fs::read_to_string(&self.log).unwrap_or_default();
-        let lines: Vec<&str> = text.lines().collect();
-        lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
+        harness::log_tail(&self.log, LOG_LINES)
     }
 
     fn open_log(&self) -> Outcome<File> {
