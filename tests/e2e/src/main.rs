@@ -50,6 +50,10 @@ fn main() -> ExitCode {
     }
     let suites = Environment::read().and_then(|environment| {
         let first = Suite::new(&environment, "")?;
+        if !schedule.contains(cases::INSTALL) {
+            // The cluster may have the operator of `cargo xtask up`, whose images have another tag.
+            operator::install(&first.kube, &environment)?;
+        }
         Ok((first, Suite::new(&environment, "-second")?))
     });
     let (mut first, mut second) = match suites {

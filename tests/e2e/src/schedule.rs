@@ -110,6 +110,10 @@ impl Planned {
 }
 
 impl Schedule {
+    pub(crate) fn contains(&self, name: &str) -> bool {
+        self.0.iter().any(|planned| planned.name == name)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

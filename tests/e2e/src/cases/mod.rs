@@ -38,9 +38,12 @@ mod users;
 use crate::schedule::Case::{self, Alone, InLane, WithBoth};
 use crate::schedule::Lane::{First, Second};
 
+/// The name of the first case, which installs the operator for the others.
+pub(crate) const INSTALL: &str = "helm_install_and_the_small_example_create_a_ready_ensemble";
+
 /// The main cases by name. With `E2E_SHORT`, no others run.
 pub(crate) const MAIN: &[(&str, Case)] = &[
-    ("helm_install_and_the_small_example_create_a_ready_ensemble", Alone(install::run)),
+    (INSTALL, Alone(install::run)),
     (
         "kazoo_writes_through_the_service_and_reads_the_same_from_every_member",
         InLane(First, data::run),

@@ -9,8 +9,6 @@ use harness::Outcome;
 use std::time::Duration;
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {
-    // If this case runs alone, the operator is that of `cargo xtask up`, whose image has another tag.
-    operator::install(&suite.kube, &suite.environment)?;
     let before = suite.ensemble()?;
     suite.end_idle_period();
     let kube = &suite.kube;
