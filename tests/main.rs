@@ -5,6 +5,7 @@ mod documents;
 mod example_logins;
 mod java_client;
 mod member_report;
+mod modules;
 mod pains;
 mod reconcile;
 mod reconfig;

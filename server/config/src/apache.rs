@@ -1,21 +1,13 @@
-//! How Apache's server reads a setting: where it must stand to have an effect, and what a number
-//! means. `apache_tests` compares this with its code.
-
-use crate::key::KeyInfo;
-use crate::server::ServerConfig;
-use crate::settings::{RawSettings, Setting};
+//! How Apache's server reads the value of a flag or a number, and which keys only zoo.cfg can set.
+//! `apache_tests` compares this with its code.
 
 /// Keys that only zoo.cfg can set, and whose syntax is checked. Any other line `x` of zoo.cfg sets
 /// the system property `zookeeper.x`. Source: `QuorumPeerConfig.java` parseProperties.
-const FILE_KEYS: &str = "autopurge.* clientPort* connectToLearnerMasterLimit dataDir dataLogDir \
+pub(crate) const FILE_KEYS: &str = "autopurge.* clientPort* connectToLearnerMasterLimit dataDir dataLogDir \
     dynamicConfigFile group* initLimit localSessions* maxClientCnxns maxSessionTimeout \
     metricsProvider.* minSessionTimeout multiAddress.enabled observerMasterPort peerType \
     portUnification quorum.auth.* quorumListenOnAllIPs reconfigEnabled secureClientPort* server.* \
     sslQuorum standaloneEnabled syncLimit tickTime version weight*";
-
-/// System properties without the prefix, which zoo.cfg therefore can't set.
-const BARE_PROPERTIES: &str = "java.security.auth.login.config java.security.krb5.* \
-    jute.maxbuffer readonlymode.enabled znode.container.*";
 
 /// Properties that are read as decimal numbers. The others can be octal or hexadecimal, as for
 /// `Integer.getInteger`.
@@ -29,9 +21,6 @@ const LONG_PROPERTIES: &str = "fsync.warningthresholdms observer.* preAllocSize 
 /// Keys for which no other number can replace one that is out of range.
 const EXACT_KEYS: &str = "admin.serverPort clientPort metricsProvider.httpPort observerMasterPort \
     secureClientPort tickTime";
-
-/// Source: `ZKDatabase.java` DEFAULT_COMMIT_LOG_COUNT.
-const COMMIT_LOG_COUNT_MIN: usize = 500;
 
 /// Whether one of the `names` is `key`. `name*` stands for all keys that begin with `name`.
 pub(crate) fn is_among(key: &str, names: &str) -> bool {
@@ -83,59 +72,4 @@ fn decode(text: &str) -> Option<i64> {
     };
     let sign = if text.starts_with('-') { '-' } else { '+' };
     i64::from_str_radix(&format!("{sign}{digits}"), radix).ok()
-}
-
-/// Warns about the settings that have an effect here, but none on Apache's server. A configuration
-/// may have had them for years.
-pub(crate) fn warn_of_dormant_settings(
-    s: &mut RawSettings,
-    config: &ServerConfig,
-    keys: &[KeyInfo],
-) {
-    let is_ours = |key: &str| {
-        is_among(key, "limit.* sasl.user.*") || keys.iter().any(|it| it.only_here && it.name == key)
-    };
-    let mut warnings = Vec::new();
-    for (key, setting) in s.known().filter(|(key, _)| !is_ours(key)) {
-        if let Some(need) = missing_form(key, setting).or_else(|| unmet_condition(key, s, config)) {
-            let problem =
-                format!("takes effect here, but Apache's server ignores it: it needs {need}");
-            warnings.push(setting.wrong(problem).to_string());
-        }
-    }
-    s.warnings.append(&mut warnings);
-}
-
-/// The form in which Apache's server reads the key, unless the setting has such a form.
-fn missing_form(key: &str, setting: &Setting) -> Option<String> {
-    let (is_bare, is_file_key) = (is_among(key, BARE_PROPERTIES), is_among(key, FILE_KEYS));
-    let has_prefix = setting.key != key;
-    let is_read = match (setting.is_in_file(), has_prefix) {
-        (true, true) => false,
-        (true, false) => !is_bare,
-        (false, true) => !(is_bare || is_file_key) || key == "multiAddress.enabled",
-        // The operator gives each group of members its directory like this.
-        (false, false) if key == "dataLogDir" => return None,
-        (false, false) => is_bare || key == "fsync.warningthresholdms",
-    };
-    (!is_read)
-        .then(|| if is_bare { format!("the option -D{key}") } else { format!("{key} in zoo.cfg") })
-}
-
-/// What Apache's server needs to use the key's value, if the configuration lacks it.
-fn unmet_condition(key: &str, s: &RawSettings, config: &ServerConfig) -> Option<String> {
-    let has_netty = || s.value("serverCnxnFactory").is_some_and(|class| class.contains("Netty"));
-    match key {
-        // Source: `AdminServerFactory.java`.
-        "admin.enableServer" if !config.admin.enabled && s.value(key) != Some("false") => {
-            Some("`false` in lower case".into())
-        }
-        "client.portUnification" if config.tls.client_port_unification && !has_netty() => {
-            Some("Netty as its serverCnxnFactory".into())
-        }
-        "commitLogCount" if config.storage.commit_log_count < COMMIT_LOG_COUNT_MIN => {
-            Some(format!("at least {COMMIT_LOG_COUNT_MIN}"))
-        }
-        _ => None,
-    }
 }

@@ -7,9 +7,9 @@
 //! | `key` | the types of values, and the macro `section!` |
 //! | `client`, `quorum`, `storage`, `tls`, … | the sections. A field defines its key's name, type, default, range and documentation |
 //! | `dynamic` | the files that list the members |
-//! | `apache` | how Apache's server reads odd values, and which settings it ignores |
+//! | `apache` | how Apache's server reads odd values |
 //! | `ignored` | Apache's keys without effect, and unknown keys |
-//! | `server` | [`ServerConfig`]: all sections, and the checks across them |
+//! | `server` | [`ServerConfig`]: all sections, and the checks across them. `dormant` warns of settings that Apache's server ignores |
 //! | `reload` | what a running server takes from a changed zoo.cfg |
 //! | `reference` | generates `docs/reference/zoo-cfg.md` |
 //! | `variables` | generates a zoo.cfg from a container's environment |
@@ -67,8 +67,9 @@ pub use memory::{cgroup_limit_bytes, usable_bytes};
 pub use peer_auth::PeerAuthConfig;
 pub use quorum::QuorumConfig;
 pub use reference::reference;
-pub use reload::{ConfigSource, Reloaded};
+pub use reload::Reloaded;
 pub use server::{IdNeed, ServerConfig, read_config};
+pub use settings::ConfigSource;
 pub use settings::{is_secret, without_prefix};
 pub use storage::{Compression, ContainerConfig, PurgeConfig, StorageConfig};
 pub use tls::{ClientAuth, PeerTlsConfig, StoreFile, StoreKind, TlsConfig, TlsFiles};

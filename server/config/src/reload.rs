@@ -6,37 +6,11 @@ use crate::client::ClientConfig;
 use crate::dynamic::is_ensemble_key;
 use crate::error::ConfigError;
 use crate::server::{IdNeed, ServerConfig, build};
-use crate::settings::{RawSettings, read_file};
+use crate::settings::{ConfigSource, RawSettings};
 use crate::{client, storage};
 use std::collections::BTreeSet;
-use std::fmt;
 use std::path::Path;
 use zk_admin_api::settings::is_live_key;
-
-/// The content of zoo.cfg and the `-D` options.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct ConfigSource {
-    /// The content of zoo.cfg.
-    pub bytes: Vec<u8>,
-    pub(crate) overrides: Vec<(String, String)>,
-}
-
-/// Shows nothing, because both parts may contain passwords.
-impl fmt::Debug for ConfigSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ConfigSource").finish_non_exhaustive()
-    }
-}
-
-impl ConfigSource {
-    /// The same options with the current content of `file`.
-    ///
-    /// # Errors
-    /// [`ConfigError`] if the file is unreadable.
-    pub fn read_again(&self, file: &Path) -> Result<Self, ConfigError> {
-        Ok(ConfigSource { bytes: read_file(file)?, overrides: self.overrides.clone() })
-    }
-}
 
 /// The result of [`ServerConfig::reload`].
 #[derive(Debug)]

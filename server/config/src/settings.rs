@@ -2,7 +2,7 @@
 
 use crate::error::ConfigError;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 use zk_protocol::properties;
 
@@ -10,6 +10,31 @@ const COMMAND_LINE: &str = "command line";
 
 /// These keys turn off durability and access control, so their lines count only in Apache's form.
 const DANGEROUS_KEYS: [&str; 2] = ["forceSync", "skipACL"];
+
+/// The content of zoo.cfg and the `-D` options.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct ConfigSource {
+    /// The content of zoo.cfg.
+    pub bytes: Vec<u8>,
+    pub(crate) overrides: Vec<(String, String)>,
+}
+
+/// Shows nothing, because both parts may contain passwords.
+impl fmt::Debug for ConfigSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ConfigSource").finish_non_exhaustive()
+    }
+}
+
+impl ConfigSource {
+    /// The same options with the current content of `file`.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if the file is unreadable.
+    pub fn read_again(&self, file: &Path) -> Result<Self, ConfigError> {
+        Ok(ConfigSource { bytes: read_file(file)?, overrides: self.overrides.clone() })
+    }
+}
 
 /// A value and where it was set.
 #[derive(Clone, Debug)]

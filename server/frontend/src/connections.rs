@@ -1,6 +1,7 @@
 //! All client connections, by id, by session and by address.
 
 use crate::connection::{CloseReason, ConnState, Connection, ConnectionStats, ConnectionSummary};
+use crate::consensus::Activity;
 use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,26 +11,9 @@ use zk_protocol::ids::{ConnId, SessionId};
 use zk_tree::hash::HashMap;
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 
-/// A session that was active on a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Activity {
-    /// The connection, which may have closed.
-    pub conn: ConnId,
-    /// The session.
-    pub session: SessionId,
-    /// The session's timeout on that connection.
-    pub timeout_ms: i32,
-}
-
 impl Activity {
     pub(crate) fn of(conn: ConnId, state: &ConnState) -> Self {
         Activity { conn, session: state.session.id, timeout_ms: state.session.timeout_ms }
-    }
-
-    /// The session and its timeout, as reports list them.
-    #[must_use]
-    pub fn touched(&self) -> (SessionId, i32) {
-        (self.session, self.timeout_ms)
     }
 }
 

@@ -1,6 +1,5 @@
 //! The link to the ensemble.
 
-use crate::connections::Activity;
 use tokio::sync::OwnedSemaphorePermit;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::txn::Request;
@@ -19,6 +18,25 @@ pub struct WriteRequest {
     /// Held by a large write until it is applied, or by the sync after orphaned writes until it
     /// returns.
     pub permit: Option<OwnedSemaphorePermit>,
+}
+
+/// A session that was active on a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Activity {
+    /// The connection, which may have closed.
+    pub conn: ConnId,
+    /// The session.
+    pub session: SessionId,
+    /// The session's timeout on that connection.
+    pub timeout_ms: i32,
+}
+
+impl Activity {
+    /// The session and its timeout, as reports list them.
+    #[must_use]
+    pub fn touched(&self) -> (SessionId, i32) {
+        (self.session, self.timeout_ms)
+    }
 }
 
 /// Where the frontend sends what only the ensemble can decide. Implementations must neither block

@@ -6,7 +6,8 @@
 //! that was silent for longer than its lease wait for one round trip to the leader.
 
 use crate::connection::{CloseReason, ConnState, Connection, Lease, Wait};
-use crate::connections::{Activity, Connections};
+use crate::connections::Connections;
+use crate::consensus::Activity;
 use crate::frontend::Frontend;
 use std::time::Instant;
 use zk_protocol::ids::ConnId;

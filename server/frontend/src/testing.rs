@@ -5,7 +5,7 @@
 use crate::admission::WaitState;
 use crate::config::FrontendConfig;
 use crate::connection::{CloseReason, Connection, Phase, Wait};
-use crate::connections::Activity;
+use crate::consensus::Activity;
 use crate::consensus::{Consensus, WriteRequest};
 use crate::frontend::{Backends, Frontend};
 use parking_lot::Mutex;

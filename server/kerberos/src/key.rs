@@ -1,47 +1,26 @@
 //! Keys of the two ciphers of RFC 3962.
 
 use crate::asn1::{self, Fields};
+use crate::cipher::Cipher;
 use crate::refusal::{Refusal, Result};
 use der::Tag;
 use picky_krb::crypto::aes::{self, Aes128CtsHmacSha196, Aes256CtsHmacSha196, AesSize};
 use std::fmt;
 use subtle::ConstantTimeEq;
 
-/// The number of an encryption type. It is displayed as by `klist -e`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cipher(pub(crate) u32);
-
 impl Cipher {
+    fn implementation(self) -> Result<(Box<dyn picky_krb::crypto::Cipher>, AesSize)> {
+        match self {
+            Cipher::AES_128 => Ok((Box::new(Aes128CtsHmacSha196::new()), AesSize::Aes128)),
+            Cipher::AES_256 => Ok((Box::new(Aes256CtsHmacSha196::new()), AesSize::Aes256)),
+            _ => Err(Refusal::UnsupportedCipher(self)),
+        }
+    }
+
     /// Whether the server implements it.
     #[must_use]
     pub fn is_supported(self) -> bool {
         self.implementation().is_ok()
-    }
-
-    fn implementation(self) -> Result<(Box<dyn picky_krb::crypto::Cipher>, AesSize)> {
-        match self.0 {
-            17 => Ok((Box::new(Aes128CtsHmacSha196::new()), AesSize::Aes128)),
-            18 => Ok((Box::new(Aes256CtsHmacSha196::new()), AesSize::Aes256)),
-            _ => Err(Refusal::UnsupportedCipher(self)),
-        }
-    }
-}
-
-impl fmt::Display for Cipher {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.0 {
-            1 => "des-cbc-crc",
-            3 => "des-cbc-md5",
-            16 => "des3-cbc-sha1",
-            17 => "aes128-cts-hmac-sha1-96",
-            18 => "aes256-cts-hmac-sha1-96",
-            19 => "aes128-cts-hmac-sha256-128",
-            20 => "aes256-cts-hmac-sha384-192",
-            23 => "arcfour-hmac",
-            25 => "camellia128-cts-cmac",
-            26 => "camellia256-cts-cmac",
-            other => return write!(f, "etype {other}"),
-        })
     }
 }
 

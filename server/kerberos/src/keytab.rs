@@ -1,7 +1,8 @@
 //! The keys of a service. Source: MIT Kerberos, "Keytab file format", version 2.
 
 use crate::asn1::Fields;
-use crate::key::{Cipher, Key, Usage};
+use crate::cipher::Cipher;
+use crate::key::{Key, Usage};
 use crate::{Principal, Refusal};
 use std::cmp::Reverse;
 

@@ -6,7 +6,7 @@
 //! | `exchange` | the messages of one login (RFC 4752 and 4121) |
 //! | `acceptor` | verifies a ticket and its authenticator (RFC 4120) |
 //! | `replay` | the authenticators that were used |
-//! | `keytab`, `key` | the service's keys, and the ciphers of `picky-krb` |
+//! | `keytab`, `key`, `cipher` | the service's keys, and the ciphers of `picky-krb` |
 //! | `principal`, `rules` | names, and the identities that `auth_to_local` makes of them |
 //! | `asn1` | the fields of messages |
 //! | `refusal` | why a login fails |
@@ -15,6 +15,7 @@
 
 mod acceptor;
 mod asn1;
+mod cipher;
 mod exchange;
 mod key;
 mod keytab;
@@ -28,8 +29,8 @@ pub mod testing;
 mod tests;
 
 pub use acceptor::Acceptor;
+pub use cipher::Cipher;
 pub use exchange::{Exchange, Reply, is_initial_token};
-pub use key::Cipher;
 pub use keytab::{Keytab, KeytabEntry, KeytabError};
 pub use principal::Principal;
 pub use refusal::Refusal;

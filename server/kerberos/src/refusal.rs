@@ -1,6 +1,6 @@
 //! Why a login fails.
 
-use crate::Cipher;
+use crate::cipher::Cipher;
 
 /// The cause of a failed login, for the log. The server does not send it to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

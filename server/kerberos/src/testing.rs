@@ -4,8 +4,9 @@
 
 use crate::acceptor::{GSS_CHECKSUM, GSS_FLAG_MUTUAL, GSS_FLAGS_OFFSET, VERSION};
 use crate::asn1::{Message, encode, integer, sequence, time};
+use crate::cipher::Cipher;
 use crate::exchange::{AP_REQ_ID, NO_LAYER, frame, wrap};
-use crate::key::{Cipher, Key, Usage};
+use crate::key::{Key, Usage};
 use crate::refusal::Result;
 use crate::{Acceptor, Exchange, Keytab, Naming, ReplayCache, Reply};
 use der::Tag;

@@ -11,8 +11,9 @@
 //! | [`files`] | the directories, and the small files in them: epochs, ids, markers, configurations |
 //! | [`log`] | the transaction log: its format, appends, reads, truncation |
 //! | [`snapshot`] | snapshot files. `truncate` deletes those that a leader's history lacks |
-//! | `recovery` | reads a disk at the start, and tells damage from a torn write. `quarantine` keeps damaged and replaced files. `adoption` takes over Apache's. `move_log` moves the log to a new dataLogDir |
+//! | `recovery` | reads a disk at the start, and tells damage from a torn write. `quarantine` keeps damaged and replaced files. `adoption` takes over Apache's |
 //! | [`retention`] | deletes old snapshots and logs, keeps free space, and finds damaged files |
+//! | `move_log` | moves the log to a new dataLogDir |
 //! | `disk` | [`Disk`]: the disk of a running server, with the threads that write to it |
 //! | [`timeline`] | reads the past from a data directory or an archive, and restores a moment |
 //!
@@ -37,6 +38,7 @@ mod disk;
 mod error;
 pub mod files;
 pub mod log;
+mod move_log;
 mod recovery;
 pub mod retention;
 pub mod snapshot;
@@ -59,8 +61,8 @@ pub use log::{
     LogOptions, LogReader, TornTail, TxnLog, copy_log_start, follows, read_log, read_log_file,
     truncate_log_file,
 };
+pub use move_log::move_log;
 pub use recovery::adoption::{adopt, check_no_nested_data};
-pub use recovery::move_log::move_log;
 pub use recovery::quarantine::delete_quarantined;
 pub use recovery::{Damage, RecoverOptions, Recovered, check_log_dir, inspect, recover_with};
 pub use retention::{Purged, purge};

@@ -6,10 +6,9 @@
 //!
 //! | module | content |
 //! | --- | --- |
-//! | `database` | [`Database`]: nodes, access lists, quotas, [`Tenants`], [`Watches`] and snapshots. Begin with `read` and `apply` |
+//! | `database` | [`Database`]: nodes, access lists, quotas, [`Limit`]s, [`Tenants`], [`Watches`] and snapshots. Begin with `read` and `apply` |
 //! | [`prepare`] | turns requests into transactions |
 //! | [`sessions`] | the ids, passwords and timeouts of sessions |
-//! | `limit` | a [`Limit`] for a user or a subtree |
 //! | [`sparse_tables`] | shrinks hash tables that are mostly empty |
 //!
 //! ```
@@ -39,10 +38,8 @@
 
 mod database;
 pub mod hash;
-mod limit;
 pub mod prepare;
 pub mod sessions;
 pub mod sparse_tables;
 
 pub use database::*;
-pub use limit::Limit;

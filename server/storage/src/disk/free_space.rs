@@ -3,8 +3,8 @@
 use super::Disk;
 use super::open::lock_directories;
 use crate::files::free_space::can_allocate;
-use crate::retention::{delete_all_quarantined, purge};
-use crate::{Directories, StorageError, snapshot};
+use crate::retention::{check_kept_snapshot, delete_all_quarantined, purge};
+use crate::{Directories, StorageError};
 use std::path::Path;
 use tracing::info;
 use zk_config::{PurgeConfig, ServerConfig};
@@ -59,18 +59,6 @@ impl Disk {
 }
 
 /// The older snapshots that autopurge usually retains could keep the disk full.
-/// Loads the snapshot that a purge would keep. It may have a valid checksum and still be unusable.
-pub(crate) fn check_kept_snapshot(
-    directories: &Directories,
-    config: &ServerConfig,
-) -> Result<(), StorageError> {
-    let files = snapshot::list_snapshots(&directories.snapshots())?;
-    let kept = files.iter().find(|file| snapshot::check(file).is_ok());
-    kept.map_or(Ok(()), |kept| {
-        snapshot::load(kept, config.container.extended_types_enabled).map(drop)
-    })
-}
-
 fn purge_all_old_files(directories: &Directories) -> Result<(), StorageError> {
     let purged = purge(&directories.snapshots(), &directories.logs(), 1)?;
     info!(files = purged.files.len(), "the disk is full: deleted old snapshots and logs");
@@ -81,7 +69,7 @@ fn purge_all_old_files(directories: &Directories) -> Result<(), StorageError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{SnapshotOptions, save_snapshot};
+    use crate::{SnapshotOptions, save_snapshot, snapshot};
     use std::fs;
     use zk_protocol::ids::Zxid;
     use zk_tree::Database;

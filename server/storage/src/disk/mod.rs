@@ -1,7 +1,7 @@
 //! The disk of a running server. One thread owns the [`Disk`]; the threads that it starts report
 //! [`DiskEvent`]s. This file has appends and epochs, and the modules have the other operations.
 
-pub(crate) mod free_space;
+mod free_space;
 mod log_thread;
 mod open;
 mod replace;

@@ -13,9 +13,9 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 /// Beside the logs.
-pub(super) const ID_FILE: &str = "logDirId";
+pub(crate) const ID_FILE: &str = "logDirId";
 /// Beside the snapshots.
-pub(super) const EXPECTED_ID_FILE: &str = "expectedLogDirId";
+pub(crate) const EXPECTED_ID_FILE: &str = "expectedLogDirId";
 
 /// Fails if the snapshots were continued in another directory of logs.
 pub(crate) fn check(directories: &Directories) -> Result<(), StorageError> {
@@ -54,12 +54,12 @@ pub(crate) fn record(directories: &Directories) -> Result<(), StorageError> {
 }
 
 /// The content of a file with a new id.
-pub(super) fn generate() -> String {
+pub(crate) fn generate() -> String {
     format!("{:016x}\n", RandomState::new().hash_one(()))
 }
 
 /// A damaged file has an empty id.
-pub(super) fn read(path: &Path) -> Result<Option<String>, StorageError> {
+pub(crate) fn read(path: &Path) -> Result<Option<String>, StorageError> {
     match files::read_text(path) {
         Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::InvalidData => {
             Ok(Some(String::new()))

@@ -3,11 +3,10 @@
 pub(crate) mod adoption;
 #[cfg(test)]
 mod damage_tests;
-mod log_dir_id;
-pub(crate) mod move_log;
+pub(crate) mod log_dir_id;
 pub(crate) mod quarantine;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use crate::error::StorageError;
 use crate::files;

@@ -35,7 +35,7 @@ pub(crate) const RECOVER: RecoverOptions = RecoverOptions {
     },
 };
 
-pub(super) fn create(zxid: Zxid) -> TxnEntry<'static> {
+pub(crate) fn create(zxid: Zxid) -> TxnEntry<'static> {
     TxnEntry {
         header: TxnHeader {
             client_id: SessionId(1),

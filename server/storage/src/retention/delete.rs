@@ -10,7 +10,20 @@ use crate::recovery::quarantine::delete_quarantined;
 use crate::snapshot;
 use crate::snapshot::list_snapshots;
 use std::path::{Path, PathBuf};
+use zk_config::ServerConfig;
 use zk_protocol::ids::Zxid;
+
+/// Loads the snapshot that a purge would keep. It may have a valid checksum and still be unusable.
+pub(crate) fn check_kept_snapshot(
+    directories: &Directories,
+    config: &ServerConfig,
+) -> Result<(), StorageError> {
+    let files = list_snapshots(&directories.snapshots())?;
+    let kept = files.iter().find(|file| snapshot::check(file).is_ok());
+    kept.map_or(Ok(()), |kept| {
+        snapshot::load(kept, config.container.extended_types_enabled).map(drop)
+    })
+}
 
 pub(super) fn delete_planned(directories: &Directories, plan: &Plan) -> Result<(), StorageError> {
     if plan.deletes_quarantined {

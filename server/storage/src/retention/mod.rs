@@ -18,8 +18,8 @@ mod plan_tests;
 pub(crate) mod scrub;
 mod scrub_thread;
 
-pub(crate) use delete::delete_all_quarantined;
 pub use delete::{Purged, purge};
+pub(crate) use delete::{check_kept_snapshot, delete_all_quarantined};
 pub(crate) use inventory::log_step_bytes;
 pub(crate) use monitor::start_monitor;
 pub use monitor::{DamageStatus, DiskStatus, MonitoredMember, WantedFiles};

@@ -4,12 +4,11 @@ mod help;
 mod words;
 
 use crate::process::{Exit, Failure, set_json_errors};
-use crate::shell::with_long_options;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, CommandFactory, Parser};
 use std::ffi::OsString;
 use std::io::{self, Write};
-use words::{SortedLine, common_options, is_common, sort};
+use words::{SortedLine, common_options, is_common, sort, with_long_options};
 
 /// The commands of a program, with their examples.
 pub fn definition<P: CommandFactory>() -> Command {

@@ -7,6 +7,26 @@ use super::help::is_connection_option;
 use clap::{Arg, Command};
 use std::ffi::OsString;
 
+/// Gives zkCli's long options, such as `reconfig -add`, their second hyphen.
+pub(super) fn with_long_options(
+    words: impl IntoIterator<Item = impl Into<OsString>>,
+) -> Vec<OsString> {
+    let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
+    let has = |command| words.iter().any(|word| word == command);
+    let (is_shell, is_reconfig) = (has("shell"), has("reconfig"));
+    for word in words.iter_mut().take_while(|word| *word != "--") {
+        let is_long = match word.to_str() {
+            Some("-server") => is_shell,
+            Some("-add" | "-remove" | "-members" | "-file") => is_reconfig,
+            _ => false,
+        };
+        if is_long {
+            *word = format!("-{}", word.display()).into();
+        }
+    }
+    words
+}
+
 /// A command of the line, with the words up to the next command.
 struct Level<'a> {
     command: &'a Command,

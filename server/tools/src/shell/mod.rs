@@ -11,7 +11,6 @@ mod syntax;
 mod transfer;
 
 pub(crate) use print::hex_dump;
-pub(crate) use syntax::with_long_options;
 
 use crate::arguments::Printing;
 use crate::command_line::{definition, parse_words, usage_message};

@@ -5,7 +5,6 @@ use crate::arguments::zxid;
 use crate::target::ConnectString;
 use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, ArgGroup, Args, Parser, Subcommand, ValueEnum, value_parser};
-use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use zk_protocol::ids::Zxid;
@@ -449,26 +448,6 @@ pub(super) struct Reconfig {
 
 fn path(text: &str) -> Result<String, PathError> {
     paths::validate(text).map(|()| text.to_owned())
-}
-
-/// Gives zkCli's long options, such as `reconfig -add`, their second hyphen.
-pub(crate) fn with_long_options(
-    words: impl IntoIterator<Item = impl Into<OsString>>,
-) -> Vec<OsString> {
-    let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
-    let has = |command| words.iter().any(|word| word == command);
-    let (is_shell, is_reconfig) = (has("shell"), has("reconfig"));
-    for word in words.iter_mut().take_while(|word| *word != "--") {
-        let is_long = match word.to_str() {
-            Some("-server") => is_shell,
-            Some("-add" | "-remove" | "-members" | "-file") => is_reconfig,
-            _ => false,
-        };
-        if is_long {
-            *word = format!("-{}", word.display()).into();
-        }
-    }
-    words
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

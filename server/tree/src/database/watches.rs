@@ -5,6 +5,7 @@
 //! child watches (also for persistent ones). A connection has a set of modes per path.
 
 use super::access_list::AccessList;
+use super::limit::Limit;
 use super::path_set::PathSet;
 use super::sharded::ShardedTable;
 use super::store::Tree;
@@ -13,7 +14,6 @@ use super::watch_memory::{
 };
 use super::watchers::{Recipients, Watchers};
 use crate::hash::{HashMap, HashSet, RandomState};
-use crate::limit::Limit;
 use crate::sparse_tables::{ShrinkIfSparse as _, shrunk_capacity};
 use std::hash::BuildHasher as _;
 use std::sync::Arc;

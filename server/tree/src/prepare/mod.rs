@@ -22,10 +22,10 @@ pub use own_limit::OwnLimit;
 pub use reconfig::EnsembleView;
 pub use session::ENDING_TIMEOUT_MS;
 
+use crate::database::Limit;
 use crate::database::acl;
 use crate::database::acl::{AuthExpansionLimit, Schemes};
 use crate::database::{DIGEST_VERSION, Database, SECRET_NODE, secret_access_list};
-use crate::limit::Limit;
 use changes::{Changes, NodeState};
 use small_writes::SmallWriteBudget;
 use std::borrow::Cow;

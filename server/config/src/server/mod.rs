@@ -1,5 +1,7 @@
 //! The whole configuration of one server.
 
+mod dormant;
+
 use crate::admin::{AdminConfig, MetricsConfig};
 use crate::archive::ArchiveConfig;
 use crate::audit::AuditConfig;
@@ -10,11 +12,10 @@ use crate::error::ConfigError;
 use crate::key::{KeyInfo, choice, computed, flag, number, path, section};
 use crate::peer_auth::PeerAuthConfig;
 use crate::quorum::QuorumConfig;
-use crate::reload::ConfigSource;
-use crate::settings::{RawSettings, read_file};
+use crate::settings::{ConfigSource, RawSettings, read_file};
 use crate::storage::{ContainerConfig, PurgeConfig, StorageConfig};
 use crate::tls::{PeerTlsConfig, TlsConfig};
-use crate::{admin, apache, auth, client, dynamic, ignored, quorum, storage, tls};
+use crate::{admin, auth, client, dynamic, ignored, quorum, storage, tls};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::ServerId;
@@ -209,7 +210,7 @@ pub(crate) fn build(
     let keys = all_keys();
     ignored::check(s, &keys)?;
     if file.is_some() {
-        apache::warn_of_dormant_settings(s, &config, &keys);
+        dormant::warn_of_dormant_settings(s, &config, &keys);
     }
     warn(s, &config);
     config.properties = settings.without_secrets();

@@ -4,14 +4,13 @@
 //! and an interrupted move begins again. After it, dataLogDir has the whole log, and a start
 //! without that directory counts as damage.
 
-use super::log_dir_id::{self, EXPECTED_ID_FILE, ID_FILE};
-use super::quarantine::{add_to_quarantine, delete_quarantined};
-use crate::disk::free_space::check_kept_snapshot;
 use crate::error::StorageError;
 use crate::files;
 use crate::files::directories::Directories;
 use crate::log::watermark::WATERMARK_FILE;
-use crate::retention::purge;
+use crate::recovery::log_dir_id::{self, EXPECTED_ID_FILE, ID_FILE};
+use crate::recovery::quarantine::{add_to_quarantine, delete_quarantined};
+use crate::retention::{check_kept_snapshot, purge};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};

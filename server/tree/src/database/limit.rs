@@ -1,6 +1,6 @@
 //! A limit for a user or a subtree, and what it applies to.
 
-use crate::database::acl;
+use super::acl;
 use std::num::NonZeroU64;
 use zk_protocol::client::Id;
 use zk_protocol::paths;
