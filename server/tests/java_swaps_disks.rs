@@ -208,9 +208,17 @@ macro_rules! disks {
 
 disks! {
     our_server_continues_on_javas_disk: 'J' to 'S', None;
-    our_server_continues_on_javas_disk_with_gzip: 'J' to 'S', Gzip;
-    our_server_continues_on_javas_disk_with_snappy: 'J' to 'S', Snappy;
     java_continues_on_our_disk: 'S' to 'J', None;
-    java_continues_on_our_disk_with_gzip: 'S' to 'J', Gzip;
-    java_continues_on_our_disk_with_snappy: 'S' to 'J', Snappy;
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    disks! {
+        our_server_continues_on_javas_disk_with_gzip: 'J' to 'S', Gzip;
+        our_server_continues_on_javas_disk_with_snappy: 'J' to 'S', Snappy;
+        java_continues_on_our_disk_with_gzip: 'S' to 'J', Gzip;
+        java_continues_on_our_disk_with_snappy: 'S' to 'J', Snappy;
+    }
 }

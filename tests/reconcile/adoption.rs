@@ -246,30 +246,8 @@ async fn assert_revert_restores_all_objects(source: Source) {
 }
 
 #[tokio::test]
-async fn a_revert_after_any_write_restores_the_objects_of_bitnami() {
-    assert_revert_restores_all_objects(BITNAMI).await;
-}
-
-#[tokio::test]
 async fn a_revert_after_any_write_restores_the_objects_of_pravega() {
     assert_revert_restores_all_objects(PRAVEGA).await;
-}
-
-#[tokio::test]
-async fn a_revert_can_be_taken_back_after_any_write() {
-    let cluster = planned(PINOT).await;
-    cluster.approve();
-    cluster.reach("Hold", Holding).await;
-    cluster.reach("Revert", Reverting).await;
-    turn_back_after_each_write(&cluster, Reverted, async |cluster| {
-        cluster.set_adopt("goal", "Hold");
-        cluster.step().await;
-        if cluster.object(&path("secrets", "demo-adoption")).is_null() {
-            return assert_eq!(cluster.adoption().phase, AwaitingApproval);
-        }
-        cluster.reach("Hold", Holding).await;
-    })
-    .await;
 }
 
 #[tokio::test]
@@ -506,4 +484,31 @@ async fn without_the_source_no_empty_ensemble_starts() {
     cluster.run(3).await;
     assert!(cluster.assert_degraded("AdoptionRefused").contains("no StatefulSet demo"));
     cluster.assert_only_status_written_since(0);
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_revert_after_any_write_restores_the_objects_of_bitnami() {
+        assert_revert_restores_all_objects(BITNAMI).await;
+    }
+
+    #[tokio::test]
+    async fn a_revert_can_be_taken_back_after_any_write() {
+        let cluster = planned(PINOT).await;
+        cluster.approve();
+        cluster.reach("Hold", Holding).await;
+        cluster.reach("Revert", Reverting).await;
+        turn_back_after_each_write(&cluster, Reverted, async |cluster| {
+            cluster.set_adopt("goal", "Hold");
+            cluster.step().await;
+            if cluster.object(&path("secrets", "demo-adoption")).is_null() {
+                return assert_eq!(cluster.adoption().phase, AwaitingApproval);
+            }
+            cluster.reach("Hold", Holding).await;
+        })
+        .await;
+    }
 }

@@ -93,70 +93,75 @@ fn a_misspelt_protection_and_a_port_out_of_range_are_refused() {
     }
 }
 
-#[test]
-#[ignore = "needs Java: cargo xtask test full"]
-fn every_key_with_an_odd_value_is_read_as_by_apache() {
-    let mut settings = Vec::new();
-    for key in all_keys().iter().filter(|key| !key.only_here) {
-        let values = if is_number(&key.values) { ODD_NUMBERS } else { ODD_WORDS };
-        let form = if key.name == "jute.maxbuffer" { "-D" } else { "" };
-        settings.extend(values.iter().map(|value| format!("{form}{}={value}", key.name)));
-    }
-    let (mut differences, mut compared) = (Vec::new(), 0);
-    for (setting, theirs) in settings.iter().zip(ask_apache(&settings)) {
-        let (key, _) = setting.split_once('=').unwrap();
-        match (read_setting(setting), theirs) {
-            (_, Reading::Refused) | (Ok(_), Reading::Accepted) => {}
-            (Err(_), _) if is_among(key, PROTECTIONS) || is_among(key, FAILING_LATER) => {}
-            (Err(error), _) => differences.push(format!("{setting}: {error}")),
-            (Ok((mut ours, warnings)), Reading::Value(value)) => {
-                let (mut theirs, _) = read_setting(&format!("{key}={value}")).unwrap();
-                for config in [&mut ours, &mut theirs] {
-                    config.storage.snap_count.get_or_insert(100_000);
-                    config.storage.snapshot_size_factor.get_or_insert(0.33);
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Java: cargo xtask test full"]
+    fn every_key_with_an_odd_value_is_read_as_by_apache() {
+        let mut settings = Vec::new();
+        for key in all_keys().iter().filter(|key| !key.only_here) {
+            let values = if is_number(&key.values) { ODD_NUMBERS } else { ODD_WORDS };
+            let form = if key.name == "jute.maxbuffer" { "-D" } else { "" };
+            settings.extend(values.iter().map(|value| format!("{form}{}={value}", key.name)));
+        }
+        let (mut differences, mut compared) = (Vec::new(), 0);
+        for (setting, theirs) in settings.iter().zip(ask_apache(&settings)) {
+            let (key, _) = setting.split_once('=').unwrap();
+            match (read_setting(setting), theirs) {
+                (_, Reading::Refused) | (Ok(_), Reading::Accepted) => {}
+                (Err(_), _) if is_among(key, PROTECTIONS) || is_among(key, FAILING_LATER) => {}
+                (Err(error), _) => differences.push(format!("{setting}: {error}")),
+                (Ok((mut ours, warnings)), Reading::Value(value)) => {
+                    let (mut theirs, _) = read_setting(&format!("{key}={value}")).unwrap();
+                    for config in [&mut ours, &mut theirs] {
+                        config.storage.snap_count.get_or_insert(100_000);
+                        config.storage.snapshot_size_factor.get_or_insert(0.33);
+                    }
+                    if ours != theirs && !warnings.concat().contains(IGNORED_BY_APACHE) {
+                        differences.push(format!("{setting}: Apache has {value}; {warnings:?}"));
+                    }
+                    compared += 1;
                 }
-                if ours != theirs && !warnings.concat().contains(IGNORED_BY_APACHE) {
+            }
+        }
+        println!("{} settings, {compared} values compared", settings.len());
+        assert!(differences.is_empty() && compared > 500, "{differences:#?}");
+    }
+
+    #[test]
+    #[ignore = "needs Java: cargo xtask test full"]
+    fn exactly_the_forms_of_a_key_that_apache_ignores_cause_a_warning() {
+        let mut settings = Vec::new();
+        for key in all_keys().iter().filter(|key| !key.only_here) {
+            let value = match key.default.as_str() {
+                "true" => "false",
+                "false" => "true",
+                "yes" => "no",
+                "no" => "yes",
+                _ if key.values.starts_with("a number") => "0.5",
+                _ if is_number(&key.values) => "7777",
+                _ => continue,
+            };
+            for form in ["", "zookeeper.", "-D", "-Dzookeeper."] {
+                settings.push(format!("{form}{}={value}", key.name));
+            }
+        }
+        let (mut differences, mut compared) = (Vec::new(), 0);
+        let (default, _) = read_setting("").unwrap();
+        for (setting, theirs) in settings.iter().zip(ask_apache(&settings)) {
+            if let (Ok((ours, warnings)), Reading::Value(value)) = (read_setting(setting), theirs)
+                && ours != default
+            {
+                let is_ignored = !setting.ends_with(&format!("={value}"));
+                if is_ignored != warnings.concat().contains(IGNORED_BY_APACHE) {
                     differences.push(format!("{setting}: Apache has {value}; {warnings:?}"));
                 }
                 compared += 1;
             }
         }
+        println!("{} settings, {compared} compared", settings.len());
+        assert!(differences.is_empty() && compared > 150, "{differences:#?}");
     }
-    println!("{} settings, {compared} values compared", settings.len());
-    assert!(differences.is_empty() && compared > 500, "{differences:#?}");
-}
-
-#[test]
-#[ignore = "needs Java: cargo xtask test full"]
-fn exactly_the_forms_of_a_key_that_apache_ignores_cause_a_warning() {
-    let mut settings = Vec::new();
-    for key in all_keys().iter().filter(|key| !key.only_here) {
-        let value = match key.default.as_str() {
-            "true" => "false",
-            "false" => "true",
-            "yes" => "no",
-            "no" => "yes",
-            _ if key.values.starts_with("a number") => "0.5",
-            _ if is_number(&key.values) => "7777",
-            _ => continue,
-        };
-        for form in ["", "zookeeper.", "-D", "-Dzookeeper."] {
-            settings.push(format!("{form}{}={value}", key.name));
-        }
-    }
-    let (mut differences, mut compared) = (Vec::new(), 0);
-    let (default, _) = read_setting("").unwrap();
-    for (setting, theirs) in settings.iter().zip(ask_apache(&settings)) {
-        if let (Ok((ours, warnings)), Reading::Value(value)) = (read_setting(setting), theirs)
-            && ours != default
-        {
-            let is_ignored = !setting.ends_with(&format!("={value}"));
-            if is_ignored != warnings.concat().contains(IGNORED_BY_APACHE) {
-                differences.push(format!("{setting}: Apache has {value}; {warnings:?}"));
-            }
-            compared += 1;
-        }
-    }
-    println!("{} settings, {compared} compared", settings.len());
-    assert!(differences.is_empty() && compared > 150, "{differences:#?}");
 }

@@ -254,37 +254,6 @@ async fn lose_the_end_of_an_epoch(config: &str, write: impl AsyncFnOnce(&Server)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn half_broken_a_member_that_lost_sessions_at_the_end_of_an_epoch_has_no_vote() {
-    let mut sessions = Vec::new();
-    let request = Connect { timeout_ms: 30_000, ..Connect::default() };
-    // More than a sector of transactions that leave the digest unchanged.
-    let open = async |leader: &Server| {
-        sessions.extend((0..12).map(|_| Client::connect(leader.client, &request).unwrap()));
-    };
-    let ensemble = lose_the_end_of_an_epoch("", open).await;
-    for member in &ensemble.members {
-        let resume = Connect::resume(&sessions.last().unwrap().session);
-        let mut client = Client::connect(member.client, &resume).unwrap();
-        let created = client.create(&format!("/{}", member.id), b"", create_mode::EPHEMERAL);
-        assert_eq!(created.unwrap(), code::OK, "{member} lost the session");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn half_broken_a_member_without_digests_that_lost_the_end_of_an_epoch_has_no_vote() {
-    let write = async |leader: &Server| {
-        // This client leaves its session open, so the create is the last transaction.
-        let request = Connect { timeout_ms: 30_000, ..Connect::default() };
-        let mut client = Client::connect(leader.client, &request).unwrap();
-        assert_eq!(client.create("/kept", &[7; 1_000], create_mode::PERSISTENT).unwrap(), code::OK);
-    };
-    let ensemble = lose_the_end_of_an_epoch("digest.enabled=false\n", write).await;
-    for member in &ensemble.members {
-        assert!(has_node(member, "/kept").await, "{member} lost the write");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_standalone_server_with_a_damaged_log_waits_until_an_administrator_accepts_the_loss() {
     let mut ensemble = start("S", SMALL_LOGS);
     let server = &mut ensemble.members[0];
@@ -304,4 +273,43 @@ async fn a_standalone_server_with_a_damaged_log_waits_until_an_administrator_acc
     server.wait_until_it_serves().unwrap();
     assert!(has_node(server, "/a").await);
     assert!(!has_node(server, "/b").await && !has_node(server, "/c").await);
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_member_that_lost_sessions_at_the_end_of_an_epoch_has_no_vote() {
+        let mut sessions = Vec::new();
+        let request = Connect { timeout_ms: 30_000, ..Connect::default() };
+        // More than a sector of transactions that leave the digest unchanged.
+        let open = async |leader: &Server| {
+            sessions.extend((0..12).map(|_| Client::connect(leader.client, &request).unwrap()));
+        };
+        let ensemble = lose_the_end_of_an_epoch("", open).await;
+        for member in &ensemble.members {
+            let resume = Connect::resume(&sessions.last().unwrap().session);
+            let mut client = Client::connect(member.client, &resume).unwrap();
+            let created = client.create(&format!("/{}", member.id), b"", create_mode::EPHEMERAL);
+            assert_eq!(created.unwrap(), code::OK, "{member} lost the session");
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_member_without_digests_that_lost_the_end_of_an_epoch_has_no_vote() {
+        let write = async |leader: &Server| {
+            // This client leaves its session open, so the create is the last transaction.
+            let request = Connect { timeout_ms: 30_000, ..Connect::default() };
+            let mut client = Client::connect(leader.client, &request).unwrap();
+            assert_eq!(
+                client.create("/kept", &[7; 1_000], create_mode::PERSISTENT).unwrap(),
+                code::OK
+            );
+        };
+        let ensemble = lose_the_end_of_an_epoch("digest.enabled=false\n", write).await;
+        for member in &ensemble.members {
+            assert!(has_node(member, "/kept").await, "{member} lost the write");
+        }
+    }
 }

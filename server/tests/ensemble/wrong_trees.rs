@@ -104,12 +104,6 @@ fn an_adopted_member_takes_the_snapshot_of_our_leader_once_for_each_adoption() {
 }
 
 #[test]
-#[ignore = "needs Java: cargo xtask test full"]
-fn an_adopted_member_takes_the_snapshot_of_apaches_leader_and_moves_back() {
-    adopt_twice(configure_apache("JJ", CONFIG));
-}
-
-#[test]
 #[ignore = "needs Java: cargo xtask test"]
 fn apaches_standalone_server_becomes_an_ensemble_of_one_and_moves_back_with_its_sessions() {
     let mut ensemble = configure_apache("J", CONFIG);
@@ -222,5 +216,16 @@ fn a_follower_or_leader_replaces_its_tree_only_if_a_quorum_agrees_on_another() {
             assert_eq!(has_logs_aside(member), index == wrong);
             assert_eq!(member.metric("zk_wrong_trees_replaced"), Ok((index == wrong).into()));
         }
+    }
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Java: cargo xtask test full"]
+    fn an_adopted_member_takes_the_snapshot_of_apaches_leader_and_moves_back() {
+        adopt_twice(configure_apache("JJ", CONFIG));
     }
 }

@@ -122,22 +122,6 @@ fn persistent_watches_report_only_readable_nodes() {
 }
 
 #[test]
-fn a_very_deep_tree_survives_snapshots_and_restarts() {
-    const DEPTH: usize = 4000;
-    let mut server = configure("");
-    // With the usual stacks, recursion would fail only at a depth that takes minutes to create.
-    server.members[0].variables.push(("RUST_MIN_STACK".into(), (DEPTH * 64).to_string().into()));
-    server.start_all().unwrap();
-    let (mut client, mut path) = (connect(&server), String::new());
-    for _ in 0..DEPTH {
-        path.push_str("/a");
-        assert_eq!(client.create_with_acl(&path, &OPEN), code::OK);
-    }
-    restart_from_log_and_snapshot(&mut server);
-    assert_eq!(connect(&server).read(&path), code::OK);
-}
-
-#[test]
 fn a_multi_read_with_a_huge_reply_is_refused() {
     let server = start("");
     let mut client = connect(&server);
@@ -296,5 +280,28 @@ fn the_words_that_list_watches_are_off_by_default() {
     server.start_all().unwrap();
     for word in ["wchc", "wchp"] {
         assert!(server.members[0].ask(word).unwrap().contains("not in the whitelist"));
+    }
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    fn a_very_deep_tree_survives_snapshots_and_restarts() {
+        const DEPTH: usize = 4000;
+        let mut server = configure("");
+        // With the usual stacks, recursion would fail only at a depth that takes minutes to create.
+        server.members[0]
+            .variables
+            .push(("RUST_MIN_STACK".into(), (DEPTH * 64).to_string().into()));
+        server.start_all().unwrap();
+        let (mut client, mut path) = (connect(&server), String::new());
+        for _ in 0..DEPTH {
+            path.push_str("/a");
+            assert_eq!(client.create_with_acl(&path, &OPEN), code::OK);
+        }
+        restart_from_log_and_snapshot(&mut server);
+        assert_eq!(connect(&server).read(&path), code::OK);
     }
 }

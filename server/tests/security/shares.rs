@@ -304,40 +304,45 @@ fn work_as_b(member: &Server) {
     assert_eq!([watcher, writer].map(|mut client| client.close().unwrap()), [code::OK; 2]);
 }
 
-#[test]
-fn a_tenant_at_all_its_limits_fails_no_request_of_another_and_no_member_exceeds_256_mib() {
-    // The budgets of a pod with that limit. A busy machine must not cause an election.
-    let config = "memoryLimitBytes=268435456\nconnectionMemoryMaxBytes=33554432\n\
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    fn a_tenant_at_all_its_limits_fails_no_request_of_another_and_no_member_exceeds_256_mib() {
+        // The budgets of a pod with that limit. A busy machine must not cause an election.
+        let config = "memoryLimitBytes=268435456\nconnectionMemoryMaxBytes=33554432\n\
         watchMaxBytes=33554432\ncommitLogMaxBytes=33554432\nsyncLimit=240\nleaderTimeoutMs=120000";
-    let ensemble = start_shared("SSS", config);
-    let leader = &ensemble.members[ensemble.leader().unwrap()];
-    // Nearly all that the namespaces get together.
-    let quota = r#""bytes":62914560"#;
-    set_limits_of_a(leader, &format!("{{{quota}}}"));
-    fill_quota(&mut tenant(leader, "a.app").unwrap());
-    let clients: Vec<_> = ensemble.members.iter().map(fill_shares).collect();
-    let is_done = &AtomicBool::new(false);
-    let work_until = |metric: &str| {
-        let mut rounds = 0;
-        wait_until(metric, 5 * PATIENCE, || {
-            ensemble.members.iter().for_each(work_as_b);
-            rounds += 1;
-            let has_reached = ensemble.members.iter().all(|it| it.metric(metric).unwrap() > 0);
-            rounds >= 10 && has_reached
-        })
-    };
-    thread::scope(|scope| {
-        for (member, clients) in ensemble.members.iter().zip(clients) {
-            scope.spawn(move || flood(member, clients, is_done));
-        }
-        let other = scope.spawn(|| {
-            work_until("zk_connections_closed_for_memory").unwrap();
-            set_limits_of_a(leader, &format!(r#"{{{quota},"bytesPerSecond":100000}}"#));
-            work_until("zk_throttled_ops").unwrap();
+        let ensemble = start_shared("SSS", config);
+        let leader = &ensemble.members[ensemble.leader().unwrap()];
+        // Nearly all that the namespaces get together.
+        let quota = r#""bytes":62914560"#;
+        set_limits_of_a(leader, &format!("{{{quota}}}"));
+        fill_quota(&mut tenant(leader, "a.app").unwrap());
+        let clients: Vec<_> = ensemble.members.iter().map(fill_shares).collect();
+        let is_done = &AtomicBool::new(false);
+        let work_until = |metric: &str| {
+            let mut rounds = 0;
+            wait_until(metric, 5 * PATIENCE, || {
+                ensemble.members.iter().for_each(work_as_b);
+                rounds += 1;
+                let has_reached = ensemble.members.iter().all(|it| it.metric(metric).unwrap() > 0);
+                rounds >= 10 && has_reached
+            })
+        };
+        thread::scope(|scope| {
+            for (member, clients) in ensemble.members.iter().zip(clients) {
+                scope.spawn(move || flood(member, clients, is_done));
+            }
+            let other = scope.spawn(|| {
+                work_until("zk_connections_closed_for_memory").unwrap();
+                set_limits_of_a(leader, &format!(r#"{{{quota},"bytesPerSecond":100000}}"#));
+                work_until("zk_throttled_ops").unwrap();
+            });
+            let result = other.join();
+            is_done.store(true, Relaxed);
+            ensemble.members.iter().for_each(assert_peak_below_256_mib);
+            result.unwrap();
         });
-        let result = other.join();
-        is_done.store(true, Relaxed);
-        ensemble.members.iter().for_each(assert_peak_below_256_mib);
-        result.unwrap();
-    });
+    }
 }

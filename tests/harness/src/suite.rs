@@ -3,6 +3,12 @@
 use libtest_mimic::{Arguments, Trial};
 use std::process::ExitCode;
 
+/// The name of a trial that only `cargo xtask test full` runs, as if it were in a module `full`.
+#[must_use]
+pub fn long_name(name: &str) -> String {
+    format!("full::{name}")
+}
+
 /// Returns whether the arguments make [`run`] run tests, and not only list or ignore them.
 #[must_use]
 pub fn is_requested(arguments: &Arguments) -> bool {

@@ -38,16 +38,20 @@ fn main() -> ExitCode {
     };
     let has_java = std::env::var_os("ZOOKEEPER_CLASSPATH").is_some();
     let mixed = if has_java { cases::MIXED } else { &[] };
-    let cases = match std::env::var_os(ELECTION_SECONDS) {
-        Some(_) => vec![cases::elections::ALL],
-        None => vec![cases::ALL, mixed],
+    let (short, long) = match std::env::var_os(ELECTION_SECONDS) {
+        Some(_) => (&[][..], vec![cases::elections::ALL]),
+        None => (cases::SHORT, vec![cases::LONG, mixed]),
     };
-    let trials = cases.into_iter().flatten().map(|case| trial(case, environment.clone())).collect();
+
+    let short = short.iter().map(|case| (case.name.to_owned(), case));
+    let long = long.into_iter().flatten().map(|case| (suite::long_name(case.name), case));
+    let trials =
+        long.chain(short).map(|(name, case)| trial(name, case, environment.clone())).collect();
     suite::run(&arguments, "root and Go", trials)
 }
 
-fn trial(case: &'static Case, environment: Option<Environment>) -> Trial {
-    Trial::test(case.name, move || {
+fn trial(name: String, case: &'static Case, environment: Option<Environment>) -> Trial {
+    Trial::test(name, move || {
         let environment = environment.ok_or("the test is ignored")?;
         let started = Instant::now();
         let report = (case.run)(&environment).map_err(Failed::from)?;

@@ -42,9 +42,10 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // Two ensembles at a time would disturb each other's timing.
     arguments.test_threads = Some(1);
-    let trials = cases::all()
-        .into_iter()
-        .map(|case| Trial::test(case.name.clone(), move || Ok(run_case(&case)?)));
+    let trials = cases::all().into_iter().map(|case| {
+        let name = if case.is_short { case.name.clone() } else { suite::long_name(&case.name) };
+        Trial::test(name, move || Ok(run_case(&case)?))
+    });
     suite::run(&arguments, "Java", trials.collect())
 }
 

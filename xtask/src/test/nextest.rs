@@ -1,4 +1,4 @@
-//! One build of all tests, and runs of parts of it with nextest. `.config/nextest.toml` has the short forms.
+//! One build of all tests, and runs of parts of it with nextest. The short form omits each module `full`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -21,15 +21,20 @@ pub(crate) struct Case {
     pub(crate) run: fn(&Environment) -> Outcome<String>,
 }
 
-/// The tests, the longest first.
-pub(crate) const ALL: &[Case] = &[
-    Case {
-        name: "five_members_under_all_faults",
-        run: |environment| faults::run(environment, "SSSSS", false),
-    },
+/// The tests of each push.
+pub(crate) const SHORT: &[Case] = &[
     Case {
         name: "three_members_under_all_faults",
         run: |environment| faults::run(environment, "SSS", false),
+    },
+    Case { name: "invalid_histories_are_rejected", run: invalid_histories::run },
+];
+
+/// The other tests, the longest first.
+pub(crate) const LONG: &[Case] = &[
+    Case {
+        name: "five_members_under_all_faults",
+        run: |environment| faults::run(environment, "SSSSS", false),
     },
     Case {
         name: "five_members_under_all_faults_and_reconfigs",
@@ -80,7 +85,6 @@ pub(crate) const ALL: &[Case] = &[
     Case { name: "a_delayed_write_of_a_moved_session_is_refused", run: sessions::delayed_write },
     Case { name: "idle_sessions_expire_after_their_timeout", run: expiry::run },
     Case { name: "pods_serve_with_only_ipv6_and_with_the_ids_of_openshift", run: pods::run },
-    Case { name: "invalid_histories_are_rejected", run: invalid_histories::run },
 ];
 
 /// Tests with Apache's servers, if `ZOOKEEPER_CLASSPATH` is set. They run only on

@@ -25,7 +25,9 @@ pub(super) fn cases() -> Vec<Case> {
         ] {
             let name = format!("catch-up: {learner} receives {what} from {leader}");
             let test = async move |ensemble: &mut Ensemble| miss(ensemble, missed, method).await;
-            cases.push(Case::new(name, miss_layout, test).with_config(config));
+            cases.push(
+                Case::new(name, miss_layout, test).with_config(config).short_if(method == "SNAP"),
+            );
         }
         // Java sends no TRUNC once it has written in a later epoch.
         let late_method = if leader == "Java" { "SNAP" } else { "TRUNC" };

@@ -34,7 +34,8 @@ type Answers = BTreeMap<(String, &'static str), Vec<String>>;
 pub(super) fn cases() -> Vec<Case> {
     vec![
         Case::new("four-letter words of a standalone server".into(), "J", test)
-            .with_config("standaloneEnabled=true\n"),
+            .with_config("standaloneEnabled=true\n")
+            .short(),
         Case::new("four-letter words of members".into(), "SJs", test),
     ]
 }

@@ -23,7 +23,8 @@ const CHECK_ANY: Operation = Operation::CheckStat { version: -1, stat: Stat::ANY
 
 pub(super) fn cases() -> Vec<Case> {
     [
-        Case::new("Keeper's writes are observed and replayed by Java".into(), "SSSj", replay),
+        Case::new("Keeper's writes are observed and replayed by Java".into(), "SSSj", replay)
+            .short(),
         Case::new("Keeper's writing flags need voters that are all ours".into(), "SSJ", flags),
     ]
     .map(|case| case.with_config(CONFIG))

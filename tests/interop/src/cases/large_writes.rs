@@ -9,7 +9,8 @@ const CONFIG: &str = "jute.maxbuffer=8388608\n";
 
 pub(super) fn cases() -> Vec<Case> {
     [
-        Case::new("large writes are refused while Java is a member".into(), "JSS", follower),
+        Case::new("large writes are refused while Java is a member".into(), "JSS", follower)
+            .short(),
         Case::new("large writes follow the option of Java's follower".into(), "JS", with_option),
         Case::new("large writes follow the option of Java's leader".into(), "SJ", with_option),
         Case::new("large writes are not relayed to Java's leader".into(), "SJs", relayed),

@@ -17,7 +17,7 @@ pub(super) fn cases() -> Vec<Case> {
             _ => "ours",
         };
         let name = format!("layout {layout}, {leader} leads");
-        Case::new(name, layout, test)
+        Case::new(name, layout, test).short_if(matches!(layout, "JSJ" | "JJS"))
     };
     LAYOUTS.map(case).into()
 }

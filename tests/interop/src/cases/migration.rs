@@ -23,7 +23,7 @@ pub(super) fn cases() -> Vec<Case> {
         [("migration and back by SIGTERM", false), ("migration and back by SIGKILL, twice", true)]
             .map(|(name, kills)| {
                 let test = async move |ensemble: &mut Ensemble| test(ensemble, kills).await;
-                Case::new(name.into(), "JJJ", test).with_config(CONFIG)
+                Case::new(name.into(), "JJJ", test).with_config(CONFIG).short_if(!kills)
             }),
     );
     let name = "migration to Java with keyed passwords";

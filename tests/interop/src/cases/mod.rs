@@ -27,6 +27,8 @@ pub(crate) struct Case {
     pub(crate) layout: &'static str,
     /// Lines for every `zoo.cfg`.
     pub(crate) config: &'static str,
+    /// Whether each push runs it, and not only `cargo xtask test full`.
+    pub(crate) is_short: bool,
     pub(crate) run: Run,
 }
 
@@ -43,8 +45,17 @@ impl Case {
             name,
             layout,
             config: "",
+            is_short: false,
             run: Box::new(move |runtime, ensemble| runtime.block_on(run(ensemble))),
         }
+    }
+
+    fn short(self) -> Self {
+        self.short_if(true)
+    }
+
+    fn short_if(self, is_short: bool) -> Self {
+        Case { is_short, ..self }
     }
 
     fn with_config(self, config: &'static str) -> Self {

@@ -22,7 +22,7 @@ pub(super) fn cases() -> Vec<Case> {
     ["JSJS", "SJSJ", "JJSJ", "SSJS"]
         .map(|layout| {
             let name = format!("reconfiguration of {layout}");
-            Case::new(name, layout, test).with_config(CONFIG)
+            Case::new(name, layout, test).with_config(CONFIG).short_if(layout == "JSJS")
         })
         .into()
 }
