@@ -9,7 +9,6 @@
 mod backup;
 mod cli;
 mod client_service;
-mod digest_md5;
 mod ensemble;
 mod golden_client;
 mod java_disk;

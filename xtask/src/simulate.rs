@@ -3,8 +3,9 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::UNIX_EPOCH;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use local_cluster::command;
 use local_cluster::prerequisites::{self, GO};
 use local_cluster::progress::Progress;
@@ -26,6 +27,13 @@ pub(crate) fn simulate(
     let mut simulation = Command::new(build(project, progress, PROGRAM, &log)?);
     simulation.arg("--checker").arg(build_checker(project, progress, "simulation", &log)?);
     kubectl::exec(simulation, arguments)
+}
+
+/// The argument for seeds that no earlier search has run. Each second has a thousand of them, and no
+/// machine runs them that fast.
+pub(crate) fn new_seeds() -> Result<String> {
+    let now = UNIX_EPOCH.elapsed().context("read the clock")?;
+    Ok(format!("--first={}", now.as_millis()))
 }
 
 /// Builds the simulation or the server: optimised, with assertions, and dynamically linked.

@@ -1,7 +1,7 @@
 //! Logins by SASL. Each has a nonce of its own, so that ours are computed from the recorded ones.
 
-use crate::digest_md5::{Login, directive};
 use harness::Encoder;
+use harness::digest_md5::{Login, directive};
 use std::collections::HashMap;
 
 /// The logins of a scene, by connection.

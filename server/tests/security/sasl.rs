@@ -1,8 +1,8 @@
 //! SASL DIGEST-MD5, seen from the client.
 
-use crate::digest_md5::{Login, directive};
 use crate::security::access::{Access, OPEN};
 use crate::security::server::{connect, java, refusal, start, start_with_files};
+use harness::digest_md5::responses;
 use harness::wire::{ALL, code, op, xid};
 use harness::{Client, Decoder, Encoder, Ensemble, Reply, is_closed, scratch};
 use std::fs;
@@ -27,37 +27,6 @@ fn send_token(client: &mut Client, token: &str) -> Reply {
     client.request(op::SASL, Encoder::default().string(token))
 }
 
-/// Returns a client's response to a challenge, and the one that it expects from the server.
-/// Source: RFC 2831.
-fn responses(
-    challenge: &str,
-    user: &str,
-    password: &str,
-    authzid: Option<&str>,
-) -> (String, String) {
-    let field = |name| directive(challenge, name).unwrap();
-    let login = Login {
-        user,
-        password,
-        realm: field("realm"),
-        nonce: field("nonce"),
-        cnonce: "theclients",
-        uri: "zookeeper/zk-sasl-md5",
-        authzid,
-    };
-    let authzid = authzid.map(|id| format!(",authzid=\"{id}\"")).unwrap_or_default();
-    let response = format!(
-        "charset=utf-8,username=\"{user}\",realm=\"{}\",nonce=\"{}\",nc=00000001,\
-         cnonce=\"{}\",digest-uri=\"{}\",maxbuf=65536,response={},qop=auth{authzid}",
-        login.realm,
-        login.nonce,
-        login.cnonce,
-        login.uri,
-        login.response(),
-    );
-    (response, format!("rspauth={}", login.rspauth()))
-}
-
 fn challenge(client: &mut Client) -> String {
     let reply = send_token(client, "");
     assert_eq!(reply.error, code::OK);
@@ -78,7 +47,7 @@ pub(crate) fn try_log_in(
 ) -> std::io::Result<Reply> {
     let mut send = |token: &str| client.ask(op::SASL, &Encoder::default().string(token).0);
     let challenge = Decoder(&send("")?.body).string()?;
-    let (response, expected) = responses(&challenge, user, password, authzid);
+    let (response, expected) = responses(&challenge, user, password, authzid).unwrap();
     let reply = send(&response)?;
     if reply.error == code::OK && reply.body != NULL {
         assert_eq!(Decoder(&reply.body).string().unwrap(), expected);
@@ -123,7 +92,7 @@ fn a_recorded_response_is_refused() {
     let server = start_with_users("");
     let mut alice = connect(&server);
     let first = challenge(&mut alice);
-    let (response, _) = responses(&first, "alice", "her secret", None);
+    let (response, _) = responses(&first, "alice", "her secret", None).unwrap();
     assert_eq!(send_token(&mut alice, &response).error, 0);
     let mut mallory = connect(&server);
     assert_ne!(challenge(&mut mallory), first);
@@ -180,7 +149,8 @@ fn watches_that_arrive_during_a_login_are_restored_after_it() {
     let watches = Encoder::default().long(0).strings(&["/hers"]).int(0).int(0).clone();
     let begin_login = |requests| {
         let mut client = connect(&server);
-        let (response, _) = responses(&challenge(&mut client), "alice", "her secret", None);
+        let (response, _) =
+            responses(&challenge(&mut client), "alice", "her secret", None).unwrap();
         for _ in 0..requests {
             client.send_as(xid::SET_WATCHES, op::SET_WATCHES, &watches.0).unwrap();
         }

@@ -3,12 +3,12 @@
 use crate::security::access::{Access, OPEN};
 use crate::security::sasl::log_in;
 use crate::security::server::{connect, start};
+use harness::wire::code::QUOTA_EXCEEDED;
 use harness::wire::create_mode::{EPHEMERAL, PERSISTENT};
+use harness::wire::watch_mode::PERSISTENT_RECURSIVE;
 use harness::wire::{ALL, Stat, code, op, xid};
 use harness::{Client, Connect, Decoder, Encoder, Ensemble};
 
-const QUOTA_EXCEEDED: i32 = -125;
-const RECURSIVE: i32 = 1;
 const SETTINGS: &str = "/zookeeper/config/tenants";
 
 /// Starts a shared server with the tenants `a.app`, `a.other` and `b.ledger`, which all have these
@@ -58,7 +58,7 @@ fn delete(client: &mut Client, path: &str) -> i32 {
 }
 
 fn watch(client: &mut Client, path: &str) -> i32 {
-    client.request(op::ADD_WATCH, Encoder::default().string(path).int(RECURSIVE)).error
+    client.request(op::ADD_WATCH, Encoder::default().string(path).int(PERSISTENT_RECURSIVE)).error
 }
 
 /// The paths of the events so far.

@@ -2,7 +2,7 @@
 //! to each connection.
 
 use crate::PATIENCE;
-use crate::wire::{Decoder, Encoder, op, xid};
+use crate::wire::{Decoder, Encoder, code, op, xid};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -114,6 +114,8 @@ pub struct Client<S = TcpStream> {
     pub session: Session,
     /// The number of the last request.
     pub last_xid: i32,
+    /// Whether the server has no quorum, and serves only reads.
+    pub is_read_only: bool,
 }
 
 impl Client {
@@ -153,7 +155,9 @@ impl<S: Read + Write> Client<S> {
         let _protocol_version = input.int()?;
         let timeout_ms = input.int()?;
         let session = Session { id: input.long()?, password: input.buffer()?.to_vec(), timeout_ms };
-        Ok(Client { stream, session, last_xid: 0 })
+        // The field is missing if the request lacked it.
+        let is_read_only = input.boolean().unwrap_or(false);
+        Ok(Client { stream, session, last_xid: 0, is_read_only })
     }
 
     /// Sends a request with the next number, and returns that number.
@@ -193,6 +197,23 @@ impl<S: Read + Write> Client<S> {
                 let text = format!("reply {} to request {number}", reply.xid);
                 return Err(io::Error::other(text));
             }
+        }
+    }
+
+    /// Logs in with the scheme `digest`, as `NAME:PASSWORD`; returns the error code. Call it before
+    /// any other request, or after its reply.
+    pub fn add_digest_auth(&mut self, credentials: &str) -> io::Result<i32> {
+        let mut out = Encoder::default();
+        out.int(0).string("digest").string(credentials);
+        self.send_as(xid::AUTH, op::AUTH, &out.0)?;
+        self.receive().map(|reply| reply.error)
+    }
+
+    /// Becomes the superuser of [`crate::http::SUPER_DIGEST`]. Fails if the server refuses the login.
+    pub fn log_in_as_superuser(&mut self) -> io::Result<()> {
+        match self.add_digest_auth("super:test")? {
+            code::OK => Ok(()),
+            error => Err(io::Error::other(format!("the superuser's login: error {error}"))),
         }
     }
 

@@ -6,6 +6,7 @@
 //! everything else.
 
 mod client;
+pub mod digest_md5;
 mod ensemble;
 mod four_letter_words;
 pub mod http;

@@ -63,6 +63,7 @@ pub mod code {
     pub const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
     pub const NO_WATCHER: i32 = -121;
     pub const SASL_REQUIRED: i32 = -124;
+    pub const QUOTA_EXCEEDED: i32 = -125;
     pub const THROTTLED_OP: i32 = -127;
 }
 
@@ -73,6 +74,23 @@ pub mod create_mode {
     pub const EPHEMERAL: i32 = 1;
     pub const PERSISTENT_SEQUENTIAL: i32 = 2;
     pub const EPHEMERAL_SEQUENTIAL: i32 = 3;
+    pub const CONTAINER: i32 = 4;
+    pub const PERSISTENT_WITH_TTL: i32 = 5;
+}
+
+/// Which changes an addWatch reports. Source: `AddWatchMode.java`.
+#[allow(missing_docs)]
+pub mod watch_mode {
+    pub const PERSISTENT: i32 = 0;
+    pub const PERSISTENT_RECURSIVE: i32 = 1;
+}
+
+/// What a watch event reports. Source: `Watcher.java` EventType.
+#[allow(missing_docs)]
+pub mod event_type {
+    pub const NODE_CREATED: i32 = 1;
+    pub const NODE_DELETED: i32 = 2;
+    pub const NODE_CHILDREN_CHANGED: i32 = 4;
 }
 
 /// Request numbers with a meaning of their own. Source: `ClientCnxn.java`.
@@ -85,6 +103,10 @@ pub mod xid {
     pub const SET_WATCHES: i32 = -8;
 }
 
+/// The permission to read a node. Source: `ZooDefs.java` Perms.
+pub const READ: i32 = 1;
+/// The permission to set a node's data.
+pub const WRITE: i32 = 2;
 /// All permissions of an access list's entry.
 pub const ALL: i32 = 31;
 

@@ -210,6 +210,7 @@ impl Reconfigurer {
 fn read_roles(ensemble: &impl Members, member: usize) -> io::Result<(Client, Roles)> {
     let address = ensemble.client_addresses()[member];
     let mut client = Client::connect_timeout(address, &Connect::default(), RESPONSE_LIMIT)?;
+    client.log_in_as_superuser()?;
     let mut path = Encoder::default();
     path.string("/zookeeper/config");
     let synced = client.ask(op::SYNC, &path.0)?;

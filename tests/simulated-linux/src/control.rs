@@ -88,7 +88,7 @@ impl Host {
     pub fn new(name: &str, hardware: Hardware) -> Self {
         let (name, disk) = (name.to_owned(), Disk::new(hardware.disk_bytes));
         let hosts = &mut kernel().hosts;
-        hosts.push(HostState { name, hardware, has_power: true, disk });
+        hosts.push(HostState { name, hardware, has_power: true, used_memory_bytes: 0, disk });
         Host(hosts.len() - 1)
     }
 
@@ -150,6 +150,12 @@ impl Host {
         let mut kernel = kernel();
         change(&mut kernel.hosts[self.0].disk.faults);
         kernel.wake_all(Condition::Disk(self.0));
+    }
+
+    /// Sets the memory that each of its processes reads as its own use. It is 0 at first: what the
+    /// processes really allocate is not counted.
+    pub fn set_used_memory(self, bytes: u64) {
+        kernel().hosts[self.0].used_memory_bytes = bytes;
     }
 
     /// Sets the faults of the packets from this host to another.

@@ -19,6 +19,8 @@ pub(crate) struct Descriptor {
 
 pub(crate) enum Kind {
     File(OpenFile),
+    /// A file below `/proc`, with the bytes that have not been read yet.
+    KernelFile(Vec<u8>),
     /// Its state is in the network, which keeps it for a while after it is closed.
     Socket,
     /// With the descriptors that have changed since the last wait.

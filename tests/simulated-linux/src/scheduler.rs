@@ -64,6 +64,7 @@ pub(crate) struct HostState {
     pub(crate) name: String,
     pub(crate) hardware: Hardware,
     pub(crate) has_power: bool,
+    pub(crate) used_memory_bytes: u64,
     pub(crate) disk: Disk,
 }
 

@@ -95,7 +95,7 @@ impl Session<'_> {
                 command::run_logged(tests.envs(lengths(Form::Fast).iter().copied()), log)
             }
             Stage::Simulation if self.form == Form::Long => {
-                self.run_xtask(&["simulate", "--seconds=3600"], log)
+                self.run_xtask(&["simulate", "--seconds=3600", &simulate::new_seeds()?], log)
             }
             Stage::Simulation => {
                 let checker = simulate::build_checker(project, progress, "simulation", log)?;

@@ -30,6 +30,7 @@ pub type Tree = BTreeMap<String, Node>;
 /// Reads a member's tree after a sync.
 fn read_tree(member: SocketAddr) -> io::Result<Tree> {
     let mut client = Client::connect_timeout(member, &Connect::default(), Duration::from_secs(10))?;
+    client.log_in_as_superuser()?;
     let synced = client.ask(op::SYNC, &Encoder::default().string("/").0)?;
     if synced.error != code::OK {
         return Err(io::Error::other(format!("sync: error {}", synced.error)));

@@ -45,6 +45,8 @@ pub struct Settings {
     pub has_apache: bool,
     /// Whether half of the connections use Keeper's extensions. Their lists grow with the history.
     pub uses_extensions: bool,
+    /// Whether a session is local to its member until it creates its ephemeral node.
+    pub has_local_sessions: bool,
 }
 
 impl Settings {
@@ -57,6 +59,7 @@ impl Settings {
             burst_interval: None,
             has_apache: false,
             uses_extensions: false,
+            has_local_sessions: false,
         }
     }
 

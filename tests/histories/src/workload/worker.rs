@@ -165,6 +165,10 @@ impl Worker {
                 self.session = Some(session);
                 self.record_renewal(sent_at);
                 self.invoke_first_requests(is_new);
+                // Without its ephemeral node, the session may still be local, and promises less.
+                if is_new && self.connection.is_none() && self.shared.settings.has_local_sessions {
+                    self.end_session(SessionState::Abandoned);
+                }
                 if self.shared.settings.uses_extensions && self.random.bool() {
                     self.connection =
                         self.connection.take().and_then(|it| self.read_flags(it).ok());

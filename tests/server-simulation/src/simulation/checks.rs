@@ -215,12 +215,18 @@ fn find_outage(
     ))
 }
 
-/// No member's tree differs from its leader's, and only the member with damaged files reports damage.
-pub(super) fn check_errors(errors: &[(Host, String)], fragile: Option<Host>) -> Option<String> {
-    let reports_damage =
-        |error: &str| error.contains("is damaged") || error.contains("does not vote");
+/// Only members that got a wrong tree report a digest mismatch, and only the member with damaged files
+/// reports damage.
+pub(super) fn check_errors(
+    errors: &[(Host, String)],
+    fragile: Option<Host>,
+    wrong_trees: &[Host],
+) -> Option<String> {
     let (host, error) = errors.iter().find(|(host, error)| {
-        error.contains("digest differs") || (reports_damage(error) && fragile != Some(*host))
+        let reports_mismatch = error.contains("digest differs") || error.contains("tree differs");
+        let reports_damage = error.contains("is damaged") || error.contains("does not vote");
+        (reports_mismatch && !wrong_trees.contains(host))
+            || (reports_damage && fragile != Some(*host))
     })?;
     Some(format!("{} has logged: {error}", host.name()))
 }

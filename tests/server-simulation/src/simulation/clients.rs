@@ -1,7 +1,9 @@
 //! The clients that run beside the workload of `histories`: one that writes at each member, to
 //! measure how long that takes; holders of locks, which only keep their sessions until they die; and
-//! a monitor.
+//! a monitor. They also start the [`applications`].
 
+use super::applications;
+use super::coverage::{self, Feature};
 use super::ensemble::Ensemble;
 use super::plan::Plan;
 use super::timeline;
@@ -16,6 +18,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
+
+/// The node whose data the writers set.
+pub(super) const WRITTEN: &str = "/written";
+/// The parent of the locks.
+pub(super) const LOCKS: &str = "/locks";
 
 /// A write on an established connection.
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +89,9 @@ impl Clients {
             }
         });
         clients.records.lock().processes.extend([monitor, starter]);
+
+        let applications = applications::start(plan, ensemble);
+        clients.records.lock().processes.extend(applications);
         clients
     }
 
@@ -135,7 +145,7 @@ impl Clients {
             let mut data = vec![0; random.usize(..=bytes)];
             random.fill(&mut data);
             let mut body = Encoder::default();
-            body.string("/").buffer(&data).int(-1);
+            body.string(WRITTEN).buffer(&data).int(-1);
             let sent_at = now();
             let reply = client.ask(op::SET_DATA, &body.0);
             let zxid = reply.as_ref().ok().filter(|it| it.error == code::OK).map(|it| it.zxid);
@@ -205,10 +215,13 @@ impl Clients {
             Client::connect_timeout(member, &Connect::new_session(timeout), timeout / 3)?;
         let (session, renewed_at) = (client.session.clone(), now());
         let mut body = Encoder::default();
-        body.string(&format!("/lock-{:x}", session.id)).buffer(b"").open_acl();
+        body.string(&format!("{LOCKS}/{:x}", session.id)).buffer(b"").open_acl();
         let reply = client.ask(op::CREATE, &body.int(create_mode::EPHEMERAL).0)?;
         if reply.error != code::OK {
             return Err(io::Error::other("the lock was refused"));
+        }
+        if self.plan.workload.has_local_sessions {
+            coverage::count(Feature::LocalSessionUpgraded);
         }
         let id = session.id;
         timeline::record(format_args!("session {id:#x} has a lock at {member} for {timeout:?}"));

@@ -3,10 +3,11 @@
 use super::plan::{DATA_DIR, Plan};
 use super::timeline;
 use harness::pki::Authority;
-use harness::{Context as _, Outcome};
+use harness::{Client, Connect, Context as _, Outcome};
 use histories::reconfigurer::Members;
 use simulated_linux::{Hardware, Host, Process};
 use std::fs;
+use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -20,6 +21,8 @@ use zk_config::{IdNeed, read_config};
 const ZOO_CFG: &str = "/zoo.cfg";
 /// How long a member that is not paused takes to answer a four-letter word.
 const RESPONSE_LIMIT: Duration = Duration::from_millis(50);
+/// How long a request may take while no member has a fault.
+const REQUEST_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) struct Member {
     pub(super) host: Host,
@@ -126,6 +129,14 @@ impl Ensemble {
         let clients = Host::new("clients", Hardware::default());
         let patience = plan.tick * plan.init_limit * 3 + Duration::from_secs(30);
         Ok(Ensemble { members, clients, patience })
+    }
+
+    /// A new session of the superuser, from the host that faults do not separate from the members.
+    pub(super) fn connect_as_superuser(&self, member: usize) -> io::Result<Client> {
+        let address = self.members[member].address();
+        let mut client = Client::connect_timeout(address, &Connect::default(), REQUEST_LIMIT)?;
+        client.log_in_as_superuser()?;
+        Ok(client)
     }
 
     /// Calls `ask` until it returns `Ok`, or returns its last error.

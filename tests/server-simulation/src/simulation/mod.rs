@@ -1,18 +1,28 @@
-//! The program. Reading order: a seed's [`plan`] describes an [`ensemble`], which [`run`] starts
-//! with its [`clients`], and in which the [`nemesis`] injects faults and [`damage`]. The [`checks`]
-//! follow, and the [`timeline`] tells what happened. [`search`] does all that for many seeds.
+//! The program. Reading order:
+//!
+//! 1. A seed's [`plan`] describes an [`ensemble`], which [`run`] starts with its [`clients`] and
+//!    [`applications`].
+//! 2. The [`nemesis`] injects faults, among them [`damage`], a [`memory_shortage`] and a
+//!    [`wrong_tree`].
+//! 3. The [`checks`] follow. The [`timeline`] tells what happened, and [`coverage`] how often.
+//! 4. [`search`] does all that for many seeds.
+//!
 //! The [`scenarios`] have one scripted fault each, and tighter bounds.
 
+mod applications;
 mod checks;
 mod clients;
+mod coverage;
 mod damage;
 mod ensemble;
+mod memory_shortage;
 mod nemesis;
 mod plan;
 mod run;
 mod scenarios;
 mod search;
 mod timeline;
+mod wrong_tree;
 
 use clap::Parser;
 use harness::{Context as _, Outcome};

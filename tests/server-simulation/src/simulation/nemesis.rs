@@ -1,14 +1,17 @@
 //! Injects faults in rounds. A round begins with a healthy ensemble, and either any members suffer
-//! faults, or only a minority does, or members keep losing their leader.
+//! faults, or only a minority does, or members keep losing their leader. After some rounds, a voter
+//! runs short of memory, or a member gets a wrong tree.
 
+use super::coverage::{self, Feature};
 use super::damage::damage;
 use super::ensemble::Ensemble;
 use super::plan::Plan;
-use super::timeline;
+use super::{memory_shortage, timeline, wrong_tree};
 use harness::random::{self, Rng, RngExt as _};
 use harness::{Context as _, Outcome};
 use histories::reconfigurer::{Members as _, Reconfigurer};
 use histories::workload::Workload;
+use serde::{Deserialize, Serialize};
 use simulated_linux::{Access, Crash, DiskFaults, Host, Link, now};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -16,7 +19,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 /// A fault of one member. It lasts until the round ends, ends earlier, or keeps recurring.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Fault {
     Kill,
     Terminate,
@@ -120,7 +123,8 @@ pub(super) struct Nemesis {
     agenda: BTreeMap<(Duration, usize), Step>,
     pub(super) injections: Vec<Injection>,
     pub(super) minority_rounds: Vec<MinorityRound>,
-    pub(super) reconfigs: u32,
+    /// The members that got a wrong tree.
+    pub(super) wrong_trees: Vec<Host>,
 }
 
 impl Nemesis {
@@ -131,16 +135,14 @@ impl Nemesis {
             agenda: BTreeMap::new(),
             injections: Vec::new(),
             minority_rounds: Vec::new(),
-            reconfigs: 0,
+            wrong_trees: Vec::new(),
         }
     }
 
     /// Runs all rounds. Fails if the ensemble does not recover.
     pub(super) fn run(&mut self, ensemble: &mut Ensemble, workload: &Workload) -> Outcome {
         for _ in 0..self.plan.rounds {
-            // The clients reconnect, and TCP repeats its last lost packets.
-            sleep(self.plan.lease() + self.ticks(2, 4));
-            let leader = ensemble.wait_until_all_serve()?;
+            let leader = self.wait_for_calm(ensemble)?;
             if self.plan.voters >= 2 && self.random.chance(30) {
                 self.run_leader_loss_round(ensemble, workload)?;
             } else if self.plan.voters >= 3 && self.random.bool() {
@@ -149,8 +151,55 @@ impl Nemesis {
                 self.run_free_round(ensemble, leader)?;
             }
             ensemble.wait_until_all_serve()?;
+
+            if self.random.chance(10) {
+                self.run_memory_round(ensemble)?;
+            }
+            if self.plan.can_replace_wrong_tree() && self.random.chance(15) {
+                self.run_wrong_tree_round(ensemble)?;
+            }
         }
         Ok(())
+    }
+
+    /// The refusal must also outlast the leader that began it.
+    fn run_memory_round(&mut self, ensemble: &mut Ensemble) -> Outcome {
+        let leader = self.wait_for_calm(ensemble)?;
+        let shortage = memory_shortage::begin(ensemble, self.random.usize(..self.plan.voters))?;
+
+        if self.random.bool() {
+            sleep(self.ticks(0, 2));
+            self.inject(ensemble, leader, Fault::Kill)?;
+            ensemble.members[leader].ensure_running();
+            self.wait_for_calm(ensemble)?;
+        }
+
+        let asked = self.random.usize(..ensemble.members.len());
+        shortage.check_and_end(&self.plan, ensemble, asked)
+    }
+
+    /// The leader is spared. It could pass its tree on to a quorum, and then no member is replaced.
+    fn run_wrong_tree_round(&mut self, ensemble: &mut Ensemble) -> Outcome {
+        let leader = self.wait_for_calm(ensemble)?;
+        // An observer that learns from a follower takes no part in a comparison.
+        let compared =
+            if self.plan.has_observer_masters { self.plan.voters } else { ensemble.members.len() };
+        let mut candidates: Vec<_> = (0..compared).collect();
+        candidates.retain(|member| *member != leader && Some(*member) != self.plan.fragile);
+        let member = self.random.pick(&candidates);
+
+        self.wrong_trees.push(ensemble.members[member].host);
+        self.inject(ensemble, member, Fault::Kill)?;
+        wrong_tree::start_with_wrong_tree(&self.plan, ensemble, member)?;
+        wrong_tree::wait_for_right_tree(ensemble, member)?;
+        ensemble.wait_until_all_serve().map(drop)
+    }
+
+    /// Waits until the last faults have no more effects. Returns the leader.
+    fn wait_for_calm(&mut self, ensemble: &Ensemble) -> Outcome<usize> {
+        // The clients reconnect, and TCP repeats its last lost packets.
+        sleep(self.plan.lease() + self.ticks(2, 4));
+        ensemble.wait_until_all_serve()
     }
 
     fn ticks(&mut self, min: u32, max: u32) -> Duration {
@@ -225,7 +274,8 @@ impl Nemesis {
         self.repair_all(ensemble);
         if let Some(reconfigurer) = reconfigurer {
             ensemble.wait_for(|| ensemble.current_leader().ok_or("no member leads".to_owned()))?;
-            self.reconfigs += reconfigurer.restore(ensemble)?.succeeded;
+            let succeeded = reconfigurer.restore(ensemble)?.succeeded;
+            coverage::add(Feature::Reconfig, succeeded as usize);
         }
         Ok(())
     }
@@ -306,6 +356,7 @@ impl Nemesis {
         }
         let leader = ensemble.current_leader();
         self.injections.push(Injection { at: now(), member: index, fault, leader });
+        coverage::count_fault(fault);
         let (delay, random) = (self.ticks(0, 1), &mut self.random);
         let mut others: Vec<_> = ensemble.members.iter().map(|member| member.host).collect();
         let host = others.remove(index);

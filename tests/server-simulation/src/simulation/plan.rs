@@ -1,7 +1,9 @@
 //! What a seed decides before its run starts. Each seed has only some kinds of faults, and its own
 //! small limits, so that rare combinations are frequent in some runs.
 
+use super::applications::{self, Application};
 use super::nemesis::Fault;
+use harness::http::SUPER_DIGEST;
 use harness::random::{self, Rng, RngExt as _};
 use histories::ensemble::server_line;
 use histories::workload;
@@ -31,9 +33,10 @@ const SETTINGS: &[(&str, u8, &[&str])] = &[
     ("sslQuorum", 25, &["true"]),
     ("largeRequestThreshold", 20, &["1000"]),
     ("keyedPasswordsDelayMs", 30, &["-1", "0"]),
-    ("readonlymode.enabled", 20, &["true"]),
-    ("znode.container.checkIntervalMs", 50, &["5000"]),
 ];
+
+/// So large that only a [`super::memory_shortage`] reaches it.
+pub(super) const MEMORY_LIMIT_BYTES: u64 = 1 << 30;
 
 const DEFAULT_TICK: Duration = Duration::from_secs(2);
 
@@ -57,6 +60,7 @@ pub(super) struct Plan {
     pub(super) has_observer_masters: bool,
     settings: Vec<(&'static str, &'static str)>,
     pub(super) workload: workload::Settings,
+    pub(super) applications: Vec<Application>,
     pub(super) lock_holders: usize,
     /// The size of the largest write.
     pub(super) write_bytes_max: usize,
@@ -85,6 +89,7 @@ impl Plan {
         faults.extend([Fault::Damage, Fault::HangDisk].into_iter().filter(|_| random.chance(25)));
         // After a reconfig, the other voters may be no quorum.
         let may_damage = faults.contains(&Fault::Damage) && voters >= 3 && !has_reconfigs;
+        let applications = Application::choose(random, voters);
         Plan {
             seed,
             fragile: may_damage.then(|| random.usize(..voters + observers)),
@@ -103,7 +108,9 @@ impl Plan {
                 burst_interval: Some(tick * random.pick(&[1, 2, 4, 8]) / 2),
                 has_apache: false,
                 uses_extensions: true,
+                has_local_sessions: applications.contains(&Application::LocalSessions),
             },
+            applications,
             lock_holders: random.usize(1..=6),
             write_bytes_max: random.pick(&[10, 10, 1_000, 40_000]),
             rounds: random.u32(2..=5),
@@ -122,6 +129,7 @@ impl Plan {
             has_reconfigs: false,
             has_observer_masters: false,
             settings: vec![("preAllocSize", "16")],
+            applications: Vec::new(),
             ..Plan::new(seed)
         }
     }
@@ -135,19 +143,26 @@ impl Plan {
         if self.settings.contains(&("dataLogDir", LOG_DIR)) { LOG_DIR } else { DATA_DIR }
     }
 
+    /// Whether a quorum without the leader's follower can confirm a digest.
+    pub(super) fn can_replace_wrong_tree(&self) -> bool {
+        self.voters >= 3 && !self.settings.contains(&("digest.enabled", "false"))
+    }
+
     pub(super) fn zoo_cfg(&self) -> String {
         let Plan { sync_limit, init_limit, .. } = self;
         // As in the operator's pods, an empty disk votes only at the first start.
         let mut lines = vec![format!(
             "dataDir={DATA_DIR}\ntickTime={}\nsyncLimit={sync_limit}\ninitLimit={init_limit}\n\
              db.autocreate=false\nmaxClientCnxns=0\n4lw.commands.whitelist=*\n\
+             memoryLimitBytes={MEMORY_LIMIT_BYTES}\n{SUPER_DIGEST}\
              ssl.quorum.keyStore.location=/key.pem\nssl.quorum.trustStore.location=/trust.pem",
             self.tick.as_millis()
         )];
         lines.extend(self.settings.iter().map(|(key, value)| format!("{key}={value}")));
+        lines.extend(applications::settings(&self.applications, self.tick));
         if self.has_reconfigs {
             lines.push(format!(
-                "reconfigEnabled=true\nstandaloneEnabled=false\nskipACL=yes\n\
+                "reconfigEnabled=true\nstandaloneEnabled=false\n\
                  dynamicConfigFile={DATA_DIR}/zoo.cfg.dynamic"
             ));
         }
@@ -175,7 +190,12 @@ fn hardware(random: &mut Rng, drift_ppm: i64) -> Hardware {
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "seed {}, with the faults {:?}\n{}", self.seed, self.faults, self.zoo_cfg())?;
+        let Plan { seed, faults, applications, .. } = self;
+        writeln!(
+            f,
+            "seed {seed}, with the faults {faults:?} and the applications {applications:?}"
+        )?;
+        writeln!(f, "{}", self.zoo_cfg())?;
         let mut machines = (1..).zip(&self.machines);
         machines.try_for_each(|(id, machine)| writeln!(f, "member{id}: {machine:?}"))
     }

@@ -1,11 +1,13 @@
 //! One run, on the simulation's first host.
 
 use super::checks::{check_errors, check_locks, check_replies, check_service, true_time};
-use super::clients::Clients;
+use super::clients::{self, Clients};
+use super::coverage::{self, Coverage, Feature};
 use super::ensemble::Ensemble;
 use super::nemesis::Nemesis;
 use super::plan::{DATA_DIR, Plan};
-use super::timeline;
+use super::{applications, timeline, wrong_tree};
+use harness::wire::{code, create_mode};
 use harness::{Context as _, Outcome};
 use histories::checks::{self, expiry, final_tree};
 use histories::history::{History, Request};
@@ -25,16 +27,7 @@ pub(super) struct Summary {
     /// Simulated time.
     pub(super) seconds: u64,
     pub(super) operations: u64,
-    /// Those after which a write succeeded.
-    pub(super) elections: u64,
-    /// See [`History::count_replies_across_epochs`].
-    pub(super) across_epochs: usize,
-    /// Answered requests that were waiting when their member began to serve again.
-    pub(super) held: usize,
-    /// See [`History::count_extended_writes`].
-    pub(super) extended_writes: usize,
-    pub(super) expiries: u64,
-    pub(super) faults: BTreeMap<String, u64>,
+    pub(super) coverage: Coverage,
     /// Of the last run: see [`simulated_linux::Run::digest`].
     pub(super) digest: u64,
 }
@@ -43,14 +36,7 @@ impl Summary {
     pub(super) fn add(&mut self, other: Summary) {
         self.seconds += other.seconds;
         self.operations += other.operations;
-        self.elections += other.elections;
-        self.across_epochs += other.across_epochs;
-        self.held += other.held;
-        self.extended_writes += other.extended_writes;
-        self.expiries += other.expiries;
-        for (fault, count) in other.faults {
-            *self.faults.entry(fault).or_default() += count;
-        }
+        self.coverage.add(other.coverage);
     }
 }
 
@@ -59,6 +45,7 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
     let mut ensemble = Ensemble::start(plan)?;
     ensemble.wait_until_all_serve()?;
     let workload = start_workload(plan, &ensemble)?;
+    create_nodes(plan, &ensemble)?;
     let clients = Clients::start(plan, &ensemble);
     let mut nemesis = Nemesis::new(plan);
     nemesis.run(&mut ensemble, &workload)?;
@@ -79,33 +66,50 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
         expiries.remove(&session);
     }
     let mut violations = checks::check(&history);
-    violations.extend(tree.map_or_else(|error| vec![error], |it| final_tree::check(&history, &it)));
+    violations.extend(applications::violations());
+    match tree {
+        Ok(tree) => {
+            violations.extend(final_tree::check(&history, &tree));
+            violations.extend(applications::check_final_tree(&tree));
+        }
+        Err(error) => violations.push(error),
+    }
     violations.extend(expiry::check(&history, &expiries, plan.workload.session_timeout(), None));
     violations.extend(check_locks(plan, &records, &expiries));
     violations.extend(check_service(plan, &nemesis, &records.writes));
     violations.extend(check_replies(&history, &nemesis, &records.writes));
     let fragile = plan.fragile.map(|member| ensemble.members[member].host);
-    violations.extend(check_errors(&timeline::errors(), fragile));
+    violations.extend(check_errors(&timeline::errors(), fragile, &nemesis.wrong_trees));
     violations.extend(compare_disks(plan, &ensemble, fragile).err());
     if !violations.is_empty() {
         return Err(violations.join("\n"));
     }
 
     let epochs = records.writes.iter().filter_map(|write| Some(write.zxid? >> 32));
-    let mut summary = Summary {
+    coverage::add(Feature::Election, epochs.collect::<BTreeSet<_>>().len());
+    coverage::add(Feature::ReplyAcrossEpochs, history.count_replies_across_epochs());
+    coverage::add(Feature::HeldRequest, count_held(&history, &ensemble));
+    coverage::add(Feature::KeeperWrite, history.count_extended_writes());
+    coverage::add(Feature::SessionExpired, expiries.len());
+    let summary = Summary {
         operations: (history.operations().count() + records.writes.len()) as u64,
-        elections: epochs.collect::<BTreeSet<_>>().len() as u64,
-        across_epochs: history.count_replies_across_epochs(),
-        held: count_held(&history, &ensemble),
-        extended_writes: history.count_extended_writes(),
-        expiries: expiries.len() as u64,
-        faults: [("Reconfig".to_owned(), nemesis.reconfigs.into())].into(),
+        coverage: coverage::of_this_run(),
         ..Summary::default()
     };
-    for injection in &nemesis.injections {
-        *summary.faults.entry(format!("{:?}", injection.fault)).or_default() += 1;
-    }
     Ok((history, summary))
+}
+
+/// Creates the nodes of all clients but the workload's. Those must exist already, because a shared
+/// ensemble closes `/`.
+fn create_nodes(plan: &Plan, ensemble: &Ensemble) -> Outcome {
+    let mut superuser = ensemble.connect_as_superuser(0).context("connect to create the nodes")?;
+    for path in [clients::WRITTEN, clients::LOCKS, wrong_tree::CANARY] {
+        let error = superuser.create(path, b"", create_mode::PERSISTENT).context(path)?;
+        if error != code::OK {
+            return Err(format!("the creation of {path} failed with the error {error}"));
+        }
+    }
+    applications::create_nodes(&plan.applications, superuser)
 }
 
 fn count_held(history: &History, ensemble: &Ensemble) -> usize {

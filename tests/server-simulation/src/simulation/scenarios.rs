@@ -7,6 +7,7 @@ use super::nemesis::repair;
 use super::plan::Plan;
 use super::timeline;
 use Expected::{Disconnects, NewLeader, SameLeader};
+use harness::wire::watch_mode::PERSISTENT_RECURSIVE;
 use harness::wire::{Decoder, Encoder, code, create_mode, op, xid};
 use harness::{Client, Connect, Context as _, Outcome, Reply, random};
 use parking_lot::Mutex;
@@ -65,8 +66,6 @@ const CUT: Link = Link { loss_percent: 100, delay: Duration::ZERO };
 const DISTANT: Link = Link { loss_percent: 0, delay: Duration::from_millis(128) };
 /// All probes send at each multiple of this time.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The mode of addWatch. Source: `AddWatchMode.java`.
-const PERSISTENT_RECURSIVE: i32 = 1;
 
 fn link(senders: &[Member], receivers: &[Member], link: Link) {
     for from in senders {

@@ -49,31 +49,22 @@ impl Search {
             }
         });
         let Progress { started, passed, failed, total } = progress.into_inner();
-        let Summary {
-            seconds,
-            operations,
-            elections,
-            across_epochs,
-            held,
-            extended_writes,
-            expiries,
-            faults,
-            ..
-        } = total;
+        let Summary { seconds, operations, coverage, .. } = total;
         println!(
-            "{passed} of {started} seeds from {} on passed, with {:.1} simulated hours, \
-             {operations} operations, {elections} elections, {held} held requests, \
-             {extended_writes} writes with Keeper's extensions, \
-             {across_epochs} replies across epochs, {expiries} expired sessions \
-             and {} faults: {faults:?}",
+            "{passed} of {started} seeds from {} on passed, with {:.1} simulated hours and \
+             {operations} operations\n\n{coverage}",
             self.first,
             seconds as f64 / 3_600.0,
-            faults.values().sum::<u64>(),
         );
-        if failed.is_empty() && extended_writes == 0 {
-            return Err("no write with Keeper's extensions succeeded".to_owned());
+        if !failed.is_empty() {
+            return Err(format!("these seeds failed: {failed:?}"));
         }
-        if failed.is_empty() { Ok(()) } else { Err(format!("these seeds failed: {failed:?}")) }
+
+        let missing = coverage.missing(passed);
+        if !missing.is_empty() {
+            return Err(format!("these never occurred in {passed} seeds: {}", missing.join(", ")));
+        }
+        Ok(())
     }
 
     fn run_seeds(&self, end: Instant, checker: Option<&Path>, progress: &Mutex<Progress>) {

@@ -1,5 +1,6 @@
 //! What happened when: the faults, the clients' sessions, and the members' logs.
 
+use super::coverage::{self, Feature};
 use histories::checks::expiry::Expiries;
 use histories::history::unix_ms;
 use parking_lot::Mutex;
@@ -74,6 +75,9 @@ impl<S: Subscriber> Layer<S> for Logs {
         }
         if text.starts_with("continuing on the clients' connections") {
             HOLD_ENDS.lock().extend(Host::current().map(|host| (host, simulated_linux::now())));
+        }
+        if text.starts_with("the leader's snapshot has replaced this member's files") {
+            coverage::count(Feature::WrongTreeReplaced);
         }
         if level == Level::ERROR {
             ERRORS.lock().extend(Host::current().map(|host| (host, text)));

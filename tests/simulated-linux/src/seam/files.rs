@@ -66,6 +66,10 @@ unsafe fn text<'a>(path: *const c_char) -> Result<&'a str> {
 
 /// Reads at an offset, or else at the descriptor's, which advances.
 pub(super) fn read(fd: Fd, at: Option<u64>, count: usize) -> Result<Vec<u8>> {
+    if let Kind::KernelFile(rest) = &mut kernel().descriptor(fd)?.kind {
+        return Ok(rest.drain(..count.min(rest.len())).collect());
+    }
+
     let mut kernel = begin(Access::Read);
     let OpenFile { inode, offset, .. } = *kernel.file(fd)?;
     let content = &kernel.disk().file(inode)?.cached;
@@ -98,10 +102,25 @@ pub(super) fn write(fd: Fd, at: Option<u64>, bytes: &[u8]) -> Result<isize> {
     Ok(count.cast_signed())
 }
 
-fn open(start: Fd, path: &str, flags: c_int) -> Result<Fd> {
-    // The kernel's own files don't wait for a disk that hangs.
-    if path.starts_with("/proc/") {
+/// The kernel's own files don't wait for a disk that hangs. Source: proc_pid_status(5).
+fn open_kernel_file(path: &str) -> Result<Fd> {
+    if path != "/proc/self/status" {
         return Err(libc::ENOENT);
+    }
+
+    let mut kernel = kernel();
+    let used_kib = kernel.hosts[kernel.host()].used_memory_bytes >> 10;
+    let content = format!("RssAnon:\t{used_kib} kB\n");
+    Ok(kernel.open(Kind::KernelFile(content.into_bytes())))
+}
+
+fn is_kernel_file(fd: Fd) -> bool {
+    kernel().descriptor(fd).is_ok_and(|descriptor| matches!(descriptor.kind, Kind::KernelFile(_)))
+}
+
+fn open(start: Fd, path: &str, flags: c_int) -> Result<Fd> {
+    if path.starts_with("/proc/") {
+        return open_kernel_file(path);
     }
     let has = |flag| flags & flag != 0;
     let mut kernel = begin(if has(libc::O_CREAT) { Access::Write } else { Access::Read });
@@ -227,6 +246,11 @@ replace! {
 
     fn statx(start: Fd, path: *const c_char, _flags: c_int, _mask: c_uint, out: *mut libc::statx) -> c_int {
         let path = text(path)?;
+        if is_kernel_file(start) {
+            out.write_bytes(0, 1);
+            ((*out).stx_mask, (*out).stx_mode) = (libc::STATX_BASIC_STATS, (libc::S_IFREG | 0o444) as u16);
+            return Ok(0);
+        }
         let mut kernel = begin(Access::Read);
         let (start, has_direct_io) = (kernel.start(start)?, kernel.hardware().has_direct_io);
         let inode = kernel.disk().find(start, path)?;

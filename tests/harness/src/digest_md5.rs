@@ -3,19 +3,57 @@
 use md5::{Digest as _, Md5};
 
 /// The values from which both sides compute their proofs.
-pub(crate) struct Login<'a> {
-    pub(crate) user: &'a str,
-    pub(crate) password: &'a str,
-    pub(crate) realm: &'a str,
-    pub(crate) nonce: &'a str,
-    pub(crate) cnonce: &'a str,
-    pub(crate) uri: &'a str,
+pub struct Login<'a> {
+    /// The user's name.
+    pub user: &'a str,
+    /// The user's password.
+    pub password: &'a str,
+    /// From the server's challenge.
+    pub realm: &'a str,
+    /// The server's random text.
+    pub nonce: &'a str,
+    /// The client's random text.
+    pub cnonce: &'a str,
+    /// The name of the service.
+    pub uri: &'a str,
     /// The identity that the client asks for, if it sends one.
-    pub(crate) authzid: Option<&'a str>,
+    pub authzid: Option<&'a str>,
+}
+
+/// A client's response to a challenge, and the last message that it then expects from the server.
+/// `None` if the challenge lacks its realm or its nonce.
+#[must_use]
+pub fn responses(
+    challenge: &str,
+    user: &str,
+    password: &str,
+    authzid: Option<&str>,
+) -> Option<(String, String)> {
+    let login = Login {
+        user,
+        password,
+        realm: directive(challenge, "realm")?,
+        nonce: directive(challenge, "nonce")?,
+        cnonce: "theclients",
+        uri: "zookeeper/zk-sasl-md5",
+        authzid,
+    };
+
+    let authzid = authzid.map(|id| format!(",authzid=\"{id}\"")).unwrap_or_default();
+    let response = format!(
+        "charset=utf-8,username=\"{user}\",realm=\"{}\",nonce=\"{}\",nc=00000001,\
+         cnonce=\"{}\",digest-uri=\"{}\",maxbuf=65536,response={},qop=auth{authzid}",
+        login.realm,
+        login.nonce,
+        login.cnonce,
+        login.uri,
+        login.response(),
+    );
+    Some((response, format!("rspauth={}", login.rspauth())))
 }
 
 /// Returns the value of a directive in a message, without quotes.
-pub(crate) fn directive<'a>(message: &'a str, name: &str) -> Option<&'a str> {
+pub fn directive<'a>(message: &'a str, name: &str) -> Option<&'a str> {
     let mut rest = message;
     loop {
         let (key, value) = rest.split_once('=')?;
@@ -50,12 +88,12 @@ impl Login<'_> {
     }
 
     /// The `response`, which proves to the server that the client knows the password.
-    pub(crate) fn response(&self) -> String {
+    pub fn response(&self) -> String {
         self.proof("AUTHENTICATE")
     }
 
     /// The `rspauth`, which proves to the client that the server knows the password.
-    pub(crate) fn rspauth(&self) -> String {
+    pub fn rspauth(&self) -> String {
         self.proof("")
     }
 }
