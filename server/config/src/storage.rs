@@ -8,6 +8,7 @@ use crate::key::{
 };
 use crate::settings::RawSettings;
 use std::time::Duration;
+use zk_protocol::dialect::Dialect;
 
 /// How snapshots are compressed. Source: `SnapStream.java` StreamMode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -120,12 +121,12 @@ impl StorageConfig {
     /// The most log that a learner gets instead of a snapshot; `None` if it never gets the log.
     /// Source: `ZKDatabase.java` getProposalsFromTxnLog, where the factor 0 means no limit.
     #[must_use]
-    pub fn log_sync_bytes_max(&self, snapshot_bytes: u64, is_learner_ours: bool) -> Option<u64> {
+    pub fn log_sync_bytes_max(&self, snapshot_bytes: u64, learner: Dialect) -> Option<u64> {
         /// A snapshot would be smaller, but leaves a gap in the learner's history.
         const RESTART_BYTES: u64 = 64 << 20;
         let share = |factor: f64| (snapshot_bytes as f64 * factor) as u64;
         match self.snapshot_size_factor {
-            None if is_learner_ours => Some(share(SNAPSHOT_SIZE_FACTOR).max(RESTART_BYTES)),
+            None if !learner.is_apache() => Some(share(SNAPSHOT_SIZE_FACTOR).max(RESTART_BYTES)),
             // Apache's learner holds all of a DIFF in memory (`Learner.java` syncWithLeader).
             None => Some(share(SNAPSHOT_SIZE_FACTOR)),
             Some(0.0) => Some(u64::MAX),
@@ -168,9 +169,10 @@ mod tests {
 
     #[test]
     fn only_our_learners_get_more_log_than_a_share_of_the_tree_and_only_by_default() {
-        let bytes_max = |snapshot_size_factor, tree_bytes, is_ours| {
+        let bytes_max = |snapshot_size_factor, tree_bytes, is_zabra| {
             let config = StorageConfig { snapshot_size_factor, ..StorageConfig::default() };
-            config.log_sync_bytes_max(tree_bytes, is_ours)
+            let learner = if is_zabra { Dialect::OWN } else { Dialect::Apache35 };
+            config.log_sync_bytes_max(tree_bytes, learner)
         };
         assert_eq!(bytes_max(None, 300, true), Some(64 << 20));
         assert_eq!(bytes_max(None, 300 << 20, true), Some(99 << 20));

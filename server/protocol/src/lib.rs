@@ -11,7 +11,7 @@
 //! | [`quota`] | the nodes below `/zookeeper/quota` |
 //! | [`tenant`] | the users of a shared ensemble, and their settings |
 //! | [`server_list`], [`properties`] | the `server.N` lines and their quorums; Java's properties files |
-//! | [`program`] | the servers that can share an ensemble |
+//! | [`dialect`] | what the members of an ensemble can do |
 //! | [`moment`] | points of a history, as people write them |
 //!
 //! ```
@@ -29,12 +29,12 @@
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 pub mod client;
+pub mod dialect;
 pub mod ephemeral;
 pub mod ids;
 pub mod jute;
 pub mod moment;
 pub mod paths;
-pub mod program;
 pub mod properties;
 pub mod quota;
 pub mod server_list;

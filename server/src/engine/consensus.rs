@@ -1,14 +1,16 @@
 //! The consensus and its connections. Other parts of the engine get a `&Mode`, with which they can
 //! read this server's role and queue messages, but can't step the consensus.
 
+use super::dialects::Dialects;
 use super::membership::Peers;
 use super::read_only::ReadOnly;
 use super::standalone::Standalone;
 use crate::peers::{LeaderLink, LeaderSnapshot, ReadAheadPermit};
 use zk_frontend::Serving;
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Role;
-use zk_zab::wire::FromLeader;
+use zk_zab::wire::{FromLeader, FromLearner};
 use zk_zab::{Input, LearnerConn, NowMs, Output, Zab, ZabState};
 
 /// How transactions are ordered and committed.
@@ -23,6 +25,7 @@ pub(super) enum Mode {
 pub(super) struct ZabMember {
     pub(super) zab: Zab,
     pub(super) peers: Peers,
+    pub(super) dialects: Dialects,
     /// The connection to the leader.
     pub(super) link: Option<LeaderLink>,
     /// The number of the last connection to a leader.
@@ -89,13 +92,21 @@ impl Mode {
         member.is_some_and(|member| member.link.is_some() && member.last_link == link)
     }
 
-    /// Whether this member learns from one that runs Zabra, not Apache's.
-    pub(super) fn is_leader_ours(&self) -> bool {
-        self.zab().is_some_and(Zab::is_leader_ours)
+    /// Whether this member has a link to a leader or an observer master, with this capability.
+    pub(super) fn leader_link_has(&self, capability: Capability) -> bool {
+        let dialect = self.zab().and_then(Zab::leader_dialect);
+        dialect.is_some_and(|dialect| dialect.has(capability))
     }
 
-    pub(super) fn is_learner_ours(&self, conn: LearnerConn) -> bool {
-        self.zab().is_some_and(|zab| zab.is_learner_ours(conn))
+    /// Whether the learner is connected, and its link has this capability.
+    pub(super) fn learner_link_has(&self, conn: LearnerConn, capability: Capability) -> bool {
+        let dialect = self.zab().and_then(|zab| zab.learner_dialect(conn));
+        dialect.is_some_and(|dialect| dialect.has(capability))
+    }
+
+    /// What all voters can do. See [`super::dialects`].
+    pub(super) fn dialect_of_voters(&self) -> Dialect {
+        self.member().map_or(Dialect::OWN, |member| member.dialects.of_voters())
     }
 
     /// Whether this server orders transactions: it is a serving leader or a standalone server.
@@ -125,7 +136,21 @@ impl Mode {
         }
     }
 
+    /// Queues a message, unless the link lacks its capability: the leader would close the connection.
+    pub(super) fn send_to_leader(&self, message: FromLearner) {
+        if message.capability().is_some_and(|needed| !self.leader_link_has(needed)) {
+            return;
+        }
+        if let Some(link) = self.link() {
+            link.queue(message);
+        }
+    }
+
+    /// Queues a message, unless the link lacks its capability: the learner would close the connection.
     pub(super) fn send_to_learner(&self, conn: LearnerConn, message: FromLeader) {
+        if message.capability().is_some_and(|needed| !self.learner_link_has(conn, needed)) {
+            return;
+        }
         if let Some(ZabMember { zab, peers, .. }) = self.member() {
             let uncommitted_bytes = zab.history().pending_bytes();
             peers.learners.queue(conn, message, uncommitted_bytes);

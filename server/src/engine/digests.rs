@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use tracing::{debug, error, info};
 use zk_metrics::METRICS;
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_zab::wire::{FromLeader, FromLearner};
 use zk_zab::{Input, LearnerConn, NowMs};
@@ -69,11 +70,9 @@ impl Digests {
 impl Engine {
     /// Requests the snapshot that replaces a wrong or adopted tree. An adopted tree that matches its log
     /// may be better than the leader's, so it stays if that leader can compare digests.
-    pub(super) fn request_snapshot_if_wanted(
-        &mut self,
-        is_leader_ours: bool,
-    ) -> Result<(), EngineError> {
-        let is_verified = is_leader_ours && self.frontend.replica.read().matches_last_digest();
+    pub(super) fn request_snapshot_if_wanted(&mut self, link: Dialect) -> Result<(), EngineError> {
+        let is_verified = link.has(Capability::DigestComparison)
+            && self.frontend.replica.read().matches_last_digest();
         if self.disk.wants_snapshot(is_verified) {
             self.step(Input::SnapshotWanted)?;
         }
@@ -95,10 +94,10 @@ impl Engine {
         if mem::take(&mut self.digests.is_requested) {
             let (digests, waiting) = (BTreeMap::from([(self.me, own)]), BTreeMap::new());
             self.digests.comparison = Some(Comparison { zxid, own, digests, waiting });
-            for learner in zab.learners().filter(|it| it.synced && zab.is_learner_ours(it.conn)) {
+            for learner in zab.learners().filter(|learner| learner.synced) {
                 self.mode.send_to_learner(learner.conn, FromLeader::DigestRequest);
             }
-        } else if has_new_mismatch && zab.is_leader_ours() {
+        } else if has_new_mismatch && self.mode.leader_link_has(Capability::DigestComparison) {
             self.report_digest();
         } else {
             return;
@@ -110,10 +109,10 @@ impl Engine {
     /// Sends this learner's digest to the leader.
     pub(super) fn report_digest(&mut self) {
         let database = self.frontend.replica.read();
-        if let (Some(link), None) = (self.mode.link(), database.fuzzy_until()) {
+        if database.fuzzy_until().is_none() {
             self.digests.reported_mismatches = database.digest_mismatches();
             let (zxid, digest) = (database.last_processed(), database.digest());
-            link.queue(FromLearner::Digest { zxid, digest });
+            self.mode.send_to_leader(FromLearner::Digest { zxid, digest });
         }
     }
 

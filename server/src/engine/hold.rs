@@ -19,8 +19,8 @@ use super::syncs::SyncOrigin;
 use std::time::{Duration, Instant};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::{info, warn};
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::Epoch;
-use zk_protocol::program::Program;
 use zk_protocol::server_list::Role;
 use zk_tree::sessions::SessionPasswords;
 use zk_zab::{Batch, History, Zab};
@@ -62,11 +62,12 @@ impl Hold {
 impl Engine {
     /// `None` without an ensemble, and under Apache's server.
     pub(super) fn current_route(&self) -> Option<Route> {
-        let zab = self.mode.zab()?;
+        let member = self.mode.member()?;
+        let zab = &member.zab;
         let has_masters = self.config.borrow().quorum.observer_master_port != 0;
         // The consensus may already be in its next role.
         let leads = self.mode.link().is_none();
-        (leads || self.programs.of_leader(&self.mode).program == Program::Ours).then(|| Route {
+        (leads || member.dialect_of_leader().has(Capability::SessionMoves)).then(|| Route {
             epoch: zab.accepted_epoch(),
             is_relayed: has_masters && zab.role() == Role::Observer,
         })
@@ -131,10 +132,11 @@ impl Engine {
 
     /// Closes the held connections unless the new leader's history shows the result of their writes.
     pub(super) fn check_new_route(&mut self) {
-        let (Some(Hold { lost, .. }), Some(zab)) = (&self.hold, self.mode.zab()) else {
+        let (Some(Hold { lost, .. }), Some(member)) = (&self.hold, self.mode.member()) else {
             return;
         };
-        let are_all_ours = self.programs.are_voters_ours(zab, Program::Apache);
+        let are_all_ours =
+            member.common_dialect_of_voters(Dialect::Apache35).has(Capability::SessionMoves);
         let reason = match self.current_route() {
             None => "the leader is Apache's server",
             Some(new) if new.epoch > lost.epoch.next() && !are_all_ours => {

@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 use zk_config::{IdNeed, read_config};
 use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
-use zk_protocol::program::Program;
 use zk_protocol::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
 use zk_storage::{SnapshotOptions, StorageError, inspect, save_snapshot};
 use zk_tree::{Database, Watches, open_unsafe};
-use zk_zab::wire::{FromLeader, PacketType};
+use zk_zab::wire::{FromLeader, Lease, PacketType};
 use zk_zab::{Entry, LeaderMessage, Notification, PeerState, Vote};
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -115,7 +115,7 @@ impl Learner {
                 let from = ServerId(from);
                 let event = PeerEvent::Notification {
                     from,
-                    program: Program::Ours,
+                    dialect: Dialect::OWN,
                     notification,
                     permit: None,
                 };
@@ -134,7 +134,7 @@ impl Learner {
         leader.set_read_timeout(Some(PATIENCE)).unwrap();
         // A leader closes the connection if the first message is any other.
         assert_eq!(receive(&mut leader), PacketType::FOLLOWER_INFO);
-        send(&mut leader, LeaderMessage::Info { epoch: EPOCH, is_cumulative: true });
+        send(&mut leader, LeaderMessage::Info { epoch: EPOCH, dialect: Dialect::OWN });
         assert_eq!(receive(&mut leader), PacketType::ACK_EPOCH);
         leader
     }
@@ -265,11 +265,11 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
             send(&mut leader, LeaderMessage::NewLeader { zxid, config_text });
             assert_eq!(receive(&mut leader), PacketType::ACK);
             send(&mut leader, LeaderMessage::Ping { stamp: 0 });
-            let lease = FromLeader::Lease {
+            let lease = FromLeader::Lease(Lease {
                 length_ms: i64::MAX,
+                voters: Dialect::OWN,
                 refused: Vec::new(),
-                are_voters_ours: true,
-            };
+            });
             leader.write_all(&lease.into_vec()).unwrap();
             send(&mut leader, LeaderMessage::UpToDate);
             // The member serves, or first closes the connection and reads its disk. It may

@@ -112,15 +112,18 @@ impl Measurements {
                     }
                 }
             }
-            FromLearner::Ping { stamp, .. } => {
-                if let Some(learner) = self.learners.get_mut(&conn)
-                    && learner.role == Role::Observer
-                {
-                    learner.pings.retain(|ping| ping.stamp > stamp);
-                }
-            }
+            FromLearner::Ping { stamp, .. } => self.record_answered_ping(conn, stamp),
+            FromLearner::Report(ref report) => self.record_answered_ping(conn, report.stamp),
             FromLearner::Revalidate { .. } => METRICS.revalidate_count.add(1),
             _ => {}
+        }
+    }
+
+    fn record_answered_ping(&mut self, conn: LearnerConn, stamp: i64) {
+        if let Some(learner) = self.learners.get_mut(&conn)
+            && learner.role == Role::Observer
+        {
+            learner.pings.retain(|ping| ping.stamp > stamp);
         }
     }
 

@@ -17,7 +17,7 @@
 //! | [`zk_storage::Disk`] | the log, snapshots, epoch files | durable zxids |
 //! | `held_messages` | messages that wait for a file | messages to send, whether a leader must step down |
 //! | `shortages` | the disk space and memory of the voters | whether writes are refused |
-//! | `programs` | which members run Apache's server | which writes they can apply |
+//! | `dialects` | what the other members can do | which writes and features are allowed |
 //! | `membership` | configurations, the connections to other members | a connection to the leader |
 //! | `containers` | unused nodes | deletions to propose |
 //!
@@ -36,6 +36,7 @@
 mod clock;
 mod consensus;
 mod containers;
+mod dialects;
 mod digests;
 mod error;
 mod events;
@@ -51,7 +52,6 @@ mod memory_monitor;
 mod outputs;
 #[cfg(test)]
 mod peer_tests;
-mod programs;
 mod read_only;
 mod recovery;
 mod replace;

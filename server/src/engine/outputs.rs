@@ -5,12 +5,12 @@ use super::EngineError;
 use super::consensus::Mode;
 use super::membership::Peers;
 use crate::engine::run_loop::Engine;
-use crate::peers::{LeaderLink, Transfer, write_snapshot};
+use crate::peers::{Transfer, write_snapshot};
 use std::time::Instant;
 use tracing::{info, warn};
 use zk_frontend::Serving;
+use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{ServerId, Zxid};
-use zk_protocol::program::Program;
 use zk_protocol::server_list::Role;
 use zk_storage::LogRange;
 use zk_zab::wire::{BatchEncoder, FromLeader, FromLearner};
@@ -43,20 +43,16 @@ impl Engine {
                 }
                 self.mode.send_to_learner(conn, FromLeader::Zab(message));
             }
-            Output::ToLeader(message) => {
-                if let Some(link) = self.mode.link() {
-                    link.queue(FromLearner::Zab(message));
-                }
-            }
+            Output::ToLeader(message) => self.mode.send_to_leader(FromLearner::Zab(message)),
             Output::AnswerPing { stamp } => {
-                self.sessions.answer_ping(&self.mode, stamp, self.shortages.ping_marks(&self.mode));
+                self.sessions.answer_ping(&self.mode, stamp, self.shortages.own);
             }
             // A member that is shutting down must not vote: if its vote completed a quorum, the new
             // leader would wait for this member until initLimit.
             Output::Notify { .. } if self.is_shutting_down => {}
             Output::Notify { to, notification } => {
-                if let Some(peers) = self.mode.peers() {
-                    peers.election.send(to, &notification);
+                if let Some(member) = self.mode.member() {
+                    member.peers.election.send(to, &notification, member.zab.dialect());
                 }
             }
             Output::Looking { reason } => self.start_looking(&reason)?,
@@ -70,9 +66,9 @@ impl Engine {
             }
             Output::ConnectToLeader { leader } => self.connect_to_leader(leader),
             Output::SnapshotToLearner { conn, zxid } => self.send_snapshot(conn, zxid)?,
-            Output::SearchLog { conn, end, log_from, is_ours } => {
+            Output::SearchLog { conn, end, log_from, dialect } => {
                 let snapshot_bytes = self.frontend.replica.read().freeze().snapshot_bytes();
-                self.disk.search_log(conn, self.log_range(end, log_from), snapshot_bytes, is_ours);
+                self.disk.search_log(conn, self.log_range(end, log_from), snapshot_bytes, dialect);
             }
             Output::LogToLearner { conn, role, after, log_from } => {
                 info!(conn = conn.0, %after, "sending transactions from the log to a learner");
@@ -200,8 +196,12 @@ impl Engine {
         member.last_link += 1;
         let observes = member.zab.role() == Role::Observer;
         let (peers, link) = (&mut member.peers, member.last_link);
-        member.link =
-            Some(peers.connect_to_leader(leader, self.programs.is_ours(leader), observes, link));
+        member.link = Some(peers.connect_to_leader(
+            leader,
+            member.dialects.of_member(leader),
+            observes,
+            link,
+        ));
     }
 
     pub(super) fn start_serving(&mut self) -> Result<(), EngineError> {
@@ -216,16 +216,15 @@ impl Engine {
         if matches!(serving, Serving::Leader | Serving::Standalone) {
             self.sessions.track_all(&self.mode);
             self.sessions.load_password_mode();
-            self.update_compatibility();
         }
-        let link = self.mode.link();
-        self.frontend
-            .session_ids
-            .set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
+        let leads = self.mode.link().is_none();
+        self.frontend.session_ids.set_leader_checks_keyed(
+            leads || self.mode.leader_link_has(Capability::KeyedPasswords),
+        );
         self.resume_session_closes()?;
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
-        self.update_keeper_writes();
+        self.update_dialects();
         self.fence_held_writes()?;
         self.update_write_refusal();
         self.held_messages.reset_timeout();
@@ -308,28 +307,6 @@ impl Engine {
         self.shortages.end_role();
         self.digests.end_role();
         self.update_write_refusal();
-    }
-
-    pub(super) fn update_compatibility(&mut self) {
-        let compatibility = self.programs.of_ensemble(&self.mode, self.sessions.presumed_program());
-        self.writes.preparer.set_compatibility(compatibility);
-        self.update_keeper_writes();
-    }
-
-    /// The leader decides, and sends the result with each lease. Keeper's writes never reach Apache's
-    /// leader: a role under it begins without open connections, and this runs before the first one.
-    fn update_keeper_writes(&self) {
-        if self.may_propose() {
-            // The last leader may have known a voter that is down.
-            let presumed = match self.frontend.announces_keeper_writes() {
-                true => Program::Ours,
-                false => self.sessions.presumed_program(),
-            };
-            let are_ours = |zab| self.programs.are_voters_ours(zab, presumed);
-            self.frontend.announce_keeper_writes(self.mode.zab().is_none_or(are_ours));
-        } else if self.serving && self.route.is_none() {
-            self.frontend.announce_keeper_writes(false);
-        }
     }
 
     pub(super) fn update_write_refusal(&mut self) {

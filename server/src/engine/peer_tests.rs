@@ -25,15 +25,15 @@ use zk_frontend::testing::{Client, create, sync};
 use zk_frontend::{CloseReason, Frontend, WriteRequest};
 use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
-use zk_protocol::program::Program;
 use zk_protocol::server_list::HostPort;
 use zk_protocol::server_list::Role;
 use zk_protocol::txn::{Request, Txn, TxnEntry, TxnHeader};
 use zk_storage::{Directories, SnapshotDir, SnapshotOptions, StorageError};
 use zk_tree::prepare::ENDING_TIMEOUT_MS;
-use zk_zab::wire::{FromLeader, FromLearner, Hello};
+use zk_zab::wire::{FromLeader, FromLearner, Hello, Lease};
 use zk_zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
 use zk_zab::{Notification, PeerState, Vote};
 
@@ -112,7 +112,7 @@ fn elect(leader: ServerId, events: &EventSender) {
             proposed_text: String::new(),
         };
         let event =
-            PeerEvent::Notification { from, program: Program::Ours, notification, permit: None };
+            PeerEvent::Notification { from, dialect: Dialect::OWN, notification, permit: None };
         assert!(events.send(event));
     }
 }
@@ -157,7 +157,7 @@ impl TestMember {
     async fn following_with(entry: Option<TxnEntry<'_>>) -> (Self, Leader) {
         let (member, mut leader) = Self::connecting().await;
         // Like Apache's leader, it grants no leases.
-        leader.synchronise(Epoch(1), false, entry.as_slice());
+        leader.synchronise(Epoch(1), Dialect::Apache35, entry.as_slice());
         leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
         (member, leader)
     }
@@ -165,7 +165,7 @@ impl TestMember {
     /// Starts a follower of a leader that runs Zabra, with a client that has resumed [`SESSION`].
     async fn with_client() -> (Self, Leader, Client) {
         let (member, mut leader) = Self::connecting().await;
-        leader.synchronise(Epoch(1), true, &[session_creation(SESSION, 30_000)]);
+        leader.synchronise(Epoch(1), Dialect::OWN, &[session_creation(SESSION, 30_000)]);
         leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp: 0 }));
         leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
         leader.grant_lease();
@@ -191,7 +191,7 @@ impl TestMember {
         let (sink, events) = event_channel();
         let settings = LearnerSettings {
             heartbeat_timeout: Duration::from_secs(60),
-            keyed_passwords: true,
+            dialect: Dialect::OWN,
             handshake_timeout: PATIENCE,
             data_max: DATA_MAX,
             queue_bytes_max: usize::MAX,
@@ -231,11 +231,11 @@ struct Leader {
 
 impl Leader {
     /// Continues until the member has acknowledged NEWLEADER.
-    fn synchronise(&mut self, epoch: Epoch, is_cumulative: bool, entries: &[TxnEntry<'_>]) {
+    fn synchronise(&mut self, epoch: Epoch, dialect: Dialect, entries: &[TxnEntry<'_>]) {
         self.receive(|it| {
             matches!(it, FromLearner::Zab(LearnerMessage::Info { .. })).then_some(())
         });
-        self.send(FromLeader::Zab(LeaderMessage::Info { epoch, is_cumulative }));
+        self.send(FromLeader::Zab(LeaderMessage::Info { epoch, dialect }));
         let is_zab = |message: &FromLearner| matches!(message, FromLearner::Zab(_)).then_some(());
         self.receive(is_zab);
         let zxid = entries.last().map_or(Zxid::ZERO, |entry| entry.header.zxid);
@@ -253,12 +253,9 @@ impl Leader {
     }
 
     fn grant_lease(&mut self) {
-        self.receive(|it| matches!(it, FromLearner::Ping { .. }).then_some(()));
-        self.send(FromLeader::Lease {
-            length_ms: 600_000,
-            refused: Vec::new(),
-            are_voters_ours: true,
-        });
+        self.receive(|it| matches!(it, FromLearner::Report(_)).then_some(()));
+        let lease = Lease { length_ms: 600_000, voters: Dialect::OWN, refused: Vec::new() };
+        self.send(FromLeader::Lease(lease));
     }
 
     /// Waits for a forwarded request, and returns its xid.
@@ -312,8 +309,6 @@ impl Learner {
         let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
         let settings = LinkSettings {
             heartbeat_timeout: Duration::from_secs(60),
-            // Otherwise the leader would propose the key.
-            keyed_passwords: false,
             security: PeerSecurity::plain(),
             dial_timeout: PATIENCE,
             total_dial_timeout: PATIENCE,
@@ -333,12 +328,17 @@ impl Learner {
         let learner = Learner { link, events, unread: RefCell::default(), _dir: dir };
         let connected = learner.events.recv_timeout(PATIENCE);
         assert!(matches!(connected, Ok(PeerEvent::LeaderConnected { .. })));
+        let dialect = match id {
+            APACHE => Dialect::Apache35,
+            // Otherwise the leader would propose the key.
+            _ => Dialect::OWN.with(Capability::KeyedPasswords, false),
+        };
         learner.send_zab(LearnerMessage::Info {
             id,
             role,
             accepted_epoch: Epoch(0),
             config_version: 0,
-            is_cumulative: id != APACHE,
+            dialect,
         });
         learner.receive_zab(|message| matches!(message, LeaderMessage::Info { .. }).then_some(()));
         learner.send_zab(LearnerMessage::AckEpoch { last_logged, current_epoch: Some(Epoch(0)) });
@@ -384,10 +384,7 @@ impl Learner {
     /// Waits for the message of the next packet, skips pings and leases, and confirms the leader.
     fn next(&self) -> FromLeader {
         let is_ping = |message: &FromLeader| {
-            matches!(
-                message,
-                FromLeader::Zab(LeaderMessage::Ping { .. }) | FromLeader::Lease { .. }
-            )
+            matches!(message, FromLeader::Zab(LeaderMessage::Ping { .. }) | FromLeader::Lease(_))
         };
         loop {
             if let Some(message) = self.unread.borrow_mut().pop_front() {
@@ -626,7 +623,7 @@ async fn a_follower_answers_the_writes_in_the_committed_history_and_repeats_the_
     client.send(&[sync(1), create(2, "/a"), create(3, "/b"), create(4, "/c"), ping()]);
     while leader.next_request() != 4 {}
     follower.reconnect(&leader);
-    leader.synchronise(Epoch(1), true, &[result(1, 2)]);
+    leader.synchronise(Epoch(1), Dialect::OWN, &[result(1, 2)]);
     client.send(&[create(5, "/d"), ping()]);
     assert_eq!(client.replies(), [(-2, ErrorCode::OK); 2], "the history may still be lost");
 
@@ -644,11 +641,13 @@ async fn a_follower_answers_the_writes_in_the_committed_history_and_repeats_the_
 async fn a_follower_closes_a_held_connection_whose_session_has_moved_or_may_have() {
     let moved = TxnEntry::session_resumed(SESSION, Epoch(1).start().next(), WallMs(1));
     // The client has used the same xid at another member.
-    for (is_ours, history) in [(true, vec![moved, result(2, 1)]), (false, vec![result(1, 1)])] {
+    for (dialect, history) in
+        [(Dialect::OWN, vec![moved, result(2, 1)]), (Dialect::Apache35, vec![result(1, 1)])]
+    {
         let (follower, mut leader, client) = TestMember::with_client().await;
         client.send(&[create(1, "/a"), create(2, "/b")]);
         follower.reconnect(&leader);
-        leader.synchronise(Epoch(2), is_ours, &history);
+        leader.synchronise(Epoch(2), dialect, &history);
         leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
         follower.wait_for("the end of the connection", |_| client.closed().is_some());
         assert_eq!(client.replies(), []);
@@ -792,7 +791,7 @@ async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping(
     let refusal = || Client::connect(&leader.frontend, SessionId(0)).closed();
     assert!(leader.frontend.serving().is_some());
     assert_eq!(refusal(), Some(CloseReason::NotServing));
-    learner.send(FromLearner::Ping { stamp: i64::MAX, touched: Vec::new() });
+    learner.send(FromLearner::Ping { stamp: i64::MAX, sessions: Vec::new() });
     leader.wait_for("the lease", |_| refusal().is_none());
 }
 

@@ -9,7 +9,6 @@ use super::held_messages::HeldMessages;
 use super::hold::{Hold, Route};
 use super::measurements::{Measurements, record_queue};
 use super::membership::read_config_node;
-use super::programs::Programs;
 use super::recovery::{FullDiskBackoff, WaitResult};
 use super::sessions::{Revalidation, Sessions};
 use super::shortages::Shortages;
@@ -28,12 +27,13 @@ use zk_config::ServerConfig;
 use zk_frontend::{Frontend, WriteRequest};
 use zk_metrics::METRICS;
 use zk_protocol::client::OpCode;
+use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::HostPort;
 use zk_protocol::txn::Request;
 use zk_storage::{Disk, DiskEvent};
 use zk_tree::sessions::Password;
-use zk_zab::wire::{FromLeader, FromLearner};
+use zk_zab::wire::{FromLeader, FromLearner, Lease};
 use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Output, ZabState};
 
 /// Events that are processed before their outputs are flushed: enough for large batches, and few
@@ -62,7 +62,6 @@ pub(super) struct Engine {
     pub(super) mode: Mode,
     pub(super) disk: Disk,
     pub(super) held_messages: HeldMessages,
-    pub(super) programs: Programs,
     pub(super) shortages: Shortages,
     /// The configuration in effect.
     pub(super) config: watch::Sender<ServerConfig>,
@@ -180,11 +179,11 @@ impl Engine {
         self.step_down_if_disk_stalls()?;
         self.continue_hold()?;
         self.process_postponed()?;
-        self.sessions.report_waiting(&self.mode, self.shortages.ping_marks(&self.mode));
+        self.sessions.report_waiting(&self.mode, self.shortages.own);
         let has_half_tick_passed = self.expire_sessions()?;
         if has_half_tick_passed {
             // For members that have left.
-            self.update_compatibility();
+            self.update_dialects();
         }
         self.serve_read_only_if_due()?;
         self.reload_if_loss_accepted()?;
@@ -288,13 +287,15 @@ impl Engine {
         match event {
             PeerEvent::Notification {
                 from,
-                program,
+                dialect,
                 notification,
                 permit: _held_until_processed,
             } => {
+                if let Some(member) = self.mode.member_mut() {
+                    member.dialects.record_notification(from, dialect);
+                }
                 self.step(Input::Notification { from, notification })?;
-                self.programs.record(from, program);
-                self.update_compatibility();
+                self.update_dialects();
                 Ok(())
             }
             PeerEvent::FromLearner { conn, messages } => {
@@ -364,28 +365,29 @@ impl Engine {
     ) -> Result<(), EngineError> {
         self.measurements.record_learner_message(conn, &message);
         match message {
-            FromLearner::Zab(message @ LearnerMessage::Info { id, is_cumulative, .. }) => {
+            FromLearner::Zab(message @ LearnerMessage::Info { id, dialect, .. }) => {
+                if let Some(member) = self.mode.member_mut() {
+                    member.dialects.record_handshake(id, dialect);
+                }
                 self.step(Input::FromLearner { conn, message })?;
-                self.programs.record(id, self.programs.after_handshake(id, is_cumulative));
-                self.update_compatibility();
+                self.update_dialects();
                 Ok(())
             }
             FromLearner::Zab(message) => self.step(Input::FromLearner { conn, message }),
             FromLearner::Request { .. } | FromLearner::Revalidate { .. } => {
                 self.receive_request(LeaderRequest::FromLearner { conn, message })
             }
-            FromLearner::Ping { .. }
-            | FromLearner::RelayedPing { .. }
-            | FromLearner::Digest { .. } => self.process_learner_message(conn, message),
+            FromLearner::Ping { .. } | FromLearner::Report(_) | FromLearner::Digest { .. } => {
+                self.process_learner_message(conn, message)
+            }
         }
     }
 
     fn receive_from_leader(&mut self, message: FromLeader) -> Result<(), EngineError> {
         match message {
             FromLeader::Zab(message) => {
-                if let LeaderMessage::Info { is_cumulative, .. } = message {
-                    self.request_snapshot_if_wanted(is_cumulative)?;
-                    self.step(Input::FromLeader { message })?;
+                if let LeaderMessage::Info { dialect, .. } = message {
+                    self.receive_leader_info(dialect, Input::FromLeader { message })?;
                     if self.mode.link().is_some() {
                         self.check_new_route();
                     }
@@ -425,10 +427,10 @@ impl Engine {
             FromLeader::SessionMoved { session } => {
                 self.sessions.disconnect_moved_session(&self.mode, session)
             }
-            FromLeader::Lease { length_ms, refused, are_voters_ours } => {
+            FromLeader::Lease(Lease { length_ms, voters, refused }) => {
                 // A leader that does not serve yet has not decided.
-                if are_voters_ours || self.serving {
-                    self.frontend.announce_keeper_writes(are_voters_ours);
+                if !voters.is_apache() || self.serving {
+                    self.set_dialect_of_voters(voters);
                 }
                 self.sessions.receive_lease(&self.mode, length_ms, refused);
             }
@@ -541,7 +543,7 @@ impl Engine {
     }
 
     fn serves_under_apache(&self) -> bool {
-        self.serving && self.mode.link().is_some() && !self.mode.is_leader_ours()
+        self.serving && self.mode.link().is_some() && !self.mode.leader_link_has(Capability::Leases)
     }
 
     /// Under Apache's leader, every message renews the lease. Call this before processing events:

@@ -3,6 +3,7 @@
 use super::membership;
 use std::sync::Arc;
 use zk_config::ServerConfig;
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_tree::acl::Schemes;
 use zk_tree::prepare::PrepareSettings;
@@ -12,6 +13,7 @@ pub(super) fn zab_settings(config: &ServerConfig, me: ServerId) -> ZabSettings {
     let proposed = config.proposed_ensembles.iter().map(membership::to_zab_config);
     ZabSettings {
         me,
+        dialect: dialect(config),
         config: membership::to_zab_config(&config.ensemble),
         proposed_configs: proposed.map(Arc::new).collect(),
         reconfig_enabled: config.reconfig_enabled,
@@ -30,6 +32,11 @@ pub(super) fn zab_settings(config: &ServerConfig, me: ServerId) -> ZabSettings {
         },
         counter_max: Zxid::COUNTER_MAX,
     }
+}
+
+/// What this member announces to the others.
+pub(super) fn dialect(config: &ServerConfig) -> Dialect {
+    Dialect::OWN.with(Capability::KeyedPasswords, keyed_passwords_delay_ms(config).is_some())
 }
 
 /// Bytes that may be queued for a learner: the whole commit log, which the learner may lack, and

@@ -8,43 +8,9 @@ use crate::engine::consensus::Mode;
 use crate::status::{Refusal, SharedStatus};
 use std::collections::BTreeMap;
 use tracing::{error, info};
-use zk_protocol::ids::{ServerId, SessionId};
-use zk_protocol::server_list::Role;
+use zk_protocol::ids::ServerId;
+use zk_zab::wire::Resources;
 use zk_zab::{Batch, LearnerConn};
-
-/// A follower ends its list of active sessions with marks, which have this session. No client has it,
-/// and all other leaders ignore unknown sessions (`SessionTrackerImpl.java` touchSession).
-const MARK: SessionId = SessionId(0);
-/// The timeout of the mark for a low disk. A negative one is the complement of a capacity in KiB.
-const LOW_DISK: i32 = i32::from_be_bytes(*b"DISK");
-
-/// What a follower appends to its list of active sessions.
-pub(super) type PingMarks = [Option<(SessionId, i32)>; 2];
-
-/// The disk space and memory of one member.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Resources {
-    /// It has less free space than its reserve.
-    pub(super) is_disk_low: bool,
-    /// The largest tree that its memory can hold. `None`: it has no limit, or is not measured yet.
-    pub(super) capacity_bytes: Option<u64>,
-}
-
-impl Resources {
-    fn to_marks(self) -> PingMarks {
-        let kib = self.capacity_bytes.map(|bytes| i32::try_from(bytes >> 10).unwrap_or(i32::MAX));
-        [kib.map(|kib| (MARK, !kib)), self.is_disk_low.then_some((MARK, LOW_DISK))]
-    }
-
-    fn from_marks(touched: &[(SessionId, i32)]) -> Self {
-        let marks = touched.iter().rev().take_while(|it| it.0 == MARK).map(|it| it.1);
-        let kib = marks.clone().find_map(|mark| u64::try_from(!mark).ok());
-        Resources {
-            is_disk_low: marks.clone().any(|mark| mark == LOW_DISK),
-            capacity_bytes: kib.map(|kib| kib << 10),
-        }
-    }
-}
 
 /// Whether a tree is within a 32nd of a capacity. A refusal lasts that long, so that it does not end
 /// with every delete.
@@ -66,12 +32,7 @@ pub(super) struct Shortages {
 
 impl Shortages {
     /// Returns whether the learner's resources have changed.
-    pub(super) fn update_from_ping(
-        &mut self,
-        conn: LearnerConn,
-        touched: &[(SessionId, i32)],
-    ) -> bool {
-        let resources = Resources::from_marks(touched);
+    pub(super) fn update_learner(&mut self, conn: LearnerConn, resources: Resources) -> bool {
         self.learners.insert(conn, resources).unwrap_or_default() != resources
     }
 
@@ -82,15 +43,6 @@ impl Shortages {
     pub(super) fn end_role(&mut self) {
         self.learners.clear();
         self.unapplied_bytes = 0;
-    }
-
-    /// Observers send no marks, because a follower would relay them as its own.
-    pub(super) fn ping_marks(&self, mode: &Mode) -> PingMarks {
-        if mode.zab().is_none_or(|zab| zab.role() != Role::Participant) {
-            return PingMarks::default();
-        }
-        let capacity_bytes = self.own.capacity_bytes.filter(|_| mode.is_leader_ours());
-        Resources { capacity_bytes, ..self.own }.to_marks()
     }
 
     pub(super) fn add_proposed(&mut self, batch: &Batch) {
@@ -180,18 +132,6 @@ impl Shortages {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn resources_survive_a_ping() {
-        for is_disk_low in [false, true] {
-            for capacity_bytes in [None, Some(0), Some(40 << 30)] {
-                let resources = Resources { is_disk_low, capacity_bytes };
-                let marks = resources.to_marks().into_iter().flatten();
-                let touched: Vec<_> = [(SessionId(7), -1)].into_iter().chain(marks).collect();
-                assert_eq!(Resources::from_marks(&touched), resources);
-            }
-        }
-    }
 
     #[test]
     fn a_refusal_begins_at_the_capacity_and_ends_well_below_it() {

@@ -3,6 +3,7 @@
 use super::clock::Clock;
 use super::consensus::{Mode, ZabMember};
 use super::containers::Containers;
+use super::dialects::Dialects;
 use super::digests::Digests;
 use super::error::EngineError;
 use super::events::{EventQueue, EventSender};
@@ -12,7 +13,6 @@ use super::maintenance::{DiskMaintenance, MonitorLink};
 use super::measurements::{self, Measurements};
 use super::membership::{check_list_against_data, start_peers};
 use super::memory_monitor::MemoryMonitor;
-use super::programs::Programs;
 use super::read_only::ReadOnly;
 use super::recovery::FullDiskBackoff;
 use super::sessions::Sessions;
@@ -332,6 +332,7 @@ pub(super) async fn prepare(
             Mode::Member(Box::new(ZabMember {
                 zab: Zab::new(settings::zab_settings(config, me), durable, NowMs(0), &mut outputs),
                 peers,
+                dialects: Dialects::new(config),
                 link: None,
                 last_link: 0,
                 received_snapshot: None,
@@ -349,7 +350,6 @@ pub(super) async fn prepare(
         mode,
         disk,
         held_messages: HeldMessages::default(),
-        programs: Programs::new(config, me),
         shortages: Shortages::default(),
         config: live_config,
         config_changes,

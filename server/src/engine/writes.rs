@@ -31,7 +31,7 @@ use zk_protocol::txn::{Request, TxnEntry};
 use zk_tree::Database;
 use zk_tree::prepare::Preparer;
 use zk_tree::sessions::SessionPasswords;
-use zk_zab::wire::{BatchEncoder, FromLearner};
+use zk_zab::wire::{BatchEncoder, FromLearner, Report};
 use zk_zab::{Batch, Input, LearnerConn, LearnerMessage};
 
 /// Writes between the client's request and the tree.
@@ -104,7 +104,7 @@ impl Engine {
             return Ok(());
         }
         // Apache's leader would close the connection to this member.
-        if let Err(limit) = self.programs.of_leader(&self.mode).check_request(&request.request) {
+        if let Err(limit) = self.mode.compatibility_of_leader().check_request(&request.request) {
             self.frontend.report_limit(session, limit.reason());
             self.frontend.answer_locally(request.conn, request.number, limit.code());
             return Ok(());
@@ -157,13 +157,20 @@ impl Engine {
             return Ok(());
         }
         match message {
-            FromLearner::Ping { stamp, touched } => {
-                if self.shortages.update_from_ping(conn, &touched) {
-                    self.update_write_refusal();
+            FromLearner::Report(report) => {
+                let Report { stamp, observer, resources, sessions } = *report;
+                if observer.is_none() {
+                    if self.shortages.update_learner(conn, resources) {
+                        self.update_write_refusal();
+                    }
+                    self.sessions.record_answered_ping(&self.mode, owner, stamp);
                 }
+                self.sessions.apply_report(&self.mode, conn, observer, stamp, sessions);
+            }
+            FromLearner::Ping { stamp, sessions } => {
                 self.sessions.record_answered_ping(&self.mode, owner, stamp);
-                self.sessions.apply_report(&self.mode, conn, None, stamp, touched);
-                // See `LeaderMessage::Confirm`.
+                self.sessions.apply_report(&self.mode, conn, None, stamp, sessions);
+                // Apache's followers know no CONFIRM: see `LeaderMessage::Confirm`.
                 if let Some(round @ 1..) = stamp.checked_neg() {
                     let message = LearnerMessage::Confirmed { round };
                     self.step(Input::FromLearner { conn, message })?;
@@ -171,9 +178,6 @@ impl Engine {
             }
             FromLearner::Digest { zxid, digest } => {
                 self.receive_digest(conn, owner, zxid, digest)?
-            }
-            FromLearner::RelayedPing { observer, stamp, touched } => {
-                self.sessions.apply_report(&self.mode, conn, Some(observer), stamp, touched);
             }
             FromLearner::Revalidate { session, timeout_ms } => {
                 let origin = RevalidationOrigin::Learner(conn);
@@ -382,7 +386,7 @@ impl Engine {
         if !self.may_propose() {
             return Ok(());
         }
-        let Some(passwords) = self.sessions.next_passwords(self.mode.peers()) else {
+        let Some(passwords) = self.sessions.next_passwords(&self.mode) else {
             return Ok(());
         };
         let Some(zxid) = self.next_zxid()? else {

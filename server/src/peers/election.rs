@@ -19,13 +19,12 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::{HostPort, HostScope};
 use zk_tls::HandshakeError;
 use zk_zab::Notification;
-use zk_zab::wire::{
-    ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification, sender_program,
-};
+use zk_zab::wire::{ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification};
 
 /// Once this many peers are known, others, like observers and joining members, are refused.
 const KNOWN_PEERS_MAX: usize = 256;
@@ -156,12 +155,12 @@ impl ElectionNet {
     }
 
     /// Sends a notification, replacing an older one that has not been sent.
-    pub fn send(&self, to: ServerId, notification: &Notification) {
+    pub fn send(&self, to: ServerId, notification: &Notification, dialect: Dialect) {
         let Some(peer) = self.shared.peers.lock().get(&to).cloned() else {
             return;
         };
         let mut state = peer.state.lock();
-        state.latest = Some(encode_notification(notification));
+        state.latest = Some(encode_notification(notification, dialect));
         state.sent = false;
         if state.connection == 0 {
             self.start_dialer(&peer, &mut state);
@@ -455,9 +454,9 @@ impl ElectionNet {
             let permit = Arc::clone(&waiting).acquire_owned().await.ok();
             match read_frame(&peer, &mut input).await {
                 Ok(body) => match decode_notification(&body) {
-                    Ok(notification) => (self.shared.sink)(PeerEvent::Notification {
+                    Ok((notification, dialect)) => (self.shared.sink)(PeerEvent::Notification {
                         from: peer.id,
-                        program: sender_program(&body),
+                        dialect,
                         notification,
                         permit,
                     }),

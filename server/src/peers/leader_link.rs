@@ -92,8 +92,6 @@ pub struct LinkSettings {
     pub init_limit: Duration,
     /// leaderTimeoutMs.
     pub heartbeat_timeout: Duration,
-    /// Whether this member tells its leader that it can check keyed session passwords.
-    pub keyed_passwords: bool,
 }
 
 /// A member to learn from.
@@ -110,7 +108,6 @@ pub struct Destination {
 /// A connection to a leader, or the attempt to establish one. Dropping it closes it.
 pub struct LeaderLink {
     outgoing: Arc<Outgoing>,
-    marks_keyed_passwords: bool,
     task: JoinHandle<()>,
 }
 
@@ -120,7 +117,6 @@ struct Outgoing {
     /// Set once the connection is established.
     queue: OnceLock<SendQueue<PeerWriteHalf>>,
     early_ack: Mutex<EarlyAck>,
-    leader_checks_keyed: AtomicBool,
     sends_heartbeats: AtomicBool,
 }
 
@@ -151,7 +147,6 @@ impl LeaderLink {
     ) -> Self {
         let outgoing = Arc::new(Outgoing::default());
         let connected = Arc::clone(&outgoing);
-        let marks_keyed_passwords = settings.keyed_passwords;
         let task = runtime.spawn(async move {
             let reason = match run(link, &destinations, &settings, &sink, &connected).await {
                 Ok(never) => match never {},
@@ -159,7 +154,7 @@ impl LeaderLink {
             };
             sink(PeerEvent::LeaderDisconnected { link, reason });
         });
-        LeaderLink { outgoing, marks_keyed_passwords, task }
+        LeaderLink { outgoing, task }
     }
 
     /// A link to a leader whose address is unknown. It ends after a short delay, so that the next
@@ -171,23 +166,14 @@ impl LeaderLink {
             let reason = "its address is not in our configuration".to_owned();
             sink(PeerEvent::LeaderDisconnected { link, reason });
         });
-        LeaderLink { outgoing: Arc::default(), marks_keyed_passwords: false, task }
-    }
-
-    /// Whether the leader has said that it can check keyed session passwords.
-    #[must_use]
-    pub fn leader_checks_keyed(&self) -> bool {
-        self.outgoing.leader_checks_keyed.load(Ordering::Relaxed)
+        LeaderLink { outgoing: Arc::default(), task }
     }
 
     /// Queues a message for the leader, for the next [`LeaderLink::flush`]. Does nothing before
     /// [`PeerEvent::LeaderConnected`].
     pub fn queue(&self, message: FromLearner) {
         if let Some(queue) = self.outgoing.queue.get() {
-            let mut packet = message.encode();
-            if self.marks_keyed_passwords {
-                packet.mark_keyed_passwords();
-            }
+            let packet = message.encode();
             let mut early_ack = self.outgoing.early_ack.lock();
             match early_ack.complete(&packet) {
                 Ok(None) => drop(queue.push(&packet)),
@@ -307,13 +293,9 @@ async fn read_all(
     loop {
         let mut kilobytes = 0;
         let decode = |packet: QuorumPacket| {
-            kilobytes += packet.data.as_ref().map_or(0, |data| data.len() / 1024 + 1);
+            kilobytes += read_ahead_kb(&packet);
             match packet.kind {
-                PacketType::LEADER_INFO => {
-                    epoch_start = Some(Zxid(packet.zxid).epoch().start());
-                    let checks_keyed = packet.is_marked_keyed_passwords();
-                    outgoing.leader_checks_keyed.store(checks_keyed, Ordering::Relaxed);
-                }
+                PacketType::LEADER_INFO => epoch_start = Some(Zxid(packet.zxid).epoch().start()),
                 PacketType::DIFF | PacketType::TRUNC => expect_ack(epoch_start),
                 PacketType::UP_TO_DATE => is_up_to_date = true,
                 _ => {}
@@ -345,6 +327,16 @@ async fn read_all(
             input = receive_snapshot(link, input, zxid, settings, sink).await?;
             expect_ack(epoch_start);
         }
+    }
+}
+
+/// A packet's share of [`READ_AHEAD_KB`]. Short extensions, such as a lease, take none. So they don't wait
+/// for this member's log.
+fn read_ahead_kb(packet: &QuorumPacket) -> usize {
+    match &packet.data {
+        None => 0,
+        Some(data) if packet.kind.is_extension() => data.len() / 1024,
+        Some(data) => data.len() / 1024 + 1,
     }
 }
 

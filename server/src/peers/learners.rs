@@ -23,6 +23,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 use zk_tls::HandshakeError;
@@ -69,12 +70,11 @@ enum Disconnect {
 struct Conn {
     member: ServerId,
     address: SocketAddr,
-    /// Whether the learner runs Zabra.
-    is_ours: bool,
+    /// Whether the link's dialect has heartbeats.
+    has_heartbeats: bool,
     role: Role,
     /// Whether the last heartbeat has announced another one.
     expects_heartbeat: bool,
-    checks_keyed_passwords: bool,
     queue: Arc<SendQueue<PeerWriteHalf>>,
     reader: AbortHandle,
     writer: AbortHandle,
@@ -90,7 +90,7 @@ struct Conn {
 impl Conn {
     /// Without a timeout, only withdraws the last announcement.
     fn send_heartbeat(&mut self, timeout: Option<Duration>) {
-        let announces = self.is_ours && timeout.is_some();
+        let announces = self.has_heartbeats && timeout.is_some();
         if std::mem::replace(&mut self.expects_heartbeat, announces) || announces {
             self.queue.push(&heartbeat(timeout));
             self.queue.flush();
@@ -98,7 +98,7 @@ impl Conn {
     }
 
     /// Queues a message. Returns the number of queued bytes.
-    fn push(&mut self, message: FromLeader, marks_keyed_passwords: bool) -> usize {
+    fn push(&mut self, message: FromLeader) -> usize {
         if let FromLeader::Zab(LeaderMessage::Proposals(batch)) = &message
             && batch.payloads().all(|(_, it)| it.len() <= COPIED_BYTES_MAX)
         {
@@ -107,10 +107,7 @@ impl Conn {
             });
         }
         let mut queued_bytes = 0;
-        message.encode(|mut packet| {
-            if marks_keyed_passwords {
-                packet.mark_keyed_passwords();
-            }
+        message.encode(|packet| {
             self.packets_sent += 1;
             if packet.kind == PacketType::INFORM {
                 self.last_zxid_sent = packet.zxid;
@@ -169,8 +166,8 @@ pub struct LearnerSettings {
     /// Bytes that may be queued for a learner. One that lags further is disconnected. It reconnects
     /// and is sent the log, which is read only as fast as the learner receives it.
     pub queue_bytes_max: usize,
-    /// Whether this member tells learners that it can check keyed session passwords.
-    pub keyed_passwords: bool,
+    /// What this member can do.
+    pub dialect: Dialect,
 }
 
 /// All connections from learners.
@@ -209,8 +206,9 @@ impl LearnerNet {
 
     /// `None` beside Apache's followers, which would stay with a leader that the others have left.
     fn heartbeat_timeout(&self, conns: &HashMap<LearnerConn, Conn>) -> Option<Duration> {
-        let are_followers_ours = conns.values().all(|it| it.is_ours || it.role == Role::Observer);
-        are_followers_ours.then_some(self.shared.settings.heartbeat_timeout)
+        let mut followers = conns.values().filter(|conn| conn.role == Role::Participant);
+        let all_have_heartbeats = followers.all(|conn| conn.has_heartbeats);
+        all_have_heartbeats.then_some(self.shared.settings.heartbeat_timeout)
     }
 
     async fn send_heartbeats(self) {
@@ -262,7 +260,7 @@ impl LearnerNet {
     pub fn queue(&self, conn: LearnerConn, message: FromLeader, uncommitted_bytes: usize) {
         let settings = &self.shared.settings;
         let queued = match self.shared.conns.lock().get_mut(&conn) {
-            Some(conn) => conn.push(message, settings.keyed_passwords),
+            Some(conn) => conn.push(message),
             None => return,
         };
         let limit = settings.queue_bytes_max.saturating_add(uncommitted_bytes);
@@ -281,14 +279,6 @@ impl LearnerNet {
             }
             conn.queue.push_transfer(transfer);
         }
-    }
-
-    /// The connected learners, and whether they can check keyed session passwords.
-    #[must_use]
-    pub fn keyed_password_support(&self) -> Vec<(ServerId, bool)> {
-        let conns = self.shared.conns.lock();
-        let support = conns.values().map(|conn| (conn.member, conn.checks_keyed_passwords));
-        support.collect()
     }
 
     pub(crate) fn connections(&self) -> Vec<LearnerConnection> {
@@ -396,7 +386,8 @@ impl LearnerNet {
             return;
         };
         let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));
-        let Introduction { member, role, is_ours, message, checks_keyed_passwords } = introduction;
+        let Introduction { member, role, dialect, message } = introduction;
+        let dialect = self.shared.settings.dialect.common(dialect);
         let queue = Arc::new(SendQueue::for_learner(write, member));
         let closing = CancellationToken::new();
         let mut conns = self.shared.conns.lock();
@@ -408,18 +399,17 @@ impl LearnerNet {
             );
             return;
         }
-        info!(%member, %address, conn = conn.0, "a learner connected");
+        info!(%member, %address, conn = conn.0, %dialect, "a learner connected");
         (self.shared.sink)(PeerEvent::FromLearner { conn, messages: vec![message] });
         let received = Arc::default();
         let reader = tokio::spawn(self.clone().read(conn, read, Arc::clone(&received)));
         let writer = self.clone().write(conn, Arc::clone(&queue), closing.clone());
         let mut conn_ends = Conn {
-            is_ours,
+            has_heartbeats: dialect.has(Capability::Heartbeats),
             role,
             expects_heartbeat: false,
             member,
             address,
-            checks_keyed_passwords,
             queue,
             reader: reader.abort_handle(),
             writer: tokio::spawn(writer).abort_handle(),
@@ -558,9 +548,8 @@ impl Conn {
 struct Introduction {
     member: ServerId,
     role: Role,
-    is_ours: bool,
+    dialect: Dialect,
     message: FromLearner,
-    checks_keyed_passwords: bool,
 }
 
 /// Reads FOLLOWERINFO or OBSERVERINFO; `None` if anything else arrives.
@@ -568,11 +557,10 @@ async fn read_learner_info(read: &mut PeerReadHalf) -> Option<Introduction> {
     // Also limits the identities, which have a much higher limit in later packets.
     let mut read = read.take(LEARNER_INFO_BYTES_MAX as u64);
     let packet = read_packet(&mut read, LEARNER_INFO_BYTES_MAX).await.ok()?;
-    let checks_keyed_passwords = packet.is_marked_keyed_passwords();
     let message = FromLearner::decode(packet).ok()?;
     match message {
-        FromLearner::Zab(LearnerMessage::Info { id, role, is_cumulative: is_ours, .. }) => {
-            Some(Introduction { member: id, role, is_ours, message, checks_keyed_passwords })
+        FromLearner::Zab(LearnerMessage::Info { id, role, dialect, .. }) => {
+            Some(Introduction { member: id, role, dialect, message })
         }
         _ => None,
     }
@@ -621,7 +609,7 @@ mod tests {
             handshake_timeout: 2 * TIMEOUT,
             data_max: 1 << 20,
             queue_bytes_max: 1 << 20,
-            keyed_passwords: true,
+            dialect: Dialect::OWN,
         };
         (LearnerNet::start(listener, settings, PeerSecurity::plain(), sink), address, events)
     }
@@ -643,7 +631,7 @@ mod tests {
             role: Role::Participant,
             accepted_epoch: Epoch(0),
             config_version: 0,
-            is_cumulative: true,
+            dialect: Dialect::OWN,
         });
         let mut stranger = TcpStream::connect(address).await.unwrap();
         // A packet's type and zxid, and the length of its data.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{io, mem};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
-use zk_zab::wire::{PacketType, QuorumPacket};
+use zk_zab::wire::{Heartbeat, QuorumPacket};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -19,10 +19,9 @@ pub(super) fn heartbeat_interval(timeout: Duration) -> Duration {
     timeout / 5
 }
 
-/// Announces more bytes within `timeout`, if there is one. So members may have different settings.
+/// Announces more bytes within `timeout`, if there is one.
 pub(super) fn heartbeat(timeout: Option<Duration>) -> QuorumPacket {
-    let zxid = timeout.map_or(0, |timeout| timeout.as_millis() as i64);
-    QuorumPacket { kind: PacketType::HEARTBEAT, zxid, data: None, auth: None }
+    Heartbeat { timeout }.encode()
 }
 
 /// Calls `report` on activity, at most once per `REPORT_INTERVAL`.
@@ -92,9 +91,7 @@ impl<R> MonitoredReader<R> {
         self.timeout.is_some()
     }
 
-    pub(super) fn record_heartbeat(&mut self, packet: &QuorumPacket) {
-        let timeout_ms = u32::try_from(packet.zxid).ok().filter(|ms| *ms > 0);
-        let timeout = timeout_ms.map(|ms| Duration::from_millis(ms.into()));
+    pub(super) fn record_heartbeat(&mut self, Heartbeat { timeout }: Heartbeat) {
         if mem::replace(&mut self.timeout, timeout) != timeout {
             self.timer.as_mut().reset(Instant::now());
         }

@@ -34,8 +34,8 @@ pub use stream::PeerSecurity;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{ServerId, Zxid};
-use zk_protocol::program::Program;
 use zk_storage::StorageError;
 use zk_zab::wire::{FromLeader, FromLearner};
 use zk_zab::{LearnerConn, Notification};
@@ -47,8 +47,8 @@ pub enum PeerEvent {
     Notification {
         /// The sender.
         from: ServerId,
-        /// The server that the sender runs.
-        program: Program,
+        /// What the sender can do.
+        dialect: Dialect,
         /// The notification.
         notification: Notification,
         /// To be dropped once the notification is processed, so that more is read from the peer.

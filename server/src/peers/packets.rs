@@ -7,7 +7,7 @@ use std::io;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use zk_protocol::client::Id;
 use zk_protocol::jute::Reader;
-use zk_zab::wire::{PacketError, PacketType, QuorumPacket, USUAL_PACKET_BYTES};
+use zk_zab::wire::{Heartbeat, PacketError, PacketType, QuorumPacket, USUAL_PACKET_BYTES};
 
 /// Memory for the identities of a forwarded request; the rest is skipped. Our members send far less
 /// (`identityMaxBytes`), but Apache's followers have no limit.
@@ -96,7 +96,9 @@ pub(super) async fn read_packets<R: AsyncRead + Unpin, M>(
     let mut messages = Vec::new();
     let mut add = |packet: QuorumPacket, reader: &mut MonitoredReader<R>, messages: &mut Vec<M>| {
         match packet.kind {
-            PacketType::HEARTBEAT => reader.record_heartbeat(&packet),
+            PacketType::HEARTBEAT => {
+                reader.record_heartbeat(Heartbeat::decode(&packet).map_err(invalid_data)?)
+            }
             _ => messages.push(decode(packet).map_err(invalid_data)?),
         }
         io::Result::Ok(())
@@ -175,10 +177,10 @@ mod tests {
         let mut input = BufReader::new(read);
         for announced in [Some(60 * second), Some(second), None] {
             socket.write_all(&heartbeat(announced).to_vec()).await.unwrap();
-            assert_eq!(read_packets(&mut input, 0, Ok, |_| None).await.unwrap(), []);
+            assert_eq!(read_packets(&mut input, 4, Ok, |_| None).await.unwrap(), []);
             // As if this member waited for its disk.
             sleep(5 * second).await;
-            timeout(5 * second, read_packets(&mut input, 0, Ok, |_| None)).await.unwrap_err();
+            timeout(5 * second, read_packets(&mut input, 4, Ok, |_| None)).await.unwrap_err();
         }
         assert_eq!(Vec::from_iter(reports.try_iter()), [(16, "silent"), (20, "active")]);
     }

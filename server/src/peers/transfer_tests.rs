@@ -8,6 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::Epoch;
 use zk_protocol::jute::{Record, Writer};
 use zk_protocol::server_list::HostPort;
@@ -48,7 +49,7 @@ async fn leader_with_a_connection() -> (LearnerNet, TcpStream, Events) {
     let address = listener.local_addr().unwrap();
     let settings = LearnerSettings {
         heartbeat_timeout: Duration::from_secs(60),
-        keyed_passwords: true,
+        dialect: Dialect::OWN,
         handshake_timeout: TIMEOUT,
         data_max: MB,
         queue_bytes_max: 4 * MB,
@@ -78,7 +79,7 @@ async fn leader_with_a_learner() -> (LearnerNet, LearnerConn, TcpStream, Events)
         accepted_epoch: Epoch(1),
         config_version: 0,
         // It gets no heartbeats.
-        is_cumulative: false,
+        dialect: Dialect::Apache35,
     };
     let info = FromLearner::Zab(info).encode().to_vec();
     learner.write_all(&info).await.unwrap();
@@ -169,7 +170,6 @@ async fn start_link(
     let directories = Directories::open(dir, dir, true).unwrap();
     let settings = LinkSettings {
         heartbeat_timeout: Duration::from_secs(60),
-        keyed_passwords: true,
         security: PeerSecurity::plain(),
         dial_timeout: TIMEOUT,
         total_dial_timeout: TIMEOUT,
@@ -312,7 +312,7 @@ async fn a_link_sends_keepalive_bytes_until_newleader_is_acknowledged() {
         start_link(dir.path(), Duration::from_millis(40), ReadAhead::default()).await;
     let epoch = Epoch(3);
     let zxid = epoch.start();
-    let mut said = encode(LeaderMessage::Info { epoch, is_cumulative: true });
+    let mut said = encode(LeaderMessage::Info { epoch, dialect: Dialect::OWN });
     said.extend(encode(LeaderMessage::Diff { zxid }));
     leader.write_all(&said).await.unwrap();
     let mut received = 0;

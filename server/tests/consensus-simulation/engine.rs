@@ -6,6 +6,7 @@ use super::member::Clock;
 use super::network::{End, Packet};
 use super::simulation::{Simulation, member_of, server_id, trace};
 use std::rc::Rc;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_protocol::server_list::Role;
 use zk_zab::{Entry, Input, LeaderMessage, LearnerConn, Output, SyncSettings, Zab, ZabSettings};
@@ -54,6 +55,7 @@ impl Simulation {
     fn settings(&self, id: usize) -> ZabSettings {
         ZabSettings {
             me: server_id(id),
+            dialect: Dialect::OWN,
             config: self.config_on_disk(id),
             proposed_configs: self.members[id].disk.proposed_configs.clone(),
             reconfig_enabled: self.params.spares.is_some(),

@@ -3,6 +3,7 @@
 use super::disk::Tree;
 use super::network::{End, Network, Packet};
 use super::simulation::{Simulation, server_id};
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Role;
 use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, ZabState};
@@ -54,10 +55,10 @@ impl Simulation {
     }
 
     fn send_after(&mut self, ms: u64, conn: LearnerConn, to: End, mut packet: Packet) {
-        if let Packet::FromLearner(LearnerMessage::Info { is_cumulative, .. })
-        | Packet::FromLeader(LeaderMessage::Info { is_cumulative, .. }) = &mut packet
+        if let Packet::FromLearner(LearnerMessage::Info { dialect, .. })
+        | Packet::FromLeader(LeaderMessage::Info { dialect, .. }) = &mut packet
         {
-            *is_cumulative = !is_like_apache(conn);
+            *dialect = if is_like_apache(conn) { Dialect::Apache35 } else { Dialect::OWN };
         }
         let mut at = self.now + ms + self.delay();
         if let Packet::Snapshot(_, tree, _) = &packet {
@@ -286,7 +287,7 @@ impl Simulation {
             role: zab.role(),
             accepted_epoch: zab.accepted_epoch(),
             config_version: zab.config().version.0,
-            is_cumulative: true,
+            dialect: Dialect::OWN,
         };
         let conn = self.network.open(id, leader);
         let connection = self.network.connections.get_mut(&conn).expect("open");

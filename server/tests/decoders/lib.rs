@@ -22,6 +22,7 @@ use zk_protocol::client::multi::MultiRead;
 use zk_protocol::client::multi::{MultiRequest, WriteOp};
 use zk_protocol::client::watches::SetWatches;
 use zk_protocol::client::{Acl, Id, OpCode, Stat};
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::{Reader, Record};
 use zk_protocol::txn::{Request, SessionCheck, TxnEntry};
@@ -178,8 +179,11 @@ pub fn quorum(input: &[u8]) {
         }
         3 => {
             if let Ok(decoded) = decode_notification(bytes) {
-                let again = decode_notification(&encode_notification(&decoded));
-                assert_eq!(again.as_ref(), Ok(&decoded));
+                let (notification, dialect) = decoded;
+                let again = decode_notification(&encode_notification(&notification, dialect));
+                // Only a short form shows 3.4, and that is never written.
+                let dialect = if dialect.is_apache() { Dialect::Apache35 } else { dialect };
+                assert_eq!(again, Ok((notification, dialect)));
             }
         }
         _ => {

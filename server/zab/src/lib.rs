@@ -18,7 +18,7 @@
 //! | `consensus::{history, config}` | what is logged, durable and committed; the active and the proposed members |
 //! | `consensus::{election, leader, learner}` | the three phases of a member |
 //! | `consensus::{learners, sync, observer_master}` | how a leader or follower synchronises its learners |
-//! | [`wire`] | the messages as bytes, in Apache's formats |
+//! | [`wire`] | the messages as bytes: Apache's formats, and Zabra's extensions |
 //! | [`shutdown_permission`] | which members may stop without a loss of the quorum |
 //!
 //! An ensemble of one member elects itself, and commits a transaction once it is durable:
@@ -34,6 +34,7 @@
 //! #     me, config, proposed_configs: vec![], reconfig_enabled: false, codec: Codec::NONE,
 //! #     tick_ms: 2000, init_limit: 5, sync_limit: 2, recent_max: 500, recent_bytes_max: 1 << 20,
 //! #     sync: SyncSettings::default(), counter_max: Zxid::COUNTER_MAX,
+//! #     dialect: zk_protocol::dialect::Dialect::OWN,
 //! # };
 //! # let disk = DurableState {
 //! #     accepted_epoch: Epoch(0), current_epoch: Epoch(0), last_logged: Some(Zxid::ZERO),

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tracing::{error, info};
 use unanswered_links::UnansweredLinks;
 use zk_protocol::client::OpCode;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::jute::Record;
 use zk_protocol::paths::CONFIG_NODE;
@@ -221,11 +222,11 @@ impl Peers {
     }
 
     /// Starts the connection with the number `link` to the leader, or to a follower that serves
-    /// observers.
+    /// observers. `announced` is the dialect of the leader, if that is known.
     pub(super) fn connect_to_leader(
         &mut self,
         leader: ServerId,
-        is_leader_ours: bool,
+        announced: Option<Dialect>,
         observes: bool,
         link: u64,
     ) -> LeaderLink {
@@ -238,7 +239,7 @@ impl Peers {
         };
         info!(%leader, at = %first.address, "following");
         let mut settings = self.link_settings.clone();
-        if is_leader_ours && !observes {
+        if announced.is_some_and(|dialect| !dialect.is_apache()) && !observes {
             // Zabra always listens, so it has probably stopped. Apache's first loads its data.
             settings.total_dial_timeout =
                 settings.total_dial_timeout.min(settings.heartbeat_timeout);

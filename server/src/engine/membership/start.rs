@@ -63,14 +63,13 @@ pub(crate) async fn start_peers(
         source,
     })?;
     info!(election = %election_bind, quorum = %quorum_bind, "listening for members");
-    let keyed_passwords = settings::keyed_passwords_delay_ms(&config).is_some();
     let heartbeat_timeout = Duration::from_millis(config.quorum.leader_timeout_ms.into());
     let learner_settings = LearnerSettings {
         handshake_timeout,
         heartbeat_timeout,
         data_max,
         queue_bytes_max: settings::learner_queue_bytes_max(&config),
-        keyed_passwords,
+        dialect: settings::dialect(&config),
     };
     let learners =
         LearnerNet::start(listener, learner_settings, security.clone(), Arc::clone(&sink));
@@ -97,7 +96,6 @@ pub(crate) async fn start_peers(
             snapshots,
             init_limit: Duration::from_millis(tick_ms * init_ticks),
             heartbeat_timeout,
-            keyed_passwords,
         },
         sink,
         runtime: Handle::current(),

@@ -14,7 +14,10 @@ impl Sessions {
     /// processObserverRequest.
     pub(crate) fn relay_to_leader(&mut self, mode: &Mode, conn: LearnerConn, message: FromLearner) {
         match message {
-            FromLearner::Ping { stamp, touched } => self.relay_report(mode, conn, stamp, touched),
+            FromLearner::Report(report) => {
+                self.relay_report(mode, conn, *report);
+            }
+            FromLearner::Ping { sessions, .. } => self.relay_apache_report(mode, conn, sessions),
             FromLearner::Revalidate { session, timeout_ms } => self.forward_revalidation(
                 mode,
                 RevalidationOrigin::Learner(conn),
@@ -36,7 +39,7 @@ impl Sessions {
                     link.queue(message);
                 }
             }
-            FromLearner::Zab(_) | FromLearner::RelayedPing { .. } | FromLearner::Digest { .. } => {}
+            FromLearner::Zab(_) | FromLearner::Digest { .. } => {}
         }
     }
 

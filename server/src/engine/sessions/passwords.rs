@@ -1,13 +1,13 @@
 //! The leader decides which passwords new sessions get. See [`SessionPasswords`].
 
 use super::Sessions;
-use crate::engine::membership::Peers;
+use crate::engine::consensus::Mode;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_os::random_bytes;
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{WallMs, Zxid};
-use zk_protocol::program::Program;
 use zk_tree::sessions::{KeyingMode, PasswordSupport, SessionPasswords};
 
 /// How often a leader checks whether the mode is to change, unless a learner connects or
@@ -64,12 +64,12 @@ impl Sessions {
         });
     }
 
-    /// The server of a member that this leader knows nothing about. The mode leaves `Apache` only
+    /// The dialect of a member that this leader knows nothing about. The mode leaves `Apache` only
     /// when all members run Zabra, and it survives their restarts.
-    pub(crate) fn presumed_program(&self) -> Program {
+    pub(crate) fn presumed_dialect(&self) -> Dialect {
         let PasswordMode { proposed, is_ensemble_new, .. } = &self.password_mode;
         let may_be_mixed = proposed.mode() == KeyingMode::Apache && !is_ensemble_new;
-        if may_be_mixed { Program::Apache } else { Program::Ours }
+        if may_be_mixed { Dialect::Apache35 } else { Dialect::OLDEST_ZABRA }
     }
 
     /// To be called when the connected learners may have changed.
@@ -79,13 +79,13 @@ impl Sessions {
 
     /// Returns the passwords to propose if the members require or allow another mode. The default
     /// ones need no node.
-    pub(crate) fn next_passwords(&mut self, peers: Option<&Peers>) -> Option<SessionPasswords> {
+    pub(crate) fn next_passwords(&mut self, mode: &Mode) -> Option<SessionPasswords> {
         let now = Instant::now();
         if now < self.password_mode.next_check {
             return None;
         }
         self.password_mode.next_check = now + CHECK_INTERVAL;
-        let members = self.password_support(peers);
+        let members = self.password_support(mode);
         self.password_mode.was_mixed |= members == PasswordSupport::SomeNeedApache;
         let PasswordMode { delay_ms, proposed, changed, is_ensemble_new, was_mixed, .. } =
             &self.password_mode;
@@ -134,19 +134,18 @@ impl Sessions {
     }
 
     /// Which members can check keyed passwords.
-    fn password_support(&self, peers: Option<&Peers>) -> PasswordSupport {
+    fn password_support(&self, mode: &Mode) -> PasswordSupport {
         if self.password_mode.delay_ms.is_none() {
             return PasswordSupport::SomeNeedApache;
         }
-        let Some(peers) = peers else {
+        let Some(member) = mode.member() else {
             return PasswordSupport::AllCheckKeyed;
         };
-        let connected = peers.learners.keyed_password_support();
-        if connected.iter().any(|(_, checks_keyed)| !checks_keyed) {
+        if member.zab.learners().any(|learner| !learner.dialect.has(Capability::KeyedPasswords)) {
             return PasswordSupport::SomeNeedApache;
         }
-        let connected: BTreeSet<_> = connected.into_iter().map(|(id, _)| id).collect();
-        let mut members = peers.member_ids();
+        let connected: BTreeSet<_> = member.zab.learners().map(|learner| learner.id).collect();
+        let mut members = member.peers.member_ids();
         if members.all(|id| id == self.me || connected.contains(&id)) {
             PasswordSupport::AllCheckKeyed
         } else {

@@ -6,19 +6,16 @@
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
-use crate::engine::shortages::PingMarks;
 use std::collections::{BTreeSet, VecDeque};
 use zk_frontend::Activity;
+use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{ServerId, SessionId};
-use zk_tree::sessions::{Report, Reporter, at_most_ms};
-use zk_zab::wire::{FromLeader, FromLearner};
+use zk_tree::sessions::{Report as TrackerReport, Reporter, at_most_ms};
+use zk_zab::wire::{ActiveSession, FromLeader, FromLearner, Lease, Report, Resources};
 use zk_zab::{LeaderMessage, LearnerConn};
 
 /// Stands for a ping before all others.
 const NO_STAMP: i64 = i64::MIN;
-
-/// Sessions with their timeouts in milliseconds.
-type Touched = Vec<(SessionId, i32)>;
 
 /// Where a report came from.
 enum ReportOrigin {
@@ -61,8 +58,8 @@ impl Sessions {
         }
     }
 
-    /// Reports the sessions whose connections wait for a lease. `marks` end a learner's report.
-    pub(crate) fn report_waiting(&mut self, mode: &Mode, marks: PingMarks) {
+    /// Reports the sessions whose connections wait for a lease.
+    pub(crate) fn report_waiting(&mut self, mode: &Mode, resources: Resources) {
         if self.reports.waiting.is_empty() {
             return;
         }
@@ -72,41 +69,38 @@ impl Sessions {
             return;
         }
         if mode.link().is_some() {
-            self.report_to_leader(mode, active, marks);
+            self.report_to_leader(mode, active, resources);
         } else {
             self.report_to_tracker(mode, NO_STAMP, &active);
         }
     }
 
-    /// Answers the leader's ping. `marks` end the report.
-    pub(crate) fn answer_ping(&mut self, mode: &Mode, stamp: i64, marks: PingMarks) {
+    /// Answers the leader's ping.
+    pub(crate) fn answer_ping(&mut self, mode: &Mode, stamp: i64, resources: Resources) {
         // A held answer can outlast its leader, whose stamps mean nothing to the next one.
         if mode.link().is_none() {
             return;
         }
         // With a later ping, these sessions would get a later lease than their packets justify.
-        self.report_waiting(mode, marks);
+        self.report_waiting(mode, resources);
         // Pings that waited for the leader's disk can be older than its first ping.
         self.reports.last_stamp = stamp.max(self.reports.last_stamp);
         let active = self.take_active_sessions();
-        self.report_to_leader(mode, active, marks);
+        self.report_to_leader(mode, active, resources);
     }
 
-    fn report_to_leader(&mut self, mode: &Mode, active: Vec<Activity>, marks: PingMarks) {
-        let touched =
-            active.iter().map(Activity::touched).chain(marks.into_iter().flatten()).collect();
-        let origin = ReportOrigin::Own { sent_ms: self.clock.now_ms(), active };
-        if let Some(link) = mode.link() {
-            link.queue(FromLearner::Ping { stamp: self.reports.last_stamp, touched });
-        }
-        self.await_lease(mode, origin);
+    fn report_to_leader(&mut self, mode: &Mode, active: Vec<Activity>, resources: Resources) {
+        let sessions = active.iter().map(Activity::touched).collect();
+        let report = Report { stamp: self.reports.last_stamp, observer: None, resources, sessions };
+        self.send_report(mode, report, ReportOrigin::Own { sent_ms: self.clock.now_ms(), active });
     }
 
     /// Applies the report of a leader or standalone server, which is complete up to `until_ms`.
     pub(super) fn report_to_tracker(&mut self, mode: &Mode, until_ms: i64, active: &[Activity]) {
         let touched = active.iter().map(Activity::touched);
         // Packets that arrived during the collection may be as recent as this.
-        let refused = self.tracker.report(Report::own(until_ms), touched, self.clock.now_ms());
+        let refused =
+            self.tracker.report(TrackerReport::own(until_ms), touched, self.clock.now_ms());
         if mode.member().is_some() {
             self.renew_leader_lease(mode);
             self.grant_leases(active, refused, self.lease.end_ms);
@@ -120,17 +114,21 @@ impl Sessions {
         self.frontend.connections.grant_leases(granted.map(|it| it.conn), self.instant_at(end_ms));
     }
 
-    /// Waits for the answer to a report. Apache's leader sends none, so this member answers for it.
-    fn await_lease(&mut self, mode: &Mode, origin: ReportOrigin) {
-        if mode.is_leader_ours() {
+    /// Sends a report, and waits for its lease. Apache's leader grants none, so this member answers
+    /// for it.
+    fn send_report(&mut self, mode: &Mode, report: Report, origin: ReportOrigin) {
+        if mode.leader_link_has(Capability::Leases) {
+            mode.send_to_leader(FromLearner::Report(Box::new(report)));
             self.reports.unanswered.push_back(origin);
             return;
         }
+
+        mode.send_to_leader(FromLearner::Ping { stamp: report.stamp, sessions: report.sessions });
         let end_ms = self.lease.end_ms;
         match origin {
             ReportOrigin::Own { active, .. } => self.grant_leases(&active, Vec::new(), end_ms),
             ReportOrigin::Observer(conn) => {
-                self.send_lease(mode, conn, end_ms - self.clock.now_ms(), Vec::new());
+                send_lease(mode, conn, end_ms - self.clock.now_ms(), Vec::new());
             }
         }
     }
@@ -153,7 +151,7 @@ impl Sessions {
                 }
                 self.grant_leases(&active, refused, self.reports.granted_end_ms);
             }
-            Some(ReportOrigin::Observer(conn)) => self.send_lease(mode, conn, length_ms, refused),
+            Some(ReportOrigin::Observer(conn)) => send_lease(mode, conn, length_ms, refused),
             None => {}
         }
     }
@@ -163,7 +161,7 @@ impl Sessions {
 impl Sessions {
     /// Pings a learner that is about to serve, so that it need not wait half a tick for a lease.
     pub(crate) fn send_first_ping(&self, mode: &Mode, conn: LearnerConn) {
-        if mode.is_learner_ours(conn) {
+        if mode.learner_link_has(conn, Capability::Leases) {
             let stamp =
                 mode.link().map_or_else(|| self.clock.now_ms(), |_| self.reports.last_stamp);
             mode.send_to_learner(conn, FromLeader::Zab(LeaderMessage::Ping { stamp }));
@@ -171,23 +169,20 @@ impl Sessions {
     }
 
     /// Passes an observer's report to the leader.
-    pub(super) fn relay_report(
+    pub(super) fn relay_report(&mut self, mode: &Mode, observer: LearnerConn, report: Report) {
+        let report = Report { observer: Some(observer), ..report };
+        self.send_report(mode, report, ReportOrigin::Observer(observer));
+    }
+
+    /// Apache's observers answer clients after any lease, so their activity counts as recent.
+    pub(super) fn relay_apache_report(
         &mut self,
         mode: &Mode,
         observer: LearnerConn,
-        stamp: i64,
-        touched: Touched,
+        sessions: Vec<ActiveSession>,
     ) {
-        let Some(link) = mode.link() else {
-            return;
-        };
-        // Apache's observers answer clients after any lease, so their activity counts as recent.
-        let stamp = if mode.is_learner_ours(observer) { stamp } else { self.reports.last_stamp };
-        link.queue(match mode.is_leader_ours() {
-            true => FromLearner::RelayedPing { observer, stamp, touched },
-            false => FromLearner::Ping { stamp, touched },
-        });
-        self.await_lease(mode, ReportOrigin::Observer(observer));
+        let (stamp, resources) = (self.reports.last_stamp, Resources::default());
+        self.relay_report(mode, observer, Report { stamp, observer: None, resources, sessions });
     }
 
     /// Extends this leader's lease, because a learner has answered the ping with this stamp.
@@ -205,7 +200,7 @@ impl Sessions {
         conn: LearnerConn,
         observer: Option<LearnerConn>,
         stamp: i64,
-        touched: Touched,
+        sessions: Vec<ActiveSession>,
     ) {
         let from = match observer {
             Some(observer) => Reporter::Relayed { follower: conn.0, observer: observer.0 },
@@ -213,30 +208,16 @@ impl Sessions {
         };
         let now_ms = self.clock.now_ms();
         // Apache's learners answer clients after any lease, so their activity counts as recent.
-        let start_ms = if mode.is_learner_ours(conn) { stamp.min(now_ms) } else { now_ms };
+        let has_leases = mode.learner_link_has(conn, Capability::Leases);
+        let start_ms = if has_leases { stamp.min(now_ms) } else { now_ms };
         let lease_end_ms = start_ms + self.lease.length_ms;
-        let report = Report { from, until_ms: stamp, lease_end_ms };
-        let refused = self.tracker.report(report, touched, now_ms);
-        self.send_lease(
-            mode,
-            conn,
-            lease_end_ms.min(self.lease.end_ms).saturating_sub(now_ms),
-            refused,
-        );
+        let report = TrackerReport { from, until_ms: stamp, lease_end_ms };
+        let refused = self.tracker.report(report, sessions, now_ms);
+        send_lease(mode, conn, lease_end_ms.min(self.lease.end_ms).saturating_sub(now_ms), refused);
     }
+}
 
-    fn send_lease(
-        &self,
-        mode: &Mode,
-        conn: LearnerConn,
-        length_ms: i64,
-        mut refused: Vec<SessionId>,
-    ) {
-        if mode.is_learner_ours(conn) {
-            // Session 0 is only a mark.
-            refused.retain(|session| *session != SessionId(0));
-            let are_voters_ours = self.frontend.announces_keeper_writes();
-            mode.send_to_learner(conn, FromLeader::Lease { length_ms, refused, are_voters_ours });
-        }
-    }
+fn send_lease(mode: &Mode, conn: LearnerConn, length_ms: i64, refused: Vec<SessionId>) {
+    let voters = mode.dialect_of_voters();
+    mode.send_to_learner(conn, FromLeader::Lease(Lease { length_ms, voters, refused }));
 }

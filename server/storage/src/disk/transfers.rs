@@ -10,6 +10,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 use tracing::warn;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::Zxid;
 use zk_protocol::jute::{Record, Writer};
 use zk_protocol::server_list::Role;
@@ -43,9 +44,9 @@ impl Disk {
         conn: LearnerConn,
         range: LogRange,
         snapshot_bytes: u64,
-        is_learner_ours: bool,
+        learner: Dialect,
     ) {
-        let bytes_max = self.config.storage.log_sync_bytes_max(snapshot_bytes, is_learner_ours);
+        let bytes_max = self.config.storage.log_sync_bytes_max(snapshot_bytes, learner);
         let until = Zxid(self.sendable_end.load(Ordering::Acquire));
         let (dir, sink) = (self.directories.logs(), Arc::clone(&self.sink));
         // The learner receives nothing meanwhile, and gives up after initLimit.

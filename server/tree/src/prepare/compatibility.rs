@@ -4,20 +4,26 @@
 use super::OwnLimit;
 use zk_protocol::client::OpCode;
 use zk_protocol::client::borrowed::Operation;
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::jute::Reader;
-use zk_protocol::program::Program;
 use zk_protocol::txn::{Request, TxnEntry};
 
 /// The xid and the type, which count as part of a request.
 const REQUEST_HEADER_BYTES: usize = 8;
 
 /// The limits of the least capable member. The default has none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compatibility {
-    /// The server that this member runs.
-    pub program: Program,
+    /// What that member can do.
+    pub dialect: Dialect,
     /// `jute.maxbuffer` of Apache's members.
     pub request_bytes_max: usize,
+}
+
+impl Default for Compatibility {
+    fn default() -> Self {
+        Compatibility { dialect: Dialect::OWN, request_bytes_max: 0 }
+    }
 }
 
 impl Compatibility {
@@ -27,20 +33,22 @@ impl Compatibility {
     /// The limit that the request exceeds.
     #[inline]
     pub fn check_request(&self, request: &Request) -> Result<(), OwnLimit> {
-        match self.program {
-            Program::Ours => Ok(()),
-            _ if REQUEST_HEADER_BYTES + request.body.len() > self.request_bytes_max => {
-                Err(OwnLimit::ApacheLength)
-            }
-            Program::Apache34 if needs_3_5(request) => Err(OwnLimit::ApacheOperation),
-            Program::Apache34 | Program::Apache => Ok(()),
+        if !self.dialect.has(Capability::LongTransactions)
+            && REQUEST_HEADER_BYTES + request.body.len() > self.request_bytes_max
+        {
+            return Err(OwnLimit::ApacheLength);
         }
+        if !self.dialect.has(Capability::Operations35) && needs_3_5(request) {
+            return Err(OwnLimit::ApacheOperation);
+        }
+        Ok(())
     }
 
     /// Later releases read more, but their messages don't show the release.
     /// Source: `BinaryInputArchive.java` checkLength, of 3.5.6.
     pub(super) fn txn_bytes_max(&self) -> Option<usize> {
-        (self.program != Program::Ours).then_some(self.request_bytes_max + 1024)
+        let has_limit = !self.dialect.has(Capability::LongTransactions);
+        has_limit.then_some(self.request_bytes_max + 1024)
     }
 
     /// Sequence numbers and the scheme `auth` make a transaction longer than its request.

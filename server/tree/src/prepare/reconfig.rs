@@ -4,10 +4,10 @@ use super::{OwnLimit, PrepareContext, Prepared, marshalling_error};
 use std::collections::{BTreeMap, BTreeSet};
 use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::{ErrorCode, OpCode, Perms, record};
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::ServerId;
 use zk_protocol::jute::Record;
 use zk_protocol::paths::CONFIG_NODE;
-use zk_protocol::program::Program;
 use zk_protocol::server_list::{Ensemble, HostPort, HostScope, Member};
 use zk_protocol::tenant::Access;
 use zk_protocol::txn::Txn;
@@ -90,7 +90,7 @@ impl<'r> PrepareContext<'_, 'r> {
         if next.voter_with_local_host().is_some() && next.voters().any(is_remote) {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
-        if !are_secure_ports_usable(&view.ensemble, &next, self.compatibility.program) {
+        if !are_secure_ports_usable(&view.ensemble, &next, self.compatibility.dialect) {
             return Err(self.refuse(OwnLimit::ReconfigSecurePort));
         }
         permission?;
@@ -103,10 +103,10 @@ impl<'r> PrepareContext<'_, 'r> {
 
 /// A member without a key store would not start again with a new secure port, and Apache's server
 /// before 3.10 can't parse any.
-fn are_secure_ports_usable(last: &Ensemble, next: &Ensemble, least_capable: Program) -> bool {
+fn are_secure_ports_usable(last: &Ensemble, next: &Ensemble, least_capable: Dialect) -> bool {
     next.members.values().filter(|member| member.secure_client.is_some()).all(|member| {
         let before = last.members.get(&member.id);
-        least_capable == Program::Ours
+        least_capable.has(Capability::SecureClientAddress)
             && before.is_some_and(|it| it.secure_client == member.secure_client)
     })
 }
@@ -255,14 +255,14 @@ mod tests {
     #[test]
     fn a_secure_port_can_be_removed_or_stay_among_our_members() {
         let list = |ports| Ensemble::parse(&format!("server.1=a:1:2;{ports}")).expect("a list");
-        for (last, next, program, is_usable) in [
-            ("3", "3;4", Program::Ours, false),
-            ("3;4", "3;5", Program::Ours, false),
-            ("3;4", "5;4", Program::Ours, true),
-            ("3;4", "3;4", Program::Apache, false),
-            ("3;4", "3", Program::Apache, true),
+        for (last, next, dialect, is_usable) in [
+            ("3", "3;4", Dialect::OWN, false),
+            ("3;4", "3;5", Dialect::OWN, false),
+            ("3;4", "5;4", Dialect::OWN, true),
+            ("3;4", "3;4", Dialect::Apache35, false),
+            ("3;4", "3", Dialect::Apache35, true),
         ] {
-            let found = are_secure_ports_usable(&list(last), &list(next), program);
+            let found = are_secure_ports_usable(&list(last), &list(next), dialect);
             assert_eq!(found, is_usable, "{last} to {next}");
         }
     }

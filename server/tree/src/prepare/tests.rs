@@ -587,8 +587,8 @@ fn auth_entries_do_not_make_a_large_request_too_long_for_followers() {
 #[test]
 fn no_transaction_outgrows_the_limit_of_apaches_members() {
     let mut leader = Leader::new();
-    let program = zk_protocol::program::Program::Apache;
-    leader.preparer.set_compatibility(Compatibility { program, request_bytes_max: 2048 });
+    let dialect = zk_protocol::dialect::Dialect::Apache35;
+    leader.preparer.set_compatibility(Compatibility { dialect, request_bytes_max: 2048 });
     leader.auth = Arc::from([Id::new("digest", "x".repeat(3072))]);
     let acl = vec![Acl { perms: Perms::ALL, id: Id::new("auth", "") }];
     let expanded = leader.ask(OpCode::CREATE, &CreateRequest { acl, ..creation("/0", 0) });

@@ -301,13 +301,13 @@ impl Core {
     pub(super) fn set_initial_config_version(
         &mut self,
         version: Zxid,
-        are_learners_ours: bool,
+        has_apache_learner: bool,
         out: &mut Vec<Output>,
     ) {
         let newest = self.configs.newest();
         if self.settings.reconfig_enabled
             && newest.version == Zxid::ZERO
-            && (are_learners_ours || !newest.has_local_address)
+            && !(has_apache_learner && newest.has_local_address)
         {
             let established = self.configs.active.with_version(version);
             self.set_proposed_config(established, out);

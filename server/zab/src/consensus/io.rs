@@ -5,6 +5,7 @@ use super::config::Config;
 use super::message::{LeaderMessage, LearnerMessage};
 use super::{LearnerConn, Notification};
 use std::sync::Arc;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -162,8 +163,8 @@ pub enum Output {
         end: Zxid,
         /// The log is known to be complete after this position.
         log_from: Zxid,
-        /// Whether the learner runs Zabra, and not Apache's.
-        is_ours: bool,
+        /// The dialect of its link.
+        dialect: Dialect,
     },
     /// Send the committed and durable transactions after `after` from the log on disk: PROPOSAL and
     /// COMMIT, or INFORM to an observer. Report progress as [`Input::LearnerActive`] and the last

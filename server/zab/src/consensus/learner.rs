@@ -8,6 +8,7 @@ use super::observer_master::ObserverMaster;
 use super::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -53,8 +54,8 @@ pub(super) struct Learner {
     role: Role,
     stage: Stage,
     epoch: Epoch,
-    /// Whether the leader needs only the last of consecutive ACKs. A Java leader needs all.
-    is_leader_cumulative: bool,
+    /// The dialect of the link. `None` until LEADERINFO arrives.
+    dialect: Option<Dialect>,
     /// Proposals to acknowledge, oldest first. Committed ones are acknowledged too: the leader
     /// disconnects a member that owes acknowledgements for too long.
     unacked: VecDeque<Zxid>,
@@ -78,7 +79,7 @@ impl Learner {
             role: core.configs.role(core.settings.me),
             stage: Stage::Connecting,
             epoch: core.accepted_epoch,
-            is_leader_cumulative: false,
+            dialect: None,
             unacked: VecDeque::new(),
             snapshot_end: None,
             held_snapshot: None,
@@ -93,8 +94,12 @@ impl Learner {
         self.leader
     }
 
-    pub(super) fn is_leader_ours(&self) -> bool {
-        self.is_leader_cumulative
+    pub(super) fn dialect(&self) -> Option<Dialect> {
+        self.dialect
+    }
+
+    fn is_leader_apache(&self) -> bool {
+        self.dialect.is_none_or(Dialect::is_apache)
     }
 
     pub(super) fn is_connecting(&self) -> bool {
@@ -176,7 +181,7 @@ impl Learner {
             role: self.role,
             accepted_epoch: core.accepted_epoch,
             config_version: core.configs.active().version.0,
-            is_cumulative: true,
+            dialect: core.settings.dialect,
         }));
         Next::Stay
     }
@@ -194,8 +199,8 @@ impl Learner {
             return Next::Stay;
         }
         match (self.stage, message) {
-            (Stage::AwaitingEpoch, LeaderMessage::Info { epoch, is_cumulative }) => {
-                self.is_leader_cumulative = is_cumulative;
+            (Stage::AwaitingEpoch, LeaderMessage::Info { epoch, dialect }) => {
+                self.dialect = Some(core.settings.dialect.common(dialect));
                 self.acknowledge_epoch(core, epoch, out)
             }
             (Stage::AwaitingSync, LeaderMessage::Diff { .. } | LeaderMessage::Trunc { .. })
@@ -253,7 +258,7 @@ impl Learner {
     /// synchronises learners without those that it received in a DIFF itself (ZOOKEEPER-4925), and
     /// zxids don't show a gap at the end of an epoch. Its snapshot is complete.
     fn may_skip_history(&self, core: &Core, message: &LeaderMessage) -> bool {
-        if self.is_leader_cumulative || self.snapshot_end.is_some() {
+        if !self.is_leader_apache() || self.snapshot_end.is_some() {
             return false;
         }
         let end = core.history.end();
@@ -289,7 +294,7 @@ impl Learner {
         // configuration there only when it starts to serve, and only with reconfigEnabled. The
         // election has then usually given us that configuration.
         let is_reliable = |config: &Config| {
-            self.is_leader_cumulative
+            !self.is_leader_apache()
                 || (zxid > self.epoch.start() && config.version <= active.version)
         };
         match config {
@@ -619,9 +624,11 @@ impl Learner {
         if self.stage == Stage::Serving {
             let durable = core.history.durable();
             let count = self.unacked.partition_point(|zxid| *zxid <= durable);
+            let is_cumulative =
+                self.dialect.is_some_and(|link| link.has(Capability::CumulativeAcks));
             let skipped = match self.role {
                 Role::Observer => count,
-                Role::Participant if self.is_leader_cumulative => count.saturating_sub(1),
+                Role::Participant if is_cumulative => count.saturating_sub(1),
                 Role::Participant => 0,
             };
             let acks = self.unacked.drain(..count).skip(skipped);

@@ -4,6 +4,7 @@ use super::message::LeaderMessage;
 use super::settings::SyncSettings;
 use super::{Core, DisconnectReason, LearnerConn, NowMs, Output};
 use std::collections::BTreeMap;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -63,8 +64,8 @@ pub(super) struct LearnerState {
     pub(super) id: ServerId,
     pub(super) role: Role,
     pub(super) stage: Stage,
-    /// Whether it runs Zabra, and so needs only the last of consecutive COMMITs.
-    pub(super) is_ours: bool,
+    /// The dialect of its link.
+    pub(super) dialect: Dialect,
     /// The kind of transfer that synchronises it; `None` before and after.
     pub(super) transfer: Option<Transfer>,
     /// It was sent everything committed up to here, or is being sent the snapshot of it.
@@ -89,12 +90,18 @@ pub(super) struct LearnerState {
 }
 
 impl LearnerState {
-    pub(super) fn new(id: ServerId, role: Role, stage: Stage, now: NowMs) -> Self {
+    pub(super) fn new(
+        id: ServerId,
+        role: Role,
+        dialect: Dialect,
+        stage: Stage,
+        now: NowMs,
+    ) -> Self {
         LearnerState {
             id,
             role,
             stage,
-            is_ours: false,
+            dialect,
             transfer: None,
             sent: Zxid::ZERO,
             has_acked_new_leader: false,
@@ -154,6 +161,8 @@ pub struct LearnerView {
     pub conn: LearnerConn,
     /// Its role.
     pub role: Role,
+    /// The dialect of its link.
+    pub dialect: Dialect,
     /// Whether it is synchronised and receives new transactions.
     pub synced: bool,
     /// The last proposal that it acknowledged.
@@ -208,6 +217,10 @@ impl Learners {
         self.by_conn.get(&conn).map(|learner| learner.id)
     }
 
+    pub(super) fn dialect(&self, conn: LearnerConn) -> Option<Dialect> {
+        self.by_conn.get(&conn).map(|learner| learner.dialect)
+    }
+
     pub(super) fn synced_conn(&self, id: ServerId) -> Option<LearnerConn> {
         let mut learners = self.iter();
         let found = learners.find(|(_, it)| it.id == id && it.stage == Stage::Synced);
@@ -219,6 +232,7 @@ impl Learners {
             id: learner.id,
             conn,
             role: learner.role,
+            dialect: learner.dialect,
             synced: learner.stage == Stage::Synced,
             acked: learner.acked,
         })

@@ -4,6 +4,7 @@
 
 use super::batch::Batch;
 use bytes::Bytes;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -20,8 +21,8 @@ pub enum LearnerMessage {
         accepted_epoch: Epoch,
         /// The version of its configuration.
         config_version: i64,
-        /// Whether it accepts one COMMIT for several proposals. Apache's learners don't.
-        is_cumulative: bool,
+        /// What it can do.
+        dialect: Dialect,
     },
     /// ACKEPOCH.
     AckEpoch {
@@ -37,7 +38,7 @@ pub enum LearnerMessage {
         /// The acknowledged position.
         zxid: Zxid,
     },
-    /// The answer to [`LeaderMessage::Confirm`].
+    /// CONFIRMED: the answer to [`LeaderMessage::Confirm`].
     Confirmed {
         /// The number of the request.
         round: i64,
@@ -51,8 +52,8 @@ pub enum LeaderMessage {
     Info {
         /// The new epoch.
         epoch: Epoch,
-        /// Whether the leader accepts one ACK for several proposals. Apache's leader doesn't.
-        is_cumulative: bool,
+        /// What the sender can do.
+        dialect: Dialect,
     },
     /// DIFF: the transactions that follow continue the learner's log.
     Diff {
@@ -109,8 +110,8 @@ pub enum LeaderMessage {
     },
     /// UPTODATE: a quorum is synchronised; start serving.
     UpToDate,
-    /// Asks whether the learner still follows this leader. Apache has no such message. Its followers
-    /// get a ping with the stamp `-round`, whose answer counts as [`LearnerMessage::Confirmed`].
+    /// CONFIRM: asks whether the learner still follows this leader. Apache's followers get a ping with
+    /// the stamp `-round` instead, whose answer counts as [`LearnerMessage::Confirmed`].
     Confirm {
         /// Counts from 1.
         round: i64,

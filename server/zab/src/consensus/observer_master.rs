@@ -7,7 +7,8 @@ use super::message::{LeaderMessage, LearnerMessage};
 use super::sync::{SyncEvent, SyncParams, commit_message};
 use super::{Core, DisconnectReason, LearnerConn, NowMs, Output};
 use std::sync::Arc;
-use zk_protocol::ids::{Epoch, ServerId, Zxid};
+use zk_protocol::dialect::Dialect;
+use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
 pub(super) struct ObserverMaster {
@@ -43,7 +44,7 @@ impl ObserverMaster {
     ) {
         self.observers.restart_timeout(now, conn);
         let problem = match message {
-            LearnerMessage::Info { id, role, accepted_epoch, config_version, is_cumulative } => {
+            LearnerMessage::Info { id, role, accepted_epoch, config_version, dialect } => {
                 if role != Role::Observer {
                     Some(DisconnectReason::NotLeading)
                 } else if core.configs.lacks_reconfiguration(Zxid(config_version)) {
@@ -53,7 +54,7 @@ impl ObserverMaster {
                 } else if self.observers.contains(conn) {
                     Some(DisconnectReason::RegisteredTwice)
                 } else {
-                    self.register(core.current_epoch, now, conn, id, is_cumulative, out);
+                    self.register(core, now, conn, id, dialect, out);
                     None
                 }
             }
@@ -89,22 +90,25 @@ impl ObserverMaster {
 
     fn register(
         &mut self,
-        epoch: Epoch,
+        core: &Core,
         now: NowMs,
         conn: LearnerConn,
         id: ServerId,
-        is_ours: bool,
+        dialect: Dialect,
         out: &mut Vec<Output>,
     ) {
         if self.observers.is_empty() {
             self.next_check = now;
         }
-        let mut observer = LearnerState::new(id, Role::Observer, Stage::AwaitingEpochAck, now);
-        observer.is_ours = is_ours;
+        let link = core.settings.dialect.common(dialect);
+        let observer = LearnerState::new(id, Role::Observer, link, Stage::AwaitingEpochAck, now);
         self.observers.admit(conn, observer, out);
         out.push(Output::ToLearner {
             conn,
-            message: LeaderMessage::Info { epoch, is_cumulative: true },
+            message: LeaderMessage::Info {
+                epoch: core.current_epoch,
+                dialect: core.settings.dialect,
+            },
         });
     }
 

@@ -2,6 +2,7 @@
 
 use super::{Codec, Config, Entry};
 use std::sync::Arc;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 
 /// A member's settings.
@@ -9,6 +10,8 @@ use zk_protocol::ids::{Epoch, ServerId, Zxid};
 pub struct ZabSettings {
     /// This member.
     pub me: ServerId,
+    /// What it announces to the other end of each link.
+    pub dialect: Dialect,
     /// The last active configuration on its disk.
     pub config: Config,
     /// The newer ones on its disk: see [`Output::ConfigsProposed`](super::Output::ConfigsProposed).

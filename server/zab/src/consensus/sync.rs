@@ -13,6 +13,7 @@ use super::learners::{LearnerState, Learners, Stage, Transfer, TransferCounts};
 use super::message::LeaderMessage;
 use super::{Core, DisconnectReason, LearnerConn, NowMs, Output};
 use std::sync::Arc;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -98,7 +99,7 @@ impl LearnerSync<'_> {
         let plan = if self.core.settings.sync.force_snapshot {
             Plan::Snap
         } else {
-            plan(&self.core.history, last_logged, self.learner.is_ours)
+            plan(&self.core.history, last_logged, self.learner.dialect)
         };
         self.carry_out(plan, out)
     }
@@ -132,7 +133,7 @@ impl LearnerSync<'_> {
             Plan::Search(end) => {
                 self.learner.stage = Stage::Searching { end };
                 let log_from = self.core.history.log_from();
-                out.push(Output::SearchLog { conn, end, log_from, is_ours: self.learner.is_ours });
+                out.push(Output::SearchLog { conn, end, log_from, dialect: self.learner.dialect });
                 Ok(())
             }
             Plan::Snap => {
@@ -241,7 +242,7 @@ enum Plan {
     Snap,
 }
 
-fn plan(history: &History, learner_end: Option<Zxid>, is_ours: bool) -> Plan {
+fn plan(history: &History, learner_end: Option<Zxid>, dialect: Dialect) -> Plan {
     let Some(end) = learner_end else {
         // An uninitialised disk has no history to continue.
         return Plan::Snap;
@@ -252,7 +253,7 @@ fn plan(history: &History, learner_end: Option<Zxid>, is_ours: bool) -> Plan {
     // After an accepted loss, a log of a later epoch need not contain `committed`.
     let may_differ = was_standalone || end.epoch() > committed.epoch();
     // A Java learner would keep the part of its log that is ahead of the snapshot.
-    if may_differ && (end <= committed || is_ours) {
+    if may_differ && (end <= committed || !dialect.is_apache()) {
         Plan::Snap
     } else if end == committed {
         Plan::Diff(end)

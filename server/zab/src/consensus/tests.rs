@@ -3,6 +3,7 @@
 use super::*;
 use bytes::Bytes;
 use std::ops::RangeInclusive;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::server_list::Membership;
 
 const ME: ServerId = ServerId(1);
@@ -15,7 +16,7 @@ struct Member {
     zab: Zab,
     now: NowMs,
     /// What the next leader says in LEADERINFO.
-    is_leader_cumulative: bool,
+    leader_dialect: Dialect,
     /// The zxid in the next leader's vote.
     elected_at: Zxid,
 }
@@ -56,14 +57,14 @@ fn new_leader(epoch: i64) -> LeaderMessage {
     LeaderMessage::NewLeader { zxid: Epoch(epoch).start(), config_text: String::new() }
 }
 
-/// Only `OTHER` accepts one COMMIT for several proposals.
+/// Only `OTHER` runs Zabra.
 fn info(id: ServerId, role: Role, accepted_epoch: i64) -> LearnerMessage {
     LearnerMessage::Info {
         id,
         role,
         accepted_epoch: Epoch(accepted_epoch),
         config_version: 0,
-        is_cumulative: id == OTHER,
+        dialect: if id == OTHER { Dialect::OWN } else { Dialect::Apache35 },
     }
 }
 
@@ -103,6 +104,7 @@ impl Member {
     fn start(durable: DurableState) -> (Self, Vec<Output>) {
         let settings = ZabSettings {
             me: ME,
+            dialect: Dialect::OWN,
             config: Config::fixed(Membership::new([ME, LEADER, OTHER], [])),
             proposed_configs: Vec::new(),
             reconfig_enabled: false,
@@ -122,7 +124,7 @@ impl Member {
         let now = NowMs(1000);
         let mut out = Vec::new();
         let zab = Zab::new(settings, durable, now, &mut out);
-        (Member { zab, now, is_leader_cumulative: false, elected_at: Zxid::ZERO }, out)
+        (Member { zab, now, leader_dialect: Dialect::Apache35, elected_at: Zxid::ZERO }, out)
     }
 
     fn step(&mut self, input: Input) -> Vec<Output> {
@@ -162,7 +164,7 @@ impl Member {
         let out = self.notify(LEADER, PeerState::Leading, vote);
         assert_eq!(out.last(), Some(&Output::ConnectToLeader { leader: LEADER }));
         self.step(Input::LeaderConnected);
-        self.receive(LeaderMessage::Info { epoch, is_cumulative: self.is_leader_cumulative })
+        self.receive(LeaderMessage::Info { epoch, dialect: self.leader_dialect })
     }
 
     /// A follower in synchronisation with the leader of `epoch`.
@@ -346,7 +348,7 @@ fn a_learner_that_cannot_truncate_requests_a_snapshot_from_the_same_leader() {
     assert_eq!(out, [Output::ConnectToLeader { leader: LEADER }]);
     member.step(Input::LeaderConnected);
     // It reports an empty disk.
-    let out = member.receive(LeaderMessage::Info { epoch: Epoch(2), is_cumulative: true });
+    let out = member.receive(LeaderMessage::Info { epoch: Epoch(2), dialect: Dialect::OWN });
     assert_eq!(out, [Output::ToLeader(ack_epoch(None))]);
 }
 
@@ -464,9 +466,9 @@ fn a_sync_needs_a_confirmation_that_was_requested_after_it() {
 
 #[test]
 fn one_acknowledgement_covers_the_durable_proposals_for_a_leader_that_accepts_this() {
-    for (is_cumulative, acked) in [(true, 3..=3), (false, 1..=3)] {
+    for (dialect, acked) in [(Dialect::OWN, 3..=3), (Dialect::Apache35, 1..=3)] {
         let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));
-        member.is_leader_cumulative = is_cumulative;
+        member.leader_dialect = dialect;
         member.join(2);
         member.receive(LeaderMessage::Diff { zxid: zxid(1, 1) });
         member.receive(new_leader(2));
@@ -602,7 +604,7 @@ fn a_follower_sends_only_committed_transactions_to_its_observers() {
     let epoch = Epoch(2);
     assert_eq!(
         member.receive_from(CONN, info(OBSERVER, Role::Observer, 1)),
-        [to_observer(LeaderMessage::Info { epoch, is_cumulative: true })]
+        [to_observer(LeaderMessage::Info { epoch, dialect: Dialect::OWN })]
     );
     let diff = LeaderMessage::Diff { zxid: zxid(1, 2) };
     assert_eq!(
@@ -769,7 +771,7 @@ fn a_member_ignores_a_reconfiguration_in_a_log_that_was_copied_from_another_ense
 fn the_configurations_of_both_histories_are_stored_while_a_snapshot_is_installed() {
     let install = |proposed: &[u32], end, config| {
         let mut member = observer_with(proposed, durable(1, vec![entry(1, 1), entry(1, 2)]));
-        member.is_leader_cumulative = true;
+        member.leader_dialect = Dialect::OWN;
         member.join(2);
         member.step(snapshot_with(zxid(1, end), config))
     };
@@ -973,7 +975,7 @@ fn a_learner_needs_the_log_from_the_snapshot_that_it_is_sent() {
 
 #[test]
 fn only_a_java_learner_is_truncated_to_an_earlier_epoch() {
-    for (id, is_ours) in [(OTHER, true), (OBSERVER, false)] {
+    for (id, is_zabra) in [(OTHER, true), (OBSERVER, false)] {
         let mut member = Member::elected();
         member.receive_from(CONN, info(LEADER, Role::Participant, 2));
         member.receive_from(CONN, ack_epoch(Some(zxid(1, 1))));
@@ -982,7 +984,7 @@ fn only_a_java_learner_is_truncated_to_an_earlier_epoch() {
         let out = member.receive_from(late, ack_epoch(Some(zxid(2, 1))));
         let (conn, zxid) = (late, zxid(1, 1));
         let message = LeaderMessage::Trunc { zxid };
-        let expected = if is_ours {
+        let expected = if is_zabra {
             Output::SnapshotToLearner { conn, zxid }
         } else {
             Output::ToLearner { conn, message }

@@ -3,6 +3,7 @@
 use super::learners::Learners;
 use super::{Config, Core, History, LearnerConn, LearnerView, Phase, Zab, ZabSettings, ZabState};
 use std::sync::Arc;
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -40,17 +41,31 @@ impl Zab {
         self.known_learners()?.id(conn)
     }
 
-    /// Whether a learner runs Zabra, not Apache's.
+    /// This member.
     #[must_use]
-    pub fn is_learner_ours(&self, conn: LearnerConn) -> bool {
-        let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
-        learners.any(|(at, it)| at == conn && it.is_ours)
+    pub fn id(&self) -> ServerId {
+        self.core.settings.me
     }
 
-    /// Whether this member learns from one that runs Zabra. False until LEADERINFO arrives.
+    /// What this member can do.
     #[must_use]
-    pub fn is_leader_ours(&self) -> bool {
-        matches!(&self.phase, Phase::Learning(learner) if learner.is_leader_ours())
+    pub fn dialect(&self) -> Dialect {
+        self.core.settings.dialect
+    }
+
+    /// The dialect of the link to a learner. `None` if it is not connected.
+    #[must_use]
+    pub fn learner_dialect(&self, conn: LearnerConn) -> Option<Dialect> {
+        self.known_learners()?.dialect(conn)
+    }
+
+    /// The dialect of the link to the member that this one learns from. `None` until LEADERINFO arrives.
+    #[must_use]
+    pub fn leader_dialect(&self) -> Option<Dialect> {
+        match &self.phase {
+            Phase::Learning(learner) => learner.dialect(),
+            Phase::Looking | Phase::Leading(_) => None,
+        }
     }
 
     /// The connection of a synchronised learner.

@@ -1,11 +1,13 @@
 //! The messages between a leader and its learners.
 
 use super::ZAB_PROTOCOL_VERSION;
-use super::packet::{CUMULATIVE_MARK, PacketType, QuorumPacket};
-use crate::consensus::{Entry, LeaderMessage, LearnerConn, LearnerMessage};
+use super::extensions::{self, ActiveSession, Lease, Report};
+use super::packet::{PacketType, QuorumPacket};
+use crate::consensus::{Entry, LeaderMessage, LearnerMessage};
 use bytes::{Buf as _, Bytes};
 use std::sync::Arc;
 use zk_protocol::client::{Id, OpCode};
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{Epoch, ServerId, SessionId, Xid, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Writer};
 use zk_protocol::server_list::Role;
@@ -31,26 +33,16 @@ pub enum PacketError {
 pub enum FromLearner {
     /// For consensus.
     Zab(LearnerMessage),
-    /// The reply to PING: the active sessions with their timeouts in milliseconds. Between two
-    /// pings, a learner may report more sessions with the number of the last one.
+    /// The reply to PING on a link without leases.
     Ping {
         /// The ping's number (`Learner.java` ping returns its zxid).
         stamp: i64,
-        /// The sessions.
-        touched: Vec<(SessionId, i32)>,
+        /// The sessions that were active since the last ping.
+        sessions: Vec<ActiveSession>,
     },
-    /// A [`FromLearner::Ping`] of an observer that learns from this follower. Apache has no such
-    /// message, and is never sent one.
-    RelayedPing {
-        /// The observer's connection to the follower.
-        observer: LearnerConn,
-        /// The number of the leader's ping.
-        stamp: i64,
-        /// The sessions.
-        touched: Vec<(SessionId, i32)>,
-    },
-    /// The digest of the learner's tree: the answer to [`FromLeader::DigestRequest`], or a request
-    /// for a comparison. Apache has no such message, and is never sent one.
+    /// REPORT: replaces [`FromLearner::Ping`] on a link with leases. Boxed to keep all messages small.
+    Report(Box<Report>),
+    /// DIGEST: the answer to [`FromLeader::DigestRequest`], or a request for a comparison.
     Digest {
         /// The last transaction in the tree.
         zxid: Zxid,
@@ -93,55 +85,47 @@ pub enum FromLeader {
     },
     /// SYNC: the leader has sent everything that was committed before the learner's sync request.
     Sync,
-    /// The session has left this observer of a follower. Apache has no such message. It is sent as a PING
-    /// with the session's id as data, so Apache's learners just reply to the ping. Real pings have
-    /// no data (`Learner.java` ping, `LearnerHandler.java` ping).
+    /// `SESSION_MOVED`: the session has left this observer of a follower.
     SessionMoved {
         /// The session.
         session: SessionId,
     },
-    /// Asks for the digest after all earlier commits. Apache has no such message, and is never sent
-    /// one.
+    /// `DIGEST_REQUEST`: asks for the digest after all earlier commits.
     DigestRequest,
-    /// A quorum has the leader's digest. Sent only after a [`FromLearner::Digest`].
+    /// `DIGEST_RESULT`: a quorum has the leader's digest. Sent only after a [`FromLearner::Digest`].
     DigestResult {
         /// Whether the learner had another one.
         differs: bool,
     },
-    /// The answer to the oldest unanswered [`FromLearner::Ping`] or [`FromLearner::RelayedPing`].
-    /// Apache has no such message, and is never sent one.
-    Lease {
-        /// For how long the reported sessions may be answered, from when the report was sent.
-        length_ms: i64,
-        /// The reported sessions that get no lease.
-        refused: Vec<SessionId>,
-        /// Whether every voter runs Zabra.
-        are_voters_ours: bool,
-    },
+    /// LEASE.
+    Lease(Lease),
 }
 
-fn write_touched(touched: &[(SessionId, i32)], mut data: Writer) -> Vec<u8> {
-    for (session, timeout_ms) in touched {
+fn write_sessions(sessions: &[ActiveSession]) -> Vec<u8> {
+    let mut data = Writer::new();
+    for (session, timeout_ms) in sessions {
         data.long(session.0);
         data.int(*timeout_ms);
     }
     data.into_vec()
 }
 
-fn read_touched(input: &mut Reader<'_>) -> Result<Vec<(SessionId, i32)>, JuteError> {
-    let mut touched = Vec::new();
+fn read_sessions(input: &mut Reader<'_>) -> Result<Vec<ActiveSession>, JuteError> {
+    let mut sessions = Vec::new();
     while !input.is_empty() {
-        touched.push((SessionId(input.long()?), input.int()?));
+        sessions.push((SessionId(input.long()?), input.int()?));
     }
-    Ok(touched)
+    Ok(sessions)
 }
 
 fn packet(kind: PacketType, zxid: i64, data: Option<Vec<u8>>) -> QuorumPacket {
     QuorumPacket { kind, zxid, data: data.map(Bytes::from), auth: None }
 }
 
-fn cumulative_mark(is_cumulative: bool) -> &'static [u8] {
-    if is_cumulative { &[CUMULATIVE_MARK] } else { &[] }
+/// The dialect that follows Apache's fields in the first packet of each side. Apache's members ignore it
+/// (`LearnerHandler.java` run, `Learner.java` registerWithLeader).
+fn read_dialect(rest: &[u8]) -> Dialect {
+    Dialect::read_announcement(rest).unwrap_or(Dialect::Apache35)
 }
 
 fn write_request_data(session: SessionId, cxid: Xid, op: OpCode, body: &[u8], out: &mut Writer) {
@@ -152,6 +136,24 @@ fn write_request_data(session: SessionId, cxid: Xid, op: OpCode, body: &[u8], ou
 }
 
 impl FromLearner {
+    /// What a link needs for this message. `None` if Apache's server has it.
+    #[must_use]
+    pub fn capability(&self) -> Option<Capability> {
+        match self {
+            FromLearner::Zab(LearnerMessage::Confirmed { .. }) => Some(Capability::Confirmations),
+            FromLearner::Report(_) => Some(Capability::Leases),
+            FromLearner::Digest { .. } => Some(Capability::DigestComparison),
+            FromLearner::Zab(
+                LearnerMessage::Info { .. }
+                | LearnerMessage::AckEpoch { .. }
+                | LearnerMessage::Ack { .. },
+            )
+            | FromLearner::Ping { .. }
+            | FromLearner::Revalidate { .. }
+            | FromLearner::Request { .. } => None,
+        }
+    }
+
     /// Appends the packet of a [`FromLearner::Request`], without a copy in between.
     pub fn write_request(
         session: SessionId,
@@ -180,13 +182,13 @@ impl FromLearner {
                 role,
                 accepted_epoch,
                 config_version,
-                is_cumulative,
+                dialect,
             }) => {
                 let mut data = Writer::new();
                 data.long(id.0);
                 data.int(ZAB_PROTOCOL_VERSION);
                 data.long(config_version);
-                data.raw(cumulative_mark(is_cumulative));
+                dialect.write_announcement(&mut data);
                 let kind = match role {
                     Role::Participant => PacketType::FOLLOWER_INFO,
                     Role::Observer => PacketType::OBSERVER_INFO,
@@ -209,19 +211,18 @@ impl FromLearner {
             }
             FromLearner::Zab(LearnerMessage::Ack { zxid }) => packet(PacketType::ACK, zxid.0, None),
             FromLearner::Zab(LearnerMessage::Confirmed { round }) => {
-                packet(PacketType::CONFIRM, round, None)
+                extensions::packet(PacketType::CONFIRMED, |out| out.long(round))
             }
-            FromLearner::Ping { stamp, touched } => {
-                packet(PacketType::PING, stamp, Some(write_touched(&touched, Writer::new())))
+            FromLearner::Ping { stamp, sessions } => {
+                packet(PacketType::PING, stamp, Some(write_sessions(&sessions)))
             }
-            FromLearner::RelayedPing { observer, stamp, touched } => {
-                let mut data = Writer::new();
-                data.long(observer.0.cast_signed());
-                packet(PacketType::RELAYED_PING, stamp, Some(write_touched(&touched, data)))
+            FromLearner::Report(report) => {
+                extensions::packet(PacketType::REPORT, |out| report.write(out))
             }
-            FromLearner::Digest { zxid, digest } => {
-                packet(PacketType::DIGEST, zxid.0, Some(digest.to_be_bytes().to_vec()))
-            }
+            FromLearner::Digest { zxid, digest } => extensions::packet(PacketType::DIGEST, |out| {
+                out.long(zxid.0);
+                out.long(digest);
+            }),
             FromLearner::Revalidate { session, timeout_ms } => {
                 let mut data = Writer::new();
                 data.long(session.0);
@@ -252,7 +253,6 @@ impl FromLearner {
     }
 
     fn decode_content(packet: QuorumPacket) -> Result<Option<Self>, JuteError> {
-        let is_cumulative = packet.is_marked_cumulative();
         let mut data = packet.data.unwrap_or_default();
         let mut input = Reader::new(&data);
         Ok(Some(match packet.kind {
@@ -274,7 +274,7 @@ impl FromLearner {
                     },
                     accepted_epoch: Zxid(packet.zxid).epoch(),
                     config_version: if input.is_empty() { 0 } else { input.long()? },
-                    is_cumulative,
+                    dialect: read_dialect(input.rest()),
                 })
             }
             PacketType::ACK_EPOCH => {
@@ -285,20 +285,16 @@ impl FromLearner {
                 })
             }
             PacketType::ACK => FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(packet.zxid) }),
-            PacketType::CONFIRM => {
-                FromLearner::Zab(LearnerMessage::Confirmed { round: packet.zxid })
+            PacketType::CONFIRMED => {
+                FromLearner::Zab(LearnerMessage::Confirmed { round: input.long()? })
             }
             PacketType::PING => {
-                FromLearner::Ping { stamp: packet.zxid, touched: read_touched(&mut input)? }
+                FromLearner::Ping { stamp: packet.zxid, sessions: read_sessions(&mut input)? }
             }
+            PacketType::REPORT => FromLearner::Report(Box::new(Report::read(&mut input)?)),
             PacketType::DIGEST => {
-                FromLearner::Digest { zxid: Zxid(packet.zxid), digest: input.long()? }
+                FromLearner::Digest { zxid: Zxid(input.long()?), digest: input.long()? }
             }
-            PacketType::RELAYED_PING => FromLearner::RelayedPing {
-                observer: LearnerConn(input.long()?.cast_unsigned()),
-                stamp: packet.zxid,
-                touched: read_touched(&mut input)?,
-            },
             PacketType::REVALIDATE => FromLearner::Revalidate {
                 session: SessionId(input.long()?),
                 timeout_ms: input.int()?,
@@ -322,6 +318,20 @@ impl FromLearner {
 }
 
 impl FromLeader {
+    /// What a link needs for this message. `None` if Apache's server has it.
+    #[must_use]
+    pub fn capability(&self) -> Option<Capability> {
+        match self {
+            FromLeader::Zab(LeaderMessage::Confirm { .. }) => Some(Capability::Confirmations),
+            FromLeader::Lease(_) => Some(Capability::Leases),
+            FromLeader::SessionMoved { .. } => Some(Capability::SessionMoves),
+            FromLeader::DigestRequest | FromLeader::DigestResult { .. } => {
+                Some(Capability::DigestComparison)
+            }
+            FromLeader::Zab(_) | FromLeader::Revalidated { .. } | FromLeader::Sync => None,
+        }
+    }
+
     /// The bytes of the message's packets.
     #[must_use]
     pub fn into_vec(self) -> Vec<u8> {
@@ -343,19 +353,14 @@ impl FromLeader {
             }
             FromLeader::Sync => packet(PacketType::SYNC, 0, None),
             FromLeader::SessionMoved { session } => {
-                let data = session.0.to_be_bytes().to_vec();
-                packet(PacketType::PING, 0, Some(data))
+                extensions::packet(PacketType::SESSION_MOVED, |out| out.long(session.0))
             }
-            FromLeader::DigestRequest => packet(PacketType::DIGEST, 0, None),
+            FromLeader::DigestRequest => extensions::packet(PacketType::DIGEST_REQUEST, |_| {}),
             FromLeader::DigestResult { differs } => {
-                packet(PacketType::DIGEST_RESULT, differs.into(), None)
+                extensions::packet(PacketType::DIGEST_RESULT, |out| out.boolean(differs))
             }
-            FromLeader::Lease { length_ms, refused, are_voters_ours } => {
-                // Packets without data don't wait for a learner's log.
-                let data = refused.iter().flat_map(|session| session.0.to_be_bytes());
-                let kind =
-                    if are_voters_ours { PacketType::LEASE } else { PacketType::MIXED_LEASE };
-                packet(kind, length_ms, (!refused.is_empty()).then(|| data.collect()))
+            FromLeader::Lease(lease) => {
+                extensions::packet(PacketType::LEASE, |out| lease.write(out))
             }
         };
         send(packet);
@@ -373,11 +378,14 @@ impl FromLeader {
     }
 
     fn decode_content(packet: QuorumPacket) -> Result<Option<Self>, JuteError> {
-        let (zxid, is_cumulative) = (Zxid(packet.zxid), packet.is_marked_cumulative());
+        let zxid = Zxid(packet.zxid);
         let data = packet.data.unwrap_or_default();
         let mut input = Reader::new(&data);
         Ok(Some(FromLeader::Zab(match packet.kind {
-            PacketType::LEADER_INFO => LeaderMessage::Info { epoch: zxid.epoch(), is_cumulative },
+            PacketType::LEADER_INFO => {
+                let _protocol_version = input.int()?;
+                LeaderMessage::Info { epoch: zxid.epoch(), dialect: read_dialect(input.rest()) }
+            }
             PacketType::DIFF => LeaderMessage::Diff { zxid },
             PacketType::TRUNC => LeaderMessage::Trunc { zxid },
             PacketType::SNAP => LeaderMessage::Snap { zxid },
@@ -403,9 +411,9 @@ impl FromLeader {
                 config_text: String::from_utf8_lossy(&data).into_owned(),
             },
             PacketType::UP_TO_DATE => LeaderMessage::UpToDate,
-            PacketType::CONFIRM => LeaderMessage::Confirm { round: zxid.0 },
-            PacketType::PING if data.is_empty() => LeaderMessage::Ping { stamp: zxid.0 },
-            PacketType::PING => {
+            PacketType::CONFIRM => LeaderMessage::Confirm { round: input.long()? },
+            PacketType::PING => LeaderMessage::Ping { stamp: zxid.0 },
+            PacketType::SESSION_MOVED => {
                 let session = SessionId(input.long()?);
                 return Ok(Some(FromLeader::SessionMoved { session }));
             }
@@ -416,21 +424,11 @@ impl FromLeader {
                 }));
             }
             PacketType::SYNC => return Ok(Some(FromLeader::Sync)),
-            PacketType::DIGEST => return Ok(Some(FromLeader::DigestRequest)),
+            PacketType::DIGEST_REQUEST => return Ok(Some(FromLeader::DigestRequest)),
             PacketType::DIGEST_RESULT => {
-                return Ok(Some(FromLeader::DigestResult { differs: zxid.0 != 0 }));
+                return Ok(Some(FromLeader::DigestResult { differs: input.boolean()? }));
             }
-            kind @ (PacketType::LEASE | PacketType::MIXED_LEASE) => {
-                let mut refused = Vec::new();
-                while !input.is_empty() {
-                    refused.push(SessionId(input.long()?));
-                }
-                return Ok(Some(FromLeader::Lease {
-                    length_ms: zxid.0,
-                    refused,
-                    are_voters_ours: kind == PacketType::LEASE,
-                }));
-            }
+            PacketType::LEASE => return Ok(Some(FromLeader::Lease(Lease::read(&mut input)?))),
             _ => return Ok(None),
         })))
     }
@@ -438,10 +436,11 @@ impl FromLeader {
 
 fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
     let packet = match message {
-        LeaderMessage::Info { epoch, is_cumulative } => {
-            let version = ZAB_PROTOCOL_VERSION.to_be_bytes();
-            let data = [&version[..], cumulative_mark(is_cumulative)].concat();
-            packet(PacketType::LEADER_INFO, epoch.start().0, Some(data))
+        LeaderMessage::Info { epoch, dialect } => {
+            let mut data = Writer::new();
+            data.int(ZAB_PROTOCOL_VERSION);
+            dialect.write_announcement(&mut data);
+            packet(PacketType::LEADER_INFO, epoch.start().0, Some(data.into_vec()))
         }
         LeaderMessage::Diff { zxid } => packet(PacketType::DIFF, zxid.0, None),
         LeaderMessage::Trunc { zxid } => packet(PacketType::TRUNC, zxid.0, None),
@@ -469,7 +468,9 @@ fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
             packet(PacketType::NEW_LEADER, zxid.0, Some(config_text.into_bytes()))
         }
         LeaderMessage::UpToDate => packet(PacketType::UP_TO_DATE, -1, None),
-        LeaderMessage::Confirm { round } => packet(PacketType::CONFIRM, round, None),
+        LeaderMessage::Confirm { round } => {
+            extensions::packet(PacketType::CONFIRM, |out| out.long(round))
+        }
         LeaderMessage::Ping { stamp } => packet(PacketType::PING, stamp, None),
     };
     send(packet);
@@ -478,7 +479,58 @@ fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::consensus::LearnerConn;
+    use crate::wire::{Heartbeat, Resources};
+    use std::time::Duration;
     use zk_protocol::jute::Record;
+
+    /// The packet as a later version may send it.
+    fn with_more_fields(packet: QuorumPacket) -> QuorumPacket {
+        let data = [packet.data.as_deref().unwrap_or_default(), b"a later field"].concat();
+        QuorumPacket { data: Some(data.into()), ..packet }
+    }
+
+    fn report() -> FromLearner {
+        FromLearner::Report(Box::new(Report {
+            stamp: 9,
+            observer: Some(LearnerConn(7)),
+            resources: Resources { is_disk_low: true, capacity_bytes: None },
+            sessions: vec![(SessionId(1), 2)],
+        }))
+    }
+
+    /// These bytes are frozen: see `docs/inside/formats.md`.
+    #[test]
+    fn extensions_have_the_specified_fields() {
+        let (int, long) = (i32::to_be_bytes, i64::to_be_bytes);
+        let fields = |packet: QuorumPacket| (packet.kind.0, packet.data.unwrap().to_vec());
+        let of_leader = |message: FromLeader| {
+            fields(QuorumPacket::from_slice(&message.into_vec()).expect("a packet"))
+        };
+
+        let heartbeat = Heartbeat { timeout: Some(Duration::from_millis(1_250)) };
+        assert_eq!(fields(heartbeat.encode()), (100, int(1_250).into()));
+        assert_eq!(Heartbeat::decode(&with_more_fields(heartbeat.encode())), Ok(heartbeat));
+
+        let expected = [&long(9)[..], &long(7), &[1], &long(-1), &int(1), &long(1), &int(2)];
+        assert_eq!(fields(report().encode()), (101, expected.concat()));
+
+        let lease = Lease { length_ms: 9, voters: Dialect::Apache35, refused: vec![SessionId(5)] };
+        let expected = [&long(9)[..], &int(0), &int(1), &long(5)];
+        assert_eq!(of_leader(FromLeader::Lease(lease)), (102, expected.concat()));
+
+        let confirm = FromLeader::Zab(LeaderMessage::Confirm { round: 3 });
+        assert_eq!(of_leader(confirm), (103, long(3).into()));
+        let confirmed = FromLearner::Zab(LearnerMessage::Confirmed { round: 3 });
+        assert_eq!(fields(confirmed.encode()), (104, long(3).into()));
+        let moved = FromLeader::SessionMoved { session: SessionId(5) };
+        assert_eq!(of_leader(moved), (105, long(5).into()));
+
+        let digest = FromLearner::Digest { zxid: Zxid(4), digest: -6 };
+        assert_eq!(fields(digest.encode()), (106, [long(4), long(-6)].concat()));
+        assert_eq!(of_leader(FromLeader::DigestRequest), (107, Vec::new()));
+        assert_eq!(of_leader(FromLeader::DigestResult { differs: true }), (108, vec![1]));
+    }
 
     #[test]
     fn every_learner_packet_is_read_back_as_written() {
@@ -488,7 +540,7 @@ mod tests {
                 role: Role::Observer,
                 accepted_epoch: Epoch(7),
                 config_version: 0x1_0000_0000,
-                is_cumulative: true,
+                dialect: Dialect::OWN,
             }),
             FromLearner::Zab(LearnerMessage::AckEpoch { last_logged: None, current_epoch: None }),
             FromLearner::Zab(LearnerMessage::AckEpoch {
@@ -496,12 +548,10 @@ mod tests {
                 current_epoch: Some(Epoch(2)),
             }),
             FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(9) }),
-            FromLearner::Ping { stamp: 9, touched: vec![(SessionId(1), 2), (SessionId(-3), 4)] },
-            FromLearner::RelayedPing {
-                observer: LearnerConn(7),
-                stamp: 9,
-                touched: vec![(SessionId(1), 2)],
-            },
+            FromLearner::Zab(LearnerMessage::Confirmed { round: 9 }),
+            FromLearner::Ping { stamp: 9, sessions: vec![(SessionId(1), 2), (SessionId(-3), 4)] },
+            report(),
+            FromLearner::Digest { zxid: Zxid(9), digest: -1 },
             FromLearner::Revalidate { session: SessionId(5), timeout_ms: 6 },
             FromLearner::Request {
                 session: SessionId(5),
@@ -514,8 +564,13 @@ mod tests {
         for said in all {
             let bytes = said.clone().encode().to_vec();
             let packet = QuorumPacket::from_slice(&bytes).expect("a packet");
-            let is_info = matches!(said, FromLearner::Zab(LearnerMessage::Info { .. }));
-            assert_eq!(marks(packet.clone()), [is_info, false, is_info]);
+            assert_eq!(said.capability().is_some(), packet.kind.is_extension(), "{said:?}");
+            if packet.kind.is_extension() {
+                assert_eq!(
+                    FromLearner::decode(with_more_fields(packet.clone())).as_ref(),
+                    Ok(&said)
+                );
+            }
             assert_eq!(FromLearner::decode(packet), Ok(said));
         }
     }
@@ -531,26 +586,18 @@ mod tests {
     }
 
     #[test]
-    fn apaches_first_packets_are_not_cumulative() {
+    fn a_first_packet_without_an_announcement_is_apaches() {
         let info = [&[0; 8][..], &ZAB_PROTOCOL_VERSION.to_be_bytes(), &[0; 8]].concat();
         let leader = packet(PacketType::LEADER_INFO, 0, Some(info[8..12].to_vec()));
         let follower = packet(PacketType::FOLLOWER_INFO, 0, Some(info));
         assert!(matches!(
             FromLeader::decode(leader),
-            Ok(FromLeader::Zab(LeaderMessage::Info { is_cumulative: false, .. }))
+            Ok(FromLeader::Zab(LeaderMessage::Info { dialect: Dialect::Apache35, .. }))
         ));
         assert!(matches!(
             FromLearner::decode(follower),
-            Ok(FromLearner::Zab(LearnerMessage::Info { is_cumulative: false, .. }))
+            Ok(FromLearner::Zab(LearnerMessage::Info { dialect: Dialect::Apache35, .. }))
         ));
-    }
-
-    /// The mark for cumulative messages, and that for keyed passwords before and after it is added.
-    fn marks(mut packet: QuorumPacket) -> [bool; 3] {
-        let before = packet.is_marked_keyed_passwords();
-        packet.mark_keyed_passwords();
-        let is_cumulative = packet.is_marked_cumulative();
-        [is_cumulative, before, packet.is_marked_keyed_passwords()]
     }
 
     #[test]
@@ -559,7 +606,7 @@ mod tests {
         let payload = Bytes::from_static(b"txn");
         let entry = Entry { zxid, payload: payload.clone() };
         let all = [
-            FromLeader::Zab(LeaderMessage::Info { epoch: Epoch(2), is_cumulative: true }),
+            FromLeader::Zab(LeaderMessage::Info { epoch: Epoch(2), dialect: Dialect::OWN }),
             FromLeader::Zab(LeaderMessage::Diff { zxid }),
             FromLeader::Zab(LeaderMessage::Trunc { zxid }),
             FromLeader::Zab(LeaderMessage::Snap { zxid }),
@@ -579,19 +626,25 @@ mod tests {
             FromLeader::Sync,
             FromLeader::DigestRequest,
             FromLeader::DigestResult { differs: true },
-            FromLeader::Lease { length_ms: 9, refused: Vec::new(), are_voters_ours: true },
-            FromLeader::Lease {
+            FromLeader::Zab(LeaderMessage::Confirm { round: 9 }),
+            FromLeader::Lease(Lease { length_ms: 9, voters: Dialect::OWN, refused: Vec::new() }),
+            FromLeader::Lease(Lease {
                 length_ms: 0,
+                voters: Dialect::Apache34,
                 refused: vec![SessionId(5), SessionId(-6)],
-                are_voters_ours: false,
-            },
+            }),
             FromLeader::SessionMoved { session: SessionId(5) },
         ];
         for said in all {
             let bytes = said.clone().into_vec();
             let packet = QuorumPacket::from_slice(&bytes).expect("a packet");
-            let is_info = matches!(said, FromLeader::Zab(LeaderMessage::Info { .. }));
-            assert_eq!(marks(packet.clone()), [is_info, false, is_info]);
+            assert_eq!(said.capability().is_some(), packet.kind.is_extension(), "{said:?}");
+            if packet.kind.is_extension() {
+                assert_eq!(
+                    FromLeader::decode(with_more_fields(packet.clone())).as_ref(),
+                    Ok(&said)
+                );
+            }
             assert_eq!(FromLeader::decode(packet), Ok(said));
         }
     }

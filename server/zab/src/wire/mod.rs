@@ -1,18 +1,18 @@
 //! The bytes that members exchange: election notifications, and the packets between a leader and
 //! its learners. Sources: `QuorumCnxManager.java`, `FastLeaderElection.java`, `Leader.java`,
-//! `LearnerHandler.java`, `Learner.java`.
+//! `LearnerHandler.java`, `Learner.java`. `docs/inside/formats.md` specifies what Zabra adds.
 
+mod extensions;
 mod hello;
 mod messages;
 mod notification;
 mod packet;
 mod proposals;
 
+pub use extensions::{ActiveSession, Heartbeat, Lease, Report, Resources};
 pub use hello::{Hello, HelloError};
 pub use messages::{FromLeader, FromLearner, PacketError};
-pub use notification::{
-    NotificationError, decode_notification, encode_notification, sender_program,
-};
+pub use notification::{NotificationError, decode_notification, encode_notification};
 pub use packet::{PacketType, QuorumPacket};
 pub use proposals::{BatchEncoder, read_proposals, write_proposal};
 

@@ -1,9 +1,9 @@
 //! Election notifications. Source: `FastLeaderElection.java` buildMsg and WorkerReceiver.
 
 use crate::consensus::{Notification, PeerState, Vote};
+use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Writer};
-use zk_protocol::program::Program;
 
 /// The form with the configuration, since ZooKeeper 3.5.
 const VERSION: i32 = 2;
@@ -16,10 +16,6 @@ const LEGACY_40: usize = 40;
 /// so Apache's members ignore it.
 /// Source: `FastLeaderElection.java` WorkerReceiver, `QuorumPeer.java` configFromString.
 const PROPOSED_MARKER: &str = "\n#proposed\n#";
-
-/// Ends Zabra's notifications. Apache's members read nothing after the configuration, whose
-/// text never ends with this byte. Source: `FastLeaderElection.java` WorkerReceiver.
-const OUR_MARK: u8 = 1;
 
 /// Why a notification is ignored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -37,9 +33,10 @@ pub enum NotificationError {
     State(i32),
 }
 
-/// Encodes a notification as the body of an election frame.
+/// Encodes a notification as the body of an election frame. The sender's dialect follows the
+/// configuration, where Apache's members stop reading. Source: `FastLeaderElection.java` WorkerReceiver.
 #[must_use]
-pub fn encode_notification(notification: &Notification) -> Vec<u8> {
+pub fn encode_notification(notification: &Notification, dialect: Dialect) -> Vec<u8> {
     let mut out = Writer::new();
     out.int(match notification.state {
         PeerState::Looking => 0,
@@ -58,18 +55,8 @@ pub fn encode_notification(notification: &Notification) -> Vec<u8> {
         let proposed = notification.proposed_text.replace('\n', "\n#");
         out.string(&format!("{}{PROPOSED_MARKER}{proposed}", notification.config_text));
     }
-    out.raw(&[OUR_MARK]);
+    dialect.write_announcement(&mut out);
     out.into_vec()
-}
-
-/// The server that has sent the body of an election frame.
-#[must_use]
-pub fn sender_program(body: &[u8]) -> Program {
-    match body {
-        _ if body.len() <= LEGACY_40 => Program::Apache34,
-        [.., OUR_MARK] => Program::Ours,
-        _ => Program::Apache,
-    }
 }
 
 /// Separates the active configuration from the proposed one, which may be empty.
@@ -82,11 +69,12 @@ fn split_texts(mut text: String) -> (String, String) {
     (text, proposed)
 }
 
-/// Decodes the body of an election frame, in the current form or one of the two older ones.
+/// Decodes the body of an election frame, in the current form or one of the two older ones. Also
+/// returns the sender's dialect.
 ///
 /// # Errors
 /// [`NotificationError`].
-pub fn decode_notification(body: &[u8]) -> Result<Notification, NotificationError> {
+pub fn decode_notification(body: &[u8]) -> Result<(Notification, Dialect), NotificationError> {
     let malformed = |source| NotificationError::Malformed { len: body.len(), source };
     let mut input = Reader::new(body);
     let mut head = || -> Result<_, JuteError> {
@@ -109,7 +97,12 @@ pub fn decode_notification(body: &[u8]) -> Result<Notification, NotificationErro
         other => return Err(NotificationError::State(other)),
     };
     let (config_text, proposed_text) = split_texts(config_text);
-    Ok(Notification { state, vote, config_text, proposed_text })
+    let dialect = if body.len() <= LEGACY_40 {
+        Dialect::Apache34
+    } else {
+        Dialect::read_announcement(input.rest()).unwrap_or(Dialect::Apache35)
+    };
+    Ok((Notification { state, vote, config_text, proposed_text }, dialect))
 }
 
 #[cfg(test)]
@@ -136,9 +129,9 @@ mod tests {
         notification.proposed_text =
             "server.1=a:2888:3888:participant\nserver.2=b:2888:3888:participant\nversion=100000007"
                 .into();
-        let bytes = encode_notification(&notification);
-        assert_eq!(decode_notification(&bytes).as_ref(), Ok(&notification));
-        let text = std::str::from_utf8(&bytes[44..bytes.len() - 1]).unwrap();
+        let bytes = encode_notification(&notification, Dialect::Apache35);
+        assert_eq!(decode_notification(&bytes).unwrap().0, notification);
+        let text = std::str::from_utf8(&bytes[44..]).unwrap();
         let read = |text| zk_protocol::server_list::Ensemble::parse(text).unwrap();
         assert_eq!(read(text), read(&notification.config_text));
         assert_eq!(read(text).members.len(), 1);
@@ -146,26 +139,28 @@ mod tests {
 
     #[test]
     fn a_notification_is_read_back_as_written() {
-        let bytes = encode_notification(&sample());
-        assert_eq!(decode_notification(&bytes), Ok(sample()));
+        for dialect in [Dialect::Apache35, Dialect::OWN] {
+            let bytes = encode_notification(&sample(), dialect);
+            assert_eq!(decode_notification(&bytes), Ok((sample(), dialect)));
+        }
     }
 
     #[test]
     fn both_legacy_forms_are_read() {
-        let bytes = encode_notification(&sample());
+        let bytes = encode_notification(&sample(), Dialect::Apache35);
         let mut expected = sample();
         expected.config_text.clear();
         // The last 4 of the 40 bytes are ignored, as in Java.
         let mut forty = bytes[..36].to_vec();
         forty.extend([0; 4]);
-        assert_eq!(decode_notification(&forty), Ok(expected.clone()));
-        assert_eq!(decode_notification(&bytes[..28]), Ok(expected));
+        assert_eq!(decode_notification(&forty), Ok((expected.clone(), Dialect::Apache34)));
+        assert_eq!(decode_notification(&bytes[..28]), Ok((expected, Dialect::Apache34)));
     }
 
     #[test]
     fn a_cut_notification_is_an_error_at_every_length() {
-        let bytes = encode_notification(&sample());
-        for end in (0..28).chain(41..bytes.len() - 1) {
+        let bytes = encode_notification(&sample(), Dialect::Apache35);
+        for end in (0..28).chain(41..bytes.len()) {
             assert!(decode_notification(&bytes[..end]).is_err(), "{end}");
         }
     }

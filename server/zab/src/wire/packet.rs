@@ -31,15 +31,22 @@ impl PacketType {
     pub const LEADER_INFO: PacketType = PacketType(17);
     pub const ACK_EPOCH: PacketType = PacketType(18);
     pub const INFORM_AND_ACTIVATE: PacketType = PacketType(19);
-    // Only between members that run Zabra.
-    pub const RELAYED_PING: PacketType = PacketType(100);
-    pub const LEASE: PacketType = PacketType(101);
-    pub const DIGEST: PacketType = PacketType(102);
-    pub const DIGEST_RESULT: PacketType = PacketType(103);
-    pub const CONFIRM: PacketType = PacketType(104);
-    pub const HEARTBEAT: PacketType = PacketType(105);
-    /// A lease while a voter may run Apache's server.
-    pub const MIXED_LEASE: PacketType = PacketType(106);
+    // Zabra's extensions. Each belongs to a capability, and its number is never given another meaning.
+    pub const HEARTBEAT: PacketType = PacketType(100);
+    pub const REPORT: PacketType = PacketType(101);
+    pub const LEASE: PacketType = PacketType(102);
+    pub const CONFIRM: PacketType = PacketType(103);
+    pub const CONFIRMED: PacketType = PacketType(104);
+    pub const SESSION_MOVED: PacketType = PacketType(105);
+    pub const DIGEST: PacketType = PacketType(106);
+    pub const DIGEST_REQUEST: PacketType = PacketType(107);
+    pub const DIGEST_RESULT: PacketType = PacketType(108);
+
+    /// Whether Apache's server lacks this type.
+    #[must_use]
+    pub fn is_extension(self) -> bool {
+        self.0 >= PacketType::HEARTBEAT.0
+    }
 }
 
 /// A packet. It has no length prefix: its end follows from its fields.
@@ -55,49 +62,7 @@ pub struct QuorumPacket {
     pub auth: Option<Arc<[Id]>>,
 }
 
-/// Ends Zabra's FOLLOWERINFO, OBSERVERINFO and LEADERINFO: the sender accepts one ACK
-/// or COMMIT for several proposals. Apache's members don't send it, and ignore it
-/// (`LearnerHandler.java` run, `Learner.java` registerWithLeader).
-pub(super) const CUMULATIVE_MARK: u8 = 1;
-
-/// Follows the [`CUMULATIVE_MARK`]: the sender can check keyed session passwords
-/// (`SessionPasswords` in `zk-tree`).
-const KEYED_PASSWORDS_MARK: u8 = 1;
-
 impl QuorumPacket {
-    /// Whether the packet has the [`CUMULATIVE_MARK`].
-    #[must_use]
-    pub fn is_marked_cumulative(&self) -> bool {
-        self.mark(0) == Some(CUMULATIVE_MARK)
-    }
-
-    /// Whether the packet has the mark of [`QuorumPacket::mark_keyed_passwords`].
-    #[must_use]
-    pub fn is_marked_keyed_passwords(&self) -> bool {
-        self.is_marked_cumulative() && self.mark(1) == Some(KEYED_PASSWORDS_MARK)
-    }
-
-    /// Adds to FOLLOWERINFO, OBSERVERINFO and LEADERINFO that the sender can check keyed session
-    /// passwords. Other packets stay unchanged.
-    #[inline]
-    pub fn mark_keyed_passwords(&mut self) {
-        if self.is_marked_cumulative() {
-            let data = self.data.as_deref().unwrap_or_default();
-            self.data = Some([data, &[KEYED_PASSWORDS_MARK]].concat().into());
-        }
-    }
-
-    /// The byte at this position after the content that Apache's members send.
-    fn mark(&self, at: usize) -> Option<u8> {
-        let apaches_len = match self.kind {
-            PacketType::FOLLOWER_INFO | PacketType::OBSERVER_INFO => 20,
-            PacketType::LEADER_INFO => 4,
-            _ => return None,
-        };
-        let data = self.data.as_deref().unwrap_or_default();
-        data.get(apaches_len + at).copied()
-    }
-
     /// The length of the complete packets at the start of `bytes`. They end after SNAP, and before a
     /// packet that is invalid or has more than `data_max` bytes of data.
     #[must_use]

@@ -7,6 +7,7 @@ use crate::consensus::learners::Stage;
 use crate::consensus::message::LeaderMessage;
 use crate::consensus::sync::{SyncEvent, commit_message};
 use crate::consensus::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
+use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -150,7 +151,8 @@ impl Leader {
         let learners = self.learners.iter();
         for (conn, learner) in learners.filter(|(_, it)| it.stage == Stage::Synced) {
             let send = |message| Output::ToLearner { conn, message };
-            if !learner.is_ours || learner.role == Role::Observer || leader.is_some() {
+            let is_cumulative = learner.dialect.has(Capability::CumulativeAcks);
+            if !is_cumulative || learner.role == Role::Observer || leader.is_some() {
                 let entries = batch.entries();
                 out.extend(entries.map(|it| send(commit_message(learner.role, &it, leader))));
             } else if !is_covered {

@@ -51,17 +51,17 @@ impl Leader {
                 self.epoch
             ));
         } else {
-            self.propose_epoch(conn, out);
+            self.propose_epoch(core, conn, out);
         }
         self.advance(core, now, out)
     }
 
-    pub(super) fn propose_epoch(&mut self, conn: LearnerConn, out: &mut Vec<Output>) {
+    pub(super) fn propose_epoch(&mut self, core: &Core, conn: LearnerConn, out: &mut Vec<Output>) {
         if let Some(learner) = self.learners.get_mut(conn) {
             learner.stage = Stage::AwaitingEpochAck;
             out.push(Output::ToLearner {
                 conn,
-                message: LeaderMessage::Info { epoch: self.epoch, is_cumulative: true },
+                message: LeaderMessage::Info { epoch: self.epoch, dialect: core.settings.dialect },
             });
         }
     }

@@ -139,7 +139,7 @@ impl Leader {
     ) -> Next {
         self.learners.restart_timeout(now, conn);
         match message {
-            LearnerMessage::Info { id, role, accepted_epoch, config_version, is_cumulative } => {
+            LearnerMessage::Info { id, role, accepted_epoch, config_version, dialect } => {
                 // The next election gives us that configuration.
                 if config_version > core.configs.active().version.0
                     && core.settings.reconfig_enabled
@@ -151,8 +151,8 @@ impl Leader {
                 if core.configs.lacks_reconfiguration(Zxid(config_version)) {
                     return self.disconnect(conn, DisconnectReason::NewerConfig, out);
                 }
-                let mut learner = LearnerState::new(id, role, Stage::Registered, now);
-                learner.is_ours = is_cumulative;
+                let dialect = core.settings.dialect.common(dialect);
+                let learner = LearnerState::new(id, role, dialect, Stage::Registered, now);
                 self.register(core, now, conn, learner, accepted_epoch, out)
             }
             LearnerMessage::AckEpoch { last_logged, current_epoch } => {
@@ -181,7 +181,7 @@ impl Leader {
             self.electing.insert(me);
             let registered = self.learners.conns_in(|stage| stage == Stage::Registered);
             for conn in registered {
-                self.propose_epoch(conn, out);
+                self.propose_epoch(core, conn, out);
             }
         }
         if self.progress == Progress::EpochProposed
@@ -234,8 +234,8 @@ impl Leader {
     fn enter_synchronization(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) {
         self.following.insert(core.settings.me);
         core.enter_epoch(self.epoch, out);
-        let are_learners_ours = self.learners.values().all(|learner| learner.is_ours);
-        core.set_initial_config_version(self.epoch.start(), are_learners_ours, out);
+        let has_apache_learner = self.learners.values().any(|learner| learner.dialect.is_apache());
+        core.set_initial_config_version(self.epoch.start(), has_apache_learner, out);
         let waiting = self
             .learners
             .iter()

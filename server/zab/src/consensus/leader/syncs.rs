@@ -6,6 +6,7 @@
 use super::Leader;
 use crate::consensus::learners::Stage;
 use crate::consensus::{Core, LeaderMessage, Output};
+use zk_protocol::dialect::Capability;
 use zk_protocol::ids::Zxid;
 
 pub(super) struct PendingSync {
@@ -33,9 +34,10 @@ impl Leader {
         self.round += 1;
         for (conn, learner) in self.learners.iter() {
             if learner.stage == Stage::Synced && core.configs.is_voter(learner.id) {
-                let message = match learner.is_ours {
-                    true => LeaderMessage::Confirm { round: self.round },
-                    false => LeaderMessage::Ping { stamp: -self.round },
+                let message = if learner.dialect.has(Capability::Confirmations) {
+                    LeaderMessage::Confirm { round: self.round }
+                } else {
+                    LeaderMessage::Ping { stamp: -self.round }
                 };
                 out.push(Output::ToLearner { conn, message });
             }
