@@ -9,7 +9,7 @@ use crate::frontend::Frontend;
 use crate::serve::answer_queued_pings;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 use zk_protocol::ids::{ConnId, SessionId};
 
 /// The requests that the open connections wait for.
@@ -47,34 +47,26 @@ impl Frontend {
         connections
     }
 
-    /// Keeps the open connections until the next leader. Returns their number. The last leader must
-    /// have logged each resumed session (`TxnEntry::session_resumed`).
-    pub fn hold_connections(&self) -> usize {
+    /// Keeps the open connections until [`Frontend::resume_connections`]. Returns their number. The last
+    /// leader must have logged each resumed session (`TxnEntry::session_resumed`).
+    ///
+    /// A connection is closed at `lease_end`. It is closed earlier if its client would give up on a server
+    /// that is silent since `last_contact`, so that the client has time to find another member.
+    pub fn hold_connections(&self, last_contact: Instant, lease_end: Instant) -> usize {
         let connections = self.stop_accepting();
         for connection in &connections {
             let mut state = connection.lock();
+            // Source: `ClientCnxn.java` readTimeout.
+            let read_timeout = state.session.timeout() * 2 / 3;
+            state.session.held_until = Some(lease_end.min(last_contact + read_timeout));
+
             // The barrier may be lost, but that transaction has had the same effect.
             state.queue.has_passed_barrier = true;
             answer_queued_pings(self, connection, &mut state);
+            drop(state);
+            connection.wake();
         }
         connections.len()
-    }
-
-    /// Closes the connections whose clients would give up on a server that is silent for `waited`.
-    /// Returns the next such time, if a connection stays open.
-    pub fn close_after_read_timeout(&self, waited: Duration) -> Option<Duration> {
-        let connections = self.connections.all();
-        let timeouts = connections.iter().filter_map(|connection| {
-            let mut state = connection.lock();
-            // Source: `ClientCnxn.java` readTimeout.
-            let timeout = state.session.timeout() * 2 / 3;
-            if state.is_open() && timeout <= waited {
-                state.close(CloseReason::NotServing);
-                connection.wake();
-            }
-            state.is_open().then_some(timeout)
-        });
-        timeouts.min()
     }
 
     /// Collects what has to be submitted again, and repeats the requests for leases. Closes the
@@ -93,6 +85,7 @@ impl Frontend {
                 connection.wake();
                 continue;
             }
+            state.session.held_until = None;
             if let Lease::Requested = state.session.lease {
                 self.request_lease(&connection, &mut state);
             }

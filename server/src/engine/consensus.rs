@@ -3,9 +3,9 @@
 
 use super::dialects::Dialects;
 use super::membership::Peers;
-use super::read_only::ReadOnly;
 use super::standalone::Standalone;
 use crate::peers::{LeaderLink, LeaderSnapshot, ReadAheadPermit};
+use std::time::{Duration, Instant};
 use zk_frontend::Serving;
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::Zxid;
@@ -26,15 +26,41 @@ pub(super) struct ZabMember {
     pub(super) zab: Zab,
     pub(super) peers: Peers,
     pub(super) dialects: Dialects,
-    /// The connection to the leader.
-    pub(super) link: Option<LeaderLink>,
+    pub(super) role: MemberRole,
     /// The number of the last connection to a leader.
     pub(super) last_link: u64,
-    /// The leader's snapshot, until the consensus installs it.
-    pub(super) received_snapshot: Option<LeaderSnapshot>,
     /// Permits of the leader's transactions that are not passed to the log yet.
     pub(super) read_ahead: Vec<ReadAheadPermit>,
-    pub(super) read_only: ReadOnly,
+    /// How long an election must last until read-only mode starts. `None` if that mode is off.
+    pub(super) read_only_delay: Option<Duration>,
+}
+
+/// A member's part in the ensemble, from the election on. Whether it is synchronised is its
+/// [`State`](super::lifecycle::State).
+pub(super) enum MemberRole {
+    Electing {
+        /// When read-only mode starts. `None` if it is off or has started.
+        read_only_at: Option<Instant>,
+    },
+    Leader,
+    /// A follower or an observer.
+    Learner(LearnerRole),
+}
+
+/// What only a learner has.
+pub(super) struct LearnerRole {
+    /// The connection to the leader. Dropping it closes it.
+    pub(super) link: LeaderLink,
+    /// The leader's snapshot, until the consensus installs it.
+    pub(super) received_snapshot: Option<LeaderSnapshot>,
+}
+
+impl ZabMember {
+    /// The role in an election that begins now.
+    pub(super) fn electing(&self) -> MemberRole {
+        let read_only_at = self.read_only_delay.map(|delay| Instant::now() + delay);
+        MemberRole::Electing { read_only_at }
+    }
 }
 
 impl Mode {
@@ -77,9 +103,36 @@ impl Mode {
         self.member_mut().map(|member| &mut member.peers)
     }
 
+    /// Whether this is an elected leader or a standalone server.
+    pub(super) fn leads(&self) -> bool {
+        self.member().is_none_or(|member| matches!(member.role, MemberRole::Leader))
+    }
+
+    pub(super) fn is_learner(&self) -> bool {
+        self.link().is_some()
+    }
+
     /// The connection to the leader.
     pub(super) fn link(&self) -> Option<&LeaderLink> {
-        self.member()?.link.as_ref()
+        match &self.member()?.role {
+            MemberRole::Learner(learner) => Some(&learner.link),
+            MemberRole::Electing { .. } | MemberRole::Leader => None,
+        }
+    }
+
+    pub(super) fn learner_mut(&mut self) -> Option<&mut LearnerRole> {
+        match &mut self.member_mut()?.role {
+            MemberRole::Learner(learner) => Some(learner),
+            MemberRole::Electing { .. } | MemberRole::Leader => None,
+        }
+    }
+
+    /// When read-only mode starts, unless the election ends before.
+    pub(super) fn read_only_at(&self) -> Option<Instant> {
+        match self.member()?.role {
+            MemberRole::Electing { read_only_at } => read_only_at,
+            MemberRole::Leader | MemberRole::Learner(_) => None,
+        }
     }
 
     /// The number of the last connection to a leader.
@@ -88,8 +141,7 @@ impl Mode {
     }
 
     pub(super) fn is_current_link(&self, link: u64) -> bool {
-        let member = self.member();
-        member.is_some_and(|member| member.link.is_some() && member.last_link == link)
+        self.is_learner() && self.last_link() == link
     }
 
     /// Whether this member has a link to a leader or an observer master, with this capability.
@@ -128,11 +180,11 @@ impl Mode {
 
     /// The role in which this server serves clients once it is synchronised.
     pub(super) fn serving_role(&self) -> Serving {
-        match self.zab().map(|zab| (zab.state(), zab.role())) {
+        match self.zab().map(Zab::role) {
             None => Serving::Standalone,
-            Some((ZabState::Leading { .. }, _)) => Serving::Leader,
-            Some((_, Role::Participant)) => Serving::Follower,
-            Some((_, Role::Observer)) => Serving::Observer,
+            Some(_) if self.leads() => Serving::Leader,
+            Some(Role::Participant) => Serving::Follower,
+            Some(Role::Observer) => Serving::Observer,
         }
     }
 

@@ -122,7 +122,7 @@ impl Engine {
     /// announced its dialect, and when members may have left.
     pub(super) fn update_dialects(&mut self) {
         let presumed = self.sessions.presumed_dialect();
-        let (is_leading, is_serving) = (self.may_propose(), self.serving);
+        let (is_leading, is_synchronised) = (self.may_propose(), self.state.is_synchronised());
         let Some(member) = self.mode.member_mut() else {
             return self.set_dialect_of_voters(Dialect::OWN);
         };
@@ -139,7 +139,7 @@ impl Engine {
             let presumed = if last.is_apache() { presumed } else { last };
             let voters = member.common_dialect_of_voters(presumed);
             self.set_dialect_of_voters(voters);
-        } else if is_serving && !member.dialect_of_leader().has(Capability::Leases) {
+        } else if is_synchronised && !member.dialect_of_leader().has(Capability::Leases) {
             // No lease will tell. A role under Apache's leader begins without open connections, and
             // this runs before the first one. So no write of Keeper's reaches that leader.
             self.set_dialect_of_voters(Dialect::Apache34);

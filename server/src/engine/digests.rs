@@ -82,8 +82,10 @@ impl Engine {
     /// Reports a learner's new mismatches, or starts a leader's comparison. All commits must be applied.
     pub(super) fn compare_digests_if_due(&mut self) {
         let now = self.clock.now();
-        let Some(zab) = self.mode.zab().filter(|_| self.serving && now >= self.digests.next_start)
-        else {
+        if !self.state.is_synchronised() || now < self.digests.next_start {
+            return;
+        }
+        let Some(zab) = self.mode.zab() else {
             return;
         };
         let next_start = NowMs(now.0 + INTERVAL_TICKS * zab.tick_ms());

@@ -1,37 +1,47 @@
-//! Keeps the clients' connections while this member has no leader.
+//! Keeps the clients' connections while this member has no leader. That is a *hold*.
 //!
-//! 1. **Election and synchronisation.** Writes and syncs stay in their connections' queues. Delivered
-//!    transactions are not applied, because they may still be lost. So reads and pings continue.
-//! 2. **The leader serves.** Its history is committed, so it is applied: watches fire, and the writes
-//!    in it are answered. No other write of an earlier epoch can commit any more.
-//! 3. **A sync returns.** The leader may be the old one. It has then closed this member's old
-//!    connection, and everything that it had proposed from there is applied.
-//! 4. The remaining requests are submitted again, in order.
+//! A write that is in flight when the leader is lost stays in its connection's queue. It is then either
+//! answered from the next leader's history, or submitted again. These are the steps, by
+//! [state](super::lifecycle):
+//!
+//! 1. **`Holding`: election and synchronisation.** New writes and syncs stay in their connections'
+//!    queues too. Delivered transactions are not applied, because they may still be lost. So reads and
+//!    pings continue.
+//! 2. **`Fencing`: the leader serves.** Its history is committed, so it is applied: watches fire, and the
+//!    writes in it are answered. No other write of an earlier epoch can commit any more. But the leader
+//!    may be the old one, and may still commit what it has received on this member's old link. So this
+//!    member sends a sync, which is the *fence*.
+//! 3. **`Fenced`: the sync has returned.** The leader has closed the old link, and everything that it had
+//!    proposed from there is applied.
+//! 4. **`Serving`.** The remaining requests are submitted again, in order.
 //!
 //! A transaction names its request only by session and xid, and the client may have moved and started
 //! its xids again. But Zabra's leader logs each move (`TxnEntry::session_resumed`), which closes
-//! the old connection in step 2. So the connections are closed if a part of the history is unknown, or
-//! may be from Apache's leader.
+//! the old connection in step 2. So the hold is given up if a part of the history is unknown, or may be
+//! from Apache's leader. The clients then lose their connections, and can't know the results of their
+//! writes, as with Apache's server.
+//!
+//! The frontend closes each held connection when its client would give up on it.
 
 use super::EngineError;
-use super::run_loop::{Engine, LeaderRequest};
+use super::consensus::MemberRole;
+use super::run_loop::Engine;
 use super::syncs::SyncOrigin;
-use std::time::{Duration, Instant};
+use std::mem;
+use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
-use tracing::{info, warn};
+use tracing::info;
 use zk_protocol::dialect::{Capability, Dialect};
-use zk_protocol::ids::Epoch;
+use zk_protocol::ids::{Epoch, Zxid};
 use zk_protocol::server_list::Role;
 use zk_tree::sessions::SessionPasswords;
-use zk_zab::{Batch, History, Zab};
+use zk_zab::Batch;
 
 /// Memory for delivered transactions that are not applied.
 const DEFERRED_BYTES_MAX: usize = 32 << 20;
 const BATCH_OVERHEAD_BYTES: usize = 192;
-/// Connections are closed up to this much early, so that they are not visited for each timeout.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How this member's requests reach a leader that runs Zabra.
+/// How this member's requests reach a leader that logs the moves of sessions.
 #[derive(Clone, Copy)]
 pub(super) struct Route {
     epoch: Epoch,
@@ -41,177 +51,134 @@ pub(super) struct Route {
 
 /// The time from the loss of a leader until requests are submitted again.
 pub(super) struct Hold {
+    /// The way that the unanswered requests have taken.
     lost: Route,
-    last_contact: Instant,
+    /// The hold is given up then.
     pub(super) lease_end: Instant,
-    /// When to close connections next.
-    pub(super) next_check: Instant,
+    /// The tree's last transaction when the last role ended. It stays the last one in `Holding`.
+    pub(super) applied: Zxid,
     deferred_bytes: usize,
-    /// Of the large writes that have arrived meanwhile.
-    pub(super) permits: Vec<OwnedSemaphorePermit>,
-    /// Whether no unanswered write can commit any more.
-    pub(super) is_fenced: bool,
+    /// Of the large writes that have arrived meanwhile. They limit the memory of such writes.
+    permits: Vec<OwnedSemaphorePermit>,
 }
 
 impl Hold {
-    pub(super) fn next_deadline(&self) -> Instant {
-        if self.is_fenced { Instant::now() } else { self.next_check }
+    /// The same hold, after the next leader was lost too.
+    pub(super) fn continued_at(self, applied: Zxid) -> Hold {
+        Hold { applied, deferred_bytes: 0, ..self }
+    }
+
+    pub(super) fn with_permits(self, permits: Vec<OwnedSemaphorePermit>) -> Hold {
+        Hold { permits, ..self }
+    }
+
+    pub(super) fn keep_permit(&mut self, permit: Option<OwnedSemaphorePermit>) {
+        self.permits.extend(permit);
+    }
+
+    pub(super) fn take_permits(&mut self) -> Vec<OwnedSemaphorePermit> {
+        mem::take(&mut self.permits)
+    }
+
+    pub(super) fn count_deferred(&mut self, batch: &Batch) {
+        self.deferred_bytes += batch.payload_bytes() + BATCH_OVERHEAD_BYTES;
     }
 }
 
 impl Engine {
-    /// `None` without an ensemble, and under Apache's server.
+    /// `None` without an ensemble, and unless this member leads or knows that its leader logs the moves of
+    /// sessions.
     pub(super) fn current_route(&self) -> Option<Route> {
         let member = self.mode.member()?;
-        let zab = &member.zab;
+        let logs_moves = match member.role {
+            MemberRole::Electing { .. } => false,
+            MemberRole::Leader => true,
+            MemberRole::Learner(_) => member.dialect_of_leader().has(Capability::SessionMoves),
+        };
         let has_masters = self.config.borrow().quorum.observer_master_port != 0;
-        // The consensus may already be in its next role.
-        let leads = self.mode.link().is_none();
-        (leads || member.dialect_of_leader().has(Capability::SessionMoves)).then(|| Route {
-            epoch: zab.accepted_epoch(),
-            is_relayed: has_masters && zab.role() == Role::Observer,
+        logs_moves.then(|| Route {
+            epoch: member.zab.accepted_epoch(),
+            is_relayed: has_masters && member.zab.role() == Role::Observer,
         })
     }
 
-    /// Holds or closes the clients' connections, because this member's role has ended.
-    pub(super) fn hold_connections(&mut self) {
-        let route = self.route.take();
-        if self.is_shutting_down {
-            self.close_connections();
-        } else if let Some(hold) = &mut self.hold {
-            hold.is_fenced = false;
-        } else if let Some(lost) = route
-            && let connections @ 1.. = self.frontend.hold_connections()
-        {
-            info!(connections, "keeping the clients' connections until there is a leader");
-            let (last_contact, lease_end) = self.sessions.last_contact_and_lease_end();
-            self.hold = Some(Hold {
-                lost,
-                last_contact,
-                lease_end,
-                next_check: last_contact,
-                deferred_bytes: 0,
-                permits: Vec::new(),
-                is_fenced: false,
-            });
-            self.close_overdue_connections();
-        } else {
-            self.close_connections();
+    /// Makes the frontend hold its connections. `None` if it has none, or may not answer them any more.
+    pub(super) fn begin_hold(&self, lost: Route, applied: Zxid) -> Option<Hold> {
+        if self.sessions.is_lease_expired() {
+            return None;
+        }
+        let (last_contact, lease_end) = self.sessions.last_contact_and_lease_end();
+        let connections = self.frontend.hold_connections(last_contact, lease_end);
+        if connections == 0 {
+            return None;
+        }
+
+        info!(connections, "keeping the clients' connections until there is a leader");
+        Some(Hold { lost, lease_end, applied, deferred_bytes: 0, permits: Vec::new() })
+    }
+
+    /// Runs after each batch of events, and before steps 2 and 4.
+    pub(super) fn give_up_hold_if_necessary(&mut self) {
+        if let Some(reason) = self.state.hold().and_then(|hold| self.reason_to_give_up(hold)) {
+            self.give_up_hold(reason);
         }
     }
 
-    /// Closes the connections of all open sessions.
-    pub(super) fn close_connections(&mut self) {
-        self.hold = None;
-        self.frontend.stop_serving();
-        self.sessions.end_local_sessions();
-        // Earlier writes of these connections may be lost, so later ones must not commit.
-        self.events.retain_writes(|_| false);
-    }
-
-    pub(super) fn close_held_connections(&mut self, reason: &str) {
-        if self.hold.is_some() {
-            warn!(reason, "closing the clients' connections");
-            self.close_connections();
+    fn reason_to_give_up(&self, hold: &Hold) -> Option<&'static str> {
+        if hold.lease_end <= Instant::now() {
+            return Some("no leader was found in time");
         }
-    }
-
-    /// Whether delivered transactions must not be applied yet.
-    pub(super) fn defers_deliveries(&self) -> bool {
-        !self.serving && self.hold.is_some()
-    }
-
-    pub(super) fn count_deferred(&mut self, batch: &Batch) {
-        if let Some(hold) = &mut self.hold {
-            hold.deferred_bytes += batch.payload_bytes() + BATCH_OVERHEAD_BYTES;
-            if hold.deferred_bytes > DEFERRED_BYTES_MAX {
-                self.close_held_connections("this member has missed too many transactions");
-            }
+        if hold.deferred_bytes > DEFERRED_BYTES_MAX {
+            return Some("this member has missed too many transactions");
         }
-    }
-
-    /// Closes the held connections unless the new leader's history shows the result of their writes.
-    pub(super) fn check_new_route(&mut self) {
-        let (Some(Hold { lost, .. }), Some(member)) = (&self.hold, self.mode.member()) else {
-            return;
-        };
-        let are_all_ours =
-            member.common_dialect_of_voters(Dialect::Apache35).has(Capability::SessionMoves);
-        let reason = match self.current_route() {
-            None => "the leader is Apache's server",
-            Some(new) if new.epoch > lost.epoch.next() && !are_all_ours => {
-                "Apache's server may have led meanwhile"
-            }
-            Some(new) if new.epoch == lost.epoch && (lost.is_relayed || new.is_relayed) => {
-                "a follower may still relay their writes"
-            }
-            Some(_) => return,
-        };
-        self.close_held_connections(reason);
-    }
-
-    /// Starts step 3. The leader's history must be applied.
-    pub(super) fn fence_held_writes(&mut self) -> Result<(), EngineError> {
         if SessionPasswords::of(&self.frontend.replica.read()).has_obsolete_keys() {
-            self.close_held_connections("the clients need Apache's session passwords");
+            return Some("the clients need Apache's session passwords");
         }
-        match &mut self.hold {
-            Some(hold) if self.mode.link().is_none() => hold.is_fenced = true,
-            Some(_) => self.sync_without_session(SyncOrigin::Fence)?,
-            None => {}
-        }
-        Ok(())
+        self.doubt_about_results(hold.lost)
     }
 
-    /// Takes step 4 if it is due, or closes the connections that have waited too long.
-    pub(super) fn continue_hold(&mut self) -> Result<(), EngineError> {
-        if let Some(hold) = self.hold.take_if(|hold| hold.is_fenced) {
-            return self.submit_again(hold);
+    /// Why the new leader's history may not show the results of the writes on the `lost` route.
+    fn doubt_about_results(&self, lost: Route) -> Option<&'static str> {
+        let member = self.mode.member()?;
+        let knows_leader = self.mode.leads() || member.zab.leader_dialect().is_some();
+        if !knows_leader {
+            return None;
         }
-        if self.measure_log_stall() > self.sessions.lease_length() / 2 {
-            // It can't join a leader, and other members may well serve.
-            self.close_held_connections("this member's disk is slow or hangs");
+        let Some(new) = self.current_route() else {
+            return Some("the leader is Apache's server");
+        };
+
+        let voters = member.common_dialect_of_voters(Dialect::Apache35);
+        if new.epoch > lost.epoch.next() && !voters.has(Capability::SessionMoves) {
+            return Some("Apache's server may have led meanwhile");
         }
-        self.close_overdue_connections();
-        Ok(())
+        if new.epoch == lost.epoch && (lost.is_relayed || new.is_relayed) {
+            return Some("a follower may still relay their writes");
+        }
+        None
     }
 
-    /// For how long the log has had appends, but finished none.
-    fn measure_log_stall(&mut self) -> Duration {
-        let history = self.mode.zab().map(Zab::history).filter(|it| it.durable() < it.end());
-        let durable = history.map(History::durable);
-        match self.log_stall {
-            Some((zxid, since)) if Some(zxid) == durable => return since.elapsed(),
-            _ => self.log_stall = durable.map(|zxid| (zxid, Instant::now())),
-        }
-        Duration::ZERO
-    }
-
-    fn close_overdue_connections(&mut self) {
-        if let Some(hold) = &mut self.hold
-            && let now = Instant::now()
-            && now >= hold.next_check
-        {
-            let waited = now - hold.last_contact + CHECK_INTERVAL;
-            match self.frontend.close_after_read_timeout(waited) {
-                Some(next) if now < hold.lease_end => {
-                    hold.next_check = hold.lease_end.min(hold.last_contact + next);
-                }
-                _ => self.close_held_connections("no leader was found in time"),
-            }
-        }
-    }
-
-    fn submit_again(&mut self, hold: Hold) -> Result<(), EngineError> {
+    /// Step 4. `permits` are released once the leader has processed the requests.
+    pub(super) fn submit_unanswered(
+        &mut self,
+        permits: Vec<OwnedSemaphorePermit>,
+    ) -> Result<(), EngineError> {
+        // Answers what has been committed since the fence.
         self.flush()?;
-        let unanswered = self.frontend.resume_connections(|it| self.sessions.is_local(it));
-        // A connection submits under its lock, so no collected request arrives later.
+
+        let is_local = |session| self.sessions.is_local(session);
+        let unanswered = self.frontend.resume_connections(is_local);
+        // The queue of events may have copies of these requests. A connection submits under its lock, so
+        // no copy arrives later.
         self.events.retain_writes(|request| unanswered.is_before(request));
+
         info!(requests = unanswered.requests.len(), "continuing on the clients' connections");
         for request in unanswered.requests {
-            self.receive_request(LeaderRequest::Submit(request))?;
+            self.receive_write(request)?;
         }
-        let mut permits = hold.permits.into_iter();
-        permits.try_for_each(|permit| self.sync_without_session(SyncOrigin::LargeWrite(permit)))
+        for permit in permits {
+            self.sync_without_session(SyncOrigin::LargeWrite(permit))?;
+        }
+        Ok(())
     }
 }

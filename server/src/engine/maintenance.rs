@@ -68,8 +68,9 @@ impl DiskMaintenance {
 impl Maintenance for DiskMaintenance {
     fn take_snapshot(&self, frozen: &FrozenDatabase) -> Result<TakenSnapshot, StorageError> {
         let zxid = frozen.last_processed();
-        let job = self
-            .query_within(LOG_TIMEOUT, |engine| engine.serving.then(|| engine.disk.snapshot_job()));
+        let job = self.query_within(LOG_TIMEOUT, |engine| {
+            engine.state.is_synchronised().then(|| engine.disk.snapshot_job())
+        });
         let job = job.flatten().ok_or(StorageError::SnapshotCancelled)?;
         let path = job.run(&self.dir, frozen)?;
         info!(%zxid, file = %path.display(), "snapshot written on request");

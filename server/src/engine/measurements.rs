@@ -194,7 +194,7 @@ impl Measurements {
 
     /// Samples the transactions that this server appends while it serves.
     pub(super) fn record_append(&mut self, mode: &Mode, frontend: &Frontend, batch: &Batch) {
-        let is_proposer = mode.link().is_none();
+        let is_proposer = mode.leads();
         for (_, payload) in batch.payloads() {
             let sample = sample(Site::Append);
             if is_proposer {

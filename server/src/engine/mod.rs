@@ -15,7 +15,7 @@
 //! | `consensus` | Zab, the connection to the leader | outputs to carry out |
 //! | `sessions` | expiry, revalidations, passwords, leases | requests to propose |
 //! | [`zk_storage::Disk`] | the log, snapshots, epoch files | durable zxids |
-//! | `held_messages` | messages that wait for a file | messages to send, whether a leader must step down |
+//! | `held_messages` | messages that wait for a file | messages to send |
 //! | `shortages` | the disk space and memory of the voters | whether writes are refused |
 //! | `dialects` | what the other members can do | which writes and features are allowed |
 //! | `membership` | configurations, the connections to other members | a connection to the leader |
@@ -23,13 +23,15 @@
 //!
 //! These modules connect the parts. Read them in this order:
 //!
-//! 1. `events` and `run_loop`: the events, and which goes where.
-//! 2. `writes` and `syncs`: from the client's request to its reply.
-//! 3. `outputs`: passes each output of the consensus to the disk, the peers or the tree.
-//! 4. `hold`: the clients' connections during an election.
-//! 5. `replace`: truncations, and snapshots that replace the tree.
-//! 6. `recovery`: a full or damaged disk.
-//! 7. `digests`: a tree that differs from the other members'.
+//! 1. `lifecycle`: the states of a server, and their transitions. `invariants` says what holds in each.
+//! 2. `events` and `run_loop`: the events, and which goes where.
+//! 3. `writes` and `syncs`: from the client's request to its reply.
+//! 4. `outputs`: passes each output of the consensus to the disk, the peers or the tree.
+//! 5. `hold`: the clients' connections and their writes when the leader is lost. `drain`: when this
+//!    server stops.
+//! 6. `replace`: truncations, and snapshots that replace the tree.
+//! 7. `slow_disk` and `recovery`: a slow, full or damaged disk.
+//! 8. `digests`: a tree that differs from the other members'.
 //!
 //! `live_settings` and `memory_monitor` are tasks beside the engine, which makes no file calls.
 
@@ -38,12 +40,15 @@ mod consensus;
 mod containers;
 mod dialects;
 mod digests;
+mod drain;
 mod error;
 mod events;
 mod held_messages;
 mod hold;
+mod invariants;
 #[cfg(test)]
 mod learning_tests;
+mod lifecycle;
 mod live_settings;
 mod maintenance;
 mod measurements;
@@ -52,13 +57,13 @@ mod memory_monitor;
 mod outputs;
 #[cfg(test)]
 mod peer_tests;
-mod read_only;
 mod recovery;
 mod replace;
 mod run_loop;
 mod sessions;
 mod settings;
 mod shortages;
+mod slow_disk;
 mod standalone;
 mod start;
 mod status;
@@ -69,4 +74,5 @@ mod writes;
 
 pub use error::EngineError;
 use events::EngineEvent;
+pub use lifecycle::Transition;
 pub use start::{StopHandle, run};

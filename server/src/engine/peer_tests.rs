@@ -523,41 +523,25 @@ fn members_are_served_while_all_client_threads_are_busy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
+async fn a_leader_holds_the_requests_that_arrive_during_its_hand_over() {
     let (leader, learners) = TestMember::leading().await;
     let client = leader.client(&learners);
-    let session = leader.client(&learners).session();
     client.send(&[create(1, "/before")]);
-    let [one, two] = learners;
+    let [one, _two] = &learners;
     let (before, _) = one.next_proposal();
+
     assert!(leader.events.send(EngineEvent::HandOver));
-    client.send(&[create(2, "/meanwhile"), sync(3)]);
-    one.forward(SessionId(77), create(4, "/elsewhere"));
-    one.forward(SessionId(77), sync(5));
-    one.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
-    // Without the second follower, no member can take over.
-    drop(two);
-    leader.wait_for("a learner to be removed", |_| leader.status.read().learners.len() == 1);
+    client.send(&[create(2, "/meanwhile")]);
+    one.forward(SessionId(77), create(3, "/elsewhere"));
     one.ack(before);
-    let (mut numbers, mut answers) = (Vec::new(), Vec::new());
-    while numbers.len() < 3 || answers.len() < 2 {
-        match one.next() {
-            FromLeader::Zab(LeaderMessage::Proposals(batch)) => {
-                let header = only_proposal(&batch).header;
-                numbers.push(header.cxid.0);
-                one.ack(header.zxid);
-            }
-            FromLeader::Zab(_) => {}
-            answer => answers.push(answer),
-        }
-    }
-    numbers.sort_unstable();
-    assert_eq!(numbers, [-1, 2, 4]);
-    let valid = true;
-    let revalidated = FromLeader::Revalidated { session, valid };
-    assert!(answers.contains(&revalidated) && answers.contains(&FromLeader::Sync));
-    let replies = client.await_replies(3);
-    assert_eq!(replies, [1, 2, 3].map(|xid| (xid, ErrorCode::OK)));
+    assert_eq!(one.next(), FromLeader::Zab(LeaderMessage::Commit { zxid: before }));
+    assert_eq!(client.await_replies(1), [(1, ErrorCode::OK)]);
+
+    leader.wait_for("an election", |_| leader.status.read().state == MemberState::Looking);
+    assert_eq!(leader.frontend.replica.read().last_processed(), before);
+    assert_eq!((client.replies(), client.closed()), (Vec::new(), None));
+    let unanswered = leader.frontend.admission.outstanding_writes();
+    assert_eq!(unanswered, 1, "the connection keeps the write for the next leader");
 }
 
 #[tokio::test(flavor = "multi_thread")]

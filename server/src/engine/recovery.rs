@@ -13,7 +13,6 @@
 //! an administrator accepts the loss.
 
 use super::consensus::Mode;
-use super::held_messages::HeldMessages;
 use super::replace::run_with_heartbeat;
 use super::run_loop::{Engine, HEARTBEAT};
 use super::standalone::Standalone;
@@ -96,7 +95,7 @@ impl Engine {
             %problem,
             "the disk is full: this member stops serving and voting until there is free disk space; no acknowledged write is lost"
         );
-        self.stop_participating(format!("the disk is full: {problem}"));
+        self.start_recovery(format!("the disk is full: {problem}"));
         let mut pause = self.purge_full_disk(&problem);
         loop {
             if self.discard_events_for(pause) == WaitResult::Shutdown {
@@ -134,30 +133,8 @@ impl Engine {
     /// Discards the state in memory, reads the disk and starts an election, as after a restart.
     fn rejoin_from_disk(&mut self, reason: &str) -> Result<(), EngineError> {
         warn!(reason, "reading the disk again, as after a restart");
-        self.stop_participating("the member is reading its disk again".to_owned());
+        self.start_recovery("the member is reading its disk again".to_owned());
         self.reload_disk()
-    }
-
-    /// Stops serving clients and members, and discards all unfinished work.
-    fn stop_participating(&mut self, fault: String) {
-        self.serving = false;
-        self.measurements.end_role();
-        self.disconnect_all();
-        if let Some(member) = self.mode.member_mut() {
-            member.peers.election.discard_notifications();
-            member.read_ahead.clear();
-            member.read_only.cancel_timer();
-        }
-        self.writes.deliveries.clear();
-        self.disk.discard_queued();
-        self.held_messages = HeldMessages::default();
-        self.outputs.clear();
-        self.discard_requests();
-        let mut status = self.status.write();
-        status.fault = Some(fault);
-        status.state = zk_admin_api::member::MemberState::Looking;
-        status.leader_id = None;
-        status.learners.clear();
     }
 
     /// Waits for `pause`. Discards the events of clients and other members: they are meant for a
@@ -186,7 +163,6 @@ impl Engine {
         let disk = &mut self.disk;
         let content = run_with_heartbeat(&self.status, || disk.reopen())?;
         self.set_tree(content.database);
-        self.counts_as_empty = false;
         let now = self.clock.now();
         match &mut self.mode {
             Mode::Standalone(standalone) => *standalone = Standalone::new(content.last_logged),

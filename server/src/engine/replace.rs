@@ -2,6 +2,7 @@
 
 use super::EngineError;
 use super::consensus::Mode;
+use super::lifecycle::State;
 use super::maintenance::RestoreRequest;
 use super::run_loop::{Engine, HEARTBEAT};
 use super::standalone::Standalone;
@@ -17,20 +18,25 @@ use zk_storage::{StorageError, Truncation};
 use zk_tree::Database;
 use zk_zab::Input;
 
+/// Whether the tree in memory is this server's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TreeState {
+    Loaded,
+    /// It was freed for the leader's snapshot. The disk still has it.
+    Released,
+    /// As `Released`, and the consensus treats the disk as empty until that snapshot is installed.
+    HistoryDiscarded,
+}
+
 impl Engine {
     pub(super) fn truncate(&mut self, to: Zxid, reload: bool) -> Result<(), EngineError> {
-        if reload {
-            self.close_held_connections("the tree has to be read from the disk again");
-        }
         self.flush()?;
         warn!(%to, reload, "truncating the log: the leader does not have the later transactions");
         let disk = &mut self.disk;
-        // While the engine waits for the disk, it can't close connections in time.
-        self.hold.iter().for_each(|hold| self.frontend.answer_until(hold.next_check));
         let truncation = run_with_heartbeat(&self.status, || disk.truncate(to))?;
-        self.hold.iter().for_each(|hold| self.frontend.answer_until(hold.lease_end));
         if let Truncation::HistoryUnusable = truncation {
-            self.counts_as_empty = true;
+            self.drop_tree();
+            self.tree = TreeState::HistoryDiscarded;
             return self.step(Input::HistoryUnusable);
         }
         // Otherwise a freed tree stays freed: the disk has transactions that are delivered next.
@@ -49,11 +55,10 @@ impl Engine {
     /// Frees this member's tree while the leader's snapshot arrives, so that memory holds only one
     /// of them. If the snapshot does not arrive, the member reads its own tree from the disk again.
     pub(super) fn release_tree(&mut self) -> Result<(), EngineError> {
-        if self.serving {
+        if self.state.is_synchronised() {
             let reason = "the leader sent a snapshot, but this member is already synchronised";
             return self.step(Input::StepDown { reason });
         }
-        self.close_held_connections("this member needs the leader's snapshot");
         self.flush()?;
         self.drop_tree();
         Ok(())
@@ -61,7 +66,7 @@ impl Engine {
 
     pub(super) fn install_snapshot(&mut self, zxid: Zxid) -> Result<(), EngineError> {
         self.flush()?;
-        let received = self.mode.member_mut().and_then(|member| member.received_snapshot.take());
+        let received = self.mode.learner_mut().and_then(|learner| learner.received_snapshot.take());
         let snapshot = received.ok_or(EngineError::MissingSnapshot { zxid })?;
         let LeaderSnapshot { database, file, .. } = snapshot;
         info!(%zxid, nodes = database.tree.node_count(), "installing the leader's snapshot");
@@ -70,7 +75,6 @@ impl Engine {
         self.held_messages.add_pending_file();
         self.digests.record_installed_snapshot();
         self.set_tree(*database);
-        self.counts_as_empty = false;
         if was_damaged {
             self.report_damage();
         }
@@ -86,9 +90,13 @@ impl Engine {
             let _receiver_dropped = result.send(Err(RestoreError::InEnsemble));
             return Ok(());
         };
+        if !matches!(self.state, State::Serving(_)) {
+            let _receiver_dropped = result.send(Err(RestoreError::Failed));
+            return Ok(());
+        }
         let zxid = alone.last_proposed().max(database.last_processed()).next();
         warn!(%zxid, nodes = database.tree.node_count(), "replacing all data with a snapshot");
-        self.stop_serving()?;
+        self.end_role()?;
         database.set_last_processed(zxid);
         let (disk, tree) = (&mut self.disk, database.freeze());
         run_with_heartbeat(&self.status, move || disk.restore(&tree))?;
@@ -101,23 +109,31 @@ impl Engine {
 
     /// Frees the tree before another one is read, because there may not be enough memory for both.
     pub(super) fn drop_tree(&mut self) {
+        self.give_up_hold("this member replaces its tree");
+        self.assert_no_sessions();
+        // The next tree has these transactions, unless they are lost.
+        self.writes.deliveries.clear();
+
         self.disk.cancel_snapshots();
         let last = self.frontend.replica.read().last_processed();
         let mut empty = Database::new();
         // Keep a negative zxid: it marks a disk without a usable history.
         empty.set_last_processed(last.min(Zxid::ZERO));
         self.frontend.replica.replace(empty);
-        self.is_tree_released = true;
+        if self.tree == TreeState::Loaded {
+            self.tree = TreeState::Released;
+        }
     }
 
     pub(super) fn set_tree(&mut self, database: Database) {
+        self.assert_no_sessions();
         self.frontend.replica.replace(database);
-        self.is_tree_released = false;
+        self.tree = TreeState::Loaded;
     }
 
     /// Fails if the tree was freed, so that the engine reads the disk again.
-    pub(super) fn fail_if_tree_released(&self) -> Result<(), EngineError> {
-        if self.is_tree_released {
+    pub(super) fn require_tree(&self) -> Result<(), EngineError> {
+        if self.tree != TreeState::Loaded {
             return Err(EngineError::ReloadDisk(
                 "the leader's snapshot did not arrive, and this member has already freed its own tree",
             ));

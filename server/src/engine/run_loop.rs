@@ -4,37 +4,35 @@ use super::clock::Clock;
 use super::consensus::Mode;
 use super::containers::Containers;
 use super::digests::Digests;
+use super::drain::Drain;
 use super::events::EventQueue;
 use super::held_messages::HeldMessages;
-use super::hold::{Hold, Route};
+use super::lifecycle::State;
 use super::measurements::{Measurements, record_queue};
 use super::membership::read_config_node;
 use super::recovery::{FullDiskBackoff, WaitResult};
+use super::replace::TreeState;
 use super::sessions::{Revalidation, Sessions};
 use super::shortages::Shortages;
+use super::slow_disk::SlowDisk;
 use super::syncs::SyncOrigin;
 use super::writes::Writes;
 use super::{EngineError, EngineEvent, settings};
 use crate::peers::PeerEvent;
 use crate::status::SharedStatus;
-use bytes::Bytes;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tracing::{info, warn};
 use zk_config::ServerConfig;
-use zk_frontend::{Frontend, WriteRequest};
+use zk_frontend::Frontend;
 use zk_metrics::METRICS;
-use zk_protocol::client::OpCode;
 use zk_protocol::dialect::Capability;
-use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
-use zk_protocol::txn::Request;
 use zk_storage::{Disk, DiskEvent};
-use zk_tree::sessions::Password;
 use zk_zab::wire::{FromLeader, FromLearner, Lease};
-use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Output, ZabState};
+use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Output};
 
 /// Events that are processed before their outputs are flushed: enough for large batches, and few
 /// enough for short response times.
@@ -43,20 +41,12 @@ const EVENTS_MAX: usize = 4_096;
 /// How often a waiting engine updates its heartbeat, which `/live` checks.
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 
-/// A request that must wait while this leader hands over leadership.
-pub(super) enum LeaderRequest {
-    Submit(WriteRequest),
-    /// With a password, if this member must check it after a sync.
-    Revalidate(Revalidation, Option<Password>),
-    FromLearner {
-        conn: LearnerConn,
-        message: FromLearner,
-    },
-}
-
 /// The state of a server.
 pub(super) struct Engine {
     pub(super) me: ServerId,
+    /// Only [`super::lifecycle`] replaces it.
+    pub(super) state: State,
+    pub(super) tree: TreeState,
     pub(super) frontend: Arc<Frontend>,
     pub(super) status: Arc<SharedStatus>,
     pub(super) mode: Mode,
@@ -67,24 +57,9 @@ pub(super) struct Engine {
     pub(super) config: watch::Sender<ServerConfig>,
     pub(super) config_changes: watch::Receiver<ServerConfig>,
     pub(super) full_disk_backoff: FullDiskBackoff,
-    /// The tree in memory was freed before a leader's snapshot was installed. The disk still has
-    /// it.
-    pub(super) is_tree_released: bool,
-    /// The consensus treats the disk as empty until it installs the leader's snapshot, although the
-    /// disk has data.
-    pub(super) counts_as_empty: bool,
+    pub(super) slow_disk: SlowDisk,
     pub(super) digests: Digests,
     pub(super) writes: Writes,
-    /// Requests that arrived during a handover of leadership, in order. If the handover fails, this
-    /// member processes them. Otherwise they go to the next leader: see [`super::hold`].
-    pub(super) postponed: VecDeque<LeaderRequest>,
-    /// Syncs that the consensus or the leader has not completed, oldest first.
-    pub(super) syncs: VecDeque<SyncOrigin>,
-    /// Set while this member serves and could hold its connections.
-    pub(super) route: Option<Route>,
-    pub(super) hold: Option<Hold>,
-    /// The last durable transaction, and since when the next one has waited for the disk.
-    pub(super) log_stall: Option<(Zxid, Instant)>,
     pub(super) sessions: Sessions,
     pub(super) containers: Containers,
     pub(super) measurements: Measurements,
@@ -94,10 +69,6 @@ pub(super) struct Engine {
     pub(super) clock: Clock,
     /// Outputs of the consensus that are not carried out yet.
     pub(super) outputs: Vec<Output>,
-    /// Whether clients are served as part of the ensemble, or by a standalone server. False in
-    /// read-only mode.
-    pub(super) serving: bool,
-    pub(super) is_shutting_down: bool,
 }
 
 impl Engine {
@@ -107,18 +78,21 @@ impl Engine {
         self.report_damage();
         let result = loop {
             let error = match self.run_loop() {
-                Err(error) if !self.is_shutting_down => error,
+                Err(error) if !self.state.is_stopping() => error,
                 // Even if the disk failed: nobody would ask this server to stop a second time.
                 ended => break ended,
             };
             match self.recover(error) {
-                Ok(WaitResult::Resume) => {}
-                // There is no unfinished work: it was discarded when the disk became full.
-                Ok(WaitResult::Shutdown) => return Ok(()),
+                Ok(WaitResult::Resume) => self.rejoin(),
+                Ok(WaitResult::Shutdown) => {
+                    // There is no unfinished work: it was discarded when the disk became full.
+                    self.stop();
+                    return Ok(());
+                }
                 Err(error) => break Err(error),
             }
         };
-        self.disconnect_all();
+        self.stop();
         result.and(self.flush_before_exit())
     }
 
@@ -138,64 +112,70 @@ impl Engine {
         if self.wait_until_loss_accepted()? == WaitResult::Shutdown {
             return Ok(());
         }
-        // The consensus starts an election when it is created, so it already has outputs.
-        if self.mode.member().is_some() {
-            self.measurements.start_election();
-        }
-        self.carry_out()?;
-        match &mut self.mode {
-            Mode::Standalone(_) => self.start_serving()?,
-            Mode::Member(member) => member.read_only.start_timer(Instant::now()),
-        }
+        self.start()?;
         self.flush()?;
-        while !self.is_shutting_down {
-            self.run_batch(HEARTBEAT)?;
+        while !matches!(self.state, State::Stopped) {
+            self.run_batch()?;
         }
-        self.shut_down()
+        info!("stopped");
+        Ok(())
     }
 
-    /// Waits for events or periodic work, but no longer than `wait_max`, and processes them.
-    fn run_batch(&mut self, wait_max: Duration) -> Result<(), EngineError> {
+    /// Waits for events or periodic work, and processes them.
+    fn run_batch(&mut self) -> Result<(), EngineError> {
         let wait = self.next_deadline().saturating_duration_since(Instant::now());
-        let mut first = self.events.wait(wait.min(wait_max));
+        let mut first = self.events.wait(wait.min(HEARTBEAT));
         self.step_down_if_lease_expired()?;
         if self.config_changes.has_changed().unwrap_or(false) {
             let settings = settings::preparer_settings(&self.config_changes.borrow_and_update());
             self.writes.preparer.set_settings(settings);
         }
+
         for _ in 0..EVENTS_MAX {
-            match first.take().or_else(|| self.events.try_next()) {
-                Some(event) => self.handle(event)?,
-                None => break,
+            let Some(event) = first.take().or_else(|| self.events.try_next()) else {
+                break;
+            };
+            self.handle(event)?;
+            if let State::Stopped = self.state {
+                return Ok(());
             }
+            self.resume_if_fenced()?;
         }
-        self.complete_batch()
+        self.complete_batch()?;
+        self.continue_shutdown()?;
+
+        if cfg!(debug_assertions) && !matches!(self.state, State::Stopped) {
+            self.assert_invariants();
+        }
+        Ok(())
     }
 
     /// Completes a batch of events: runs periodic work that is due, then sends, logs and applies
     /// the results.
     fn complete_batch(&mut self) -> Result<(), EngineError> {
         self.step(Input::Tick)?;
-        self.step_down_if_disk_stalls()?;
-        self.continue_hold()?;
-        self.process_postponed()?;
+        self.react_to_slow_disk()?;
+        self.give_up_hold_if_necessary();
+        self.resume_if_fenced()?;
+        self.begin_read_only_if_due()?;
+        self.reload_if_loss_accepted()?;
+
         self.sessions.report_waiting(&self.mode, self.shortages.own);
         let has_half_tick_passed = self.expire_sessions()?;
         if has_half_tick_passed {
             // For members that have left.
             self.update_dialects();
         }
-        self.serve_read_only_if_due()?;
-        self.reload_if_loss_accepted()?;
         self.delete_unused_nodes()?;
         self.update_password_mode()?;
+
         self.flush()?;
         if has_half_tick_passed {
             self.compare_digests_if_due();
         }
         self.update_sendable_end();
         self.publish_lease();
-        if self.serving {
+        if self.state.is_synchronised() {
             self.disk.start_snapshot_if_due(|| self.frontend.replica.read().freeze())?;
         }
         self.publish_status(has_half_tick_passed);
@@ -218,15 +198,14 @@ impl Engine {
                     let Some(request) = requests.nth(prepared) else {
                         return Ok(());
                     };
-                    self.receive_request(LeaderRequest::Submit(request))?;
+                    self.receive_write(request)?;
                 }
             }
             EngineEvent::Revalidate { conn, session, timeout_ms, unchecked } => {
-                let request = Revalidation { conn, session, timeout_ms };
-                self.receive_request(LeaderRequest::Revalidate(request, unchecked))
+                self.receive_revalidation(Revalidation { conn, session, timeout_ms }, unchecked)
             }
             // Repeated at the end of the hold.
-            EngineEvent::RequestLease(_) if self.hold.is_some() => Ok(()),
+            EngineEvent::RequestLease(_) if self.state.hold().is_some() => Ok(()),
             EngineEvent::RequestLease(activity) => {
                 self.sessions.request_lease(activity);
                 Ok(())
@@ -237,10 +216,10 @@ impl Engine {
                 self.shortages.own.is_disk_low = is_low;
                 self.publish_syncing_from();
                 self.update_write_refusal();
-                if wanted.new_log && self.serving {
+                if wanted.new_log && self.state.is_synchronised() {
                     self.disk.roll_log()?;
                 }
-                if wanted.snapshot && self.serving {
+                if wanted.snapshot && self.state.is_synchronised() {
                     self.disk.request_snapshot();
                 }
                 Ok(())
@@ -258,7 +237,7 @@ impl Engine {
             EngineEvent::Sync(done) => self.sync_without_session(SyncOrigin::Archiver(done)),
             EngineEvent::HandOver => self.step(Input::HandOver),
             EngineEvent::Shutdown => {
-                self.is_shutting_down = true;
+                self.start_shutdown();
                 Ok(())
             }
         }
@@ -345,8 +324,8 @@ impl Engine {
             PeerEvent::SnapshotReceived { snapshot, .. } => {
                 let zxid = snapshot.zxid;
                 let config = read_config_node(&snapshot.database).map(Box::new);
-                if let Some(member) = self.mode.member_mut() {
-                    member.received_snapshot = Some(snapshot);
+                if let Some(learner) = self.mode.learner_mut() {
+                    learner.received_snapshot = Some(snapshot);
                 }
                 self.step(Input::Snapshot { zxid, config })
             }
@@ -374,12 +353,13 @@ impl Engine {
                 Ok(())
             }
             FromLearner::Zab(message) => self.step(Input::FromLearner { conn, message }),
-            FromLearner::Request { .. } | FromLearner::Revalidate { .. } => {
-                self.receive_request(LeaderRequest::FromLearner { conn, message })
+            // This link ends with the handover. The learner then submits them to the next leader.
+            FromLearner::Request { .. } | FromLearner::Revalidate { .. }
+                if self.state.is_handing_over() =>
+            {
+                Ok(())
             }
-            FromLearner::Ping { .. } | FromLearner::Report(_) | FromLearner::Digest { .. } => {
-                self.process_learner_message(conn, message)
-            }
+            other => self.process_learner_message(conn, other),
         }
     }
 
@@ -387,11 +367,7 @@ impl Engine {
         match message {
             FromLeader::Zab(message) => {
                 if let LeaderMessage::Info { dialect, .. } = message {
-                    self.receive_leader_info(dialect, Input::FromLeader { message })?;
-                    if self.mode.link().is_some() {
-                        self.check_new_route();
-                    }
-                    return Ok(());
+                    return self.receive_leader_info(dialect, Input::FromLeader { message });
                 }
                 if let LeaderMessage::Diff { zxid } = message {
                     info!(leader_at = %zxid, "synchronising with the leader");
@@ -429,7 +405,7 @@ impl Engine {
             }
             FromLeader::Lease(Lease { length_ms, voters, refused }) => {
                 // A leader that does not serve yet has not decided.
-                if !voters.is_apache() || self.serving {
+                if !voters.is_apache() || self.state.is_synchronised() {
                     self.set_dialect_of_voters(voters);
                 }
                 self.sessions.receive_lease(&self.mode, length_ms, refused);
@@ -444,53 +420,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Processes a request, or postpones it until a handover has ended.
-    pub(super) fn receive_request(&mut self, request: LeaderRequest) -> Result<(), EngineError> {
-        self.process_postponed()?;
-        match (request, self.is_handing_over(), &mut self.hold) {
-            // Its connection still has it.
-            (LeaderRequest::Submit(request), _, Some(hold)) => hold.permits.extend(request.permit),
-            // The connection's task repeats its request.
-            (LeaderRequest::Revalidate(..), _, Some(_)) => {}
-            (request, true, _) => self.postponed.push_back(request),
-            (request, false, _) => self.process_request(request)?,
-        }
-        Ok(())
-    }
-
-    fn process_postponed(&mut self) -> Result<(), EngineError> {
-        while !self.postponed.is_empty()
-            && !self.is_handing_over()
-            && let Some(request) = self.postponed.pop_front()
-        {
-            self.process_request(request)?;
-        }
-        Ok(())
-    }
-
-    fn process_request(&mut self, request: LeaderRequest) -> Result<(), EngineError> {
-        match request {
-            LeaderRequest::Submit(request) => self.submit(request),
-            // A leader accepts revalidations only once this member follows it. The connection's
-            // task repeats its request then.
-            LeaderRequest::Revalidate(..) if !self.serving => Ok(()),
-            // The client may have resumed its session at another member. It must not move back.
-            LeaderRequest::Revalidate(request, _)
-                if !self.frontend.connections.contains(request.conn) =>
-            {
-                Ok(())
-            }
-            LeaderRequest::Revalidate(request, None) => self.revalidate(request),
-            LeaderRequest::Revalidate(request, Some(password)) => {
-                let sync = Request::internal(request.session, OpCode::SYNC, Bytes::new());
-                self.sync(&sync, SyncOrigin::Password(request, password))
-            }
-            LeaderRequest::FromLearner { conn, message } => {
-                self.process_learner_message(conn, message)
-            }
-        }
-    }
-
     /// Steps the consensus and carries out its outputs.
     pub(super) fn step(&mut self, input: Input) -> Result<(), EngineError> {
         self.propose_prepared()?;
@@ -499,7 +428,7 @@ impl Engine {
     }
 
     /// Carries out the outputs of the consensus, strictly in order.
-    fn carry_out(&mut self) -> Result<(), EngineError> {
+    pub(super) fn carry_out(&mut self) -> Result<(), EngineError> {
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             self.perform(output)?;
@@ -517,33 +446,27 @@ impl Engine {
             Mode::Member(member) => self.clock.instant_at(member.zab.next_deadline().0),
             Mode::Standalone(_) => Instant::now() + HEARTBEAT,
         };
-        let containers = self.containers.next_deadline().unwrap_or(consensus);
-        let read_only = self.mode.member().and_then(|member| member.read_only.next_deadline());
-        let read_only = read_only.unwrap_or(consensus);
-        let sessions = self.sessions.next_deadline(self.may_propose());
-        let disk =
-            self.held_messages.deadline().map_or(consensus, |at| self.clock.instant_at(at.0));
-        let hold = self.hold.as_ref().map_or(consensus, Hold::next_deadline);
-        consensus.min(sessions).min(containers).min(read_only).min(disk).min(hold)
-    }
-
-    /// Makes a leader step down if its messages wait too long for its disk, and the other voters
-    /// could elect one of them.
-    fn step_down_if_disk_stalls(&mut self) -> Result<(), EngineError> {
-        if self.held_messages.is_holding()
-            && let Some(zab) = self.mode.zab()
-            && matches!(zab.state(), ZabState::Leading { .. })
-            && self.held_messages.take_timeout(self.clock.now(), zab.tick_ms())
-            && zab.config().membership.is_quorum_of(|id| id != self.me)
-        {
-            let reason = "this member was elected, but its disk is slow or hangs: it votes again when the disk has finished its writes";
-            return self.step(Input::StepDown { reason });
-        }
-        Ok(())
+        let state = match &self.state {
+            State::Holding(hold) | State::Fencing(_, hold) => Some(hold.lease_end),
+            State::Fenced(..) => Some(Instant::now()),
+            State::Draining(..) => Some(Drain::next_deadline()),
+            State::HandingOverToStop(_, deadline) => Some(*deadline),
+            _ => None,
+        };
+        let others = [
+            state,
+            Some(self.sessions.next_deadline(self.may_propose())),
+            self.containers.next_deadline(),
+            self.mode.read_only_at(),
+            self.slow_disk_deadline(),
+        ];
+        others.into_iter().flatten().fold(consensus, Instant::min)
     }
 
     fn serves_under_apache(&self) -> bool {
-        self.serving && self.mode.link().is_some() && !self.mode.leader_link_has(Capability::Leases)
+        self.state.is_synchronised()
+            && self.mode.is_learner()
+            && !self.mode.leader_link_has(Capability::Leases)
     }
 
     /// Under Apache's leader, every message renews the lease. Call this before processing events:
@@ -554,43 +477,5 @@ impl Engine {
             return self.step(Input::StepDown { reason });
         }
         Ok(())
-    }
-
-    /// Closes the clients' connections one after the other, so that they don't all reconnect at once.
-    /// Each first gets the results of its submitted writes. Then a leader hands over leadership.
-    fn shut_down(&mut self) -> Result<(), EngineError> {
-        /// For each of the two parts.
-        const PATIENCE: Duration = Duration::from_secs(2);
-        const STEP: Duration = Duration::from_millis(2);
-        const STEPS_MAX: usize = 500;
-        if let Some(peers) = self.mode.peers() {
-            // After an old vote on a new connection, the next election would wait for this member.
-            peers.election.discard_notifications();
-        }
-        self.status.write().is_stopping = self.serving;
-        let (mut open, mut draining) = (self.frontend.stop_accepting(), Vec::new());
-        let (count, started) = (open.len(), Instant::now());
-        while self.serving && open.len() + draining.len() > 0 && started.elapsed() < PATIENCE {
-            let steps = 1 + started.elapsed().div_duration_f32(STEP) as usize;
-            draining.extend(open.drain(count.saturating_sub(steps * count.div_ceil(STEPS_MAX))..));
-            draining.retain(|connection| !self.frontend.drain(connection));
-            self.run_batch(STEP)?;
-        }
-        self.step(Input::HandOver)?;
-        let started = Instant::now();
-        while self.is_handing_over() && started.elapsed() < PATIENCE {
-            self.run_batch(STEP)?;
-        }
-        info!("stopped");
-        Ok(())
-    }
-
-    /// Whether this leader is handing over leadership. It proposes nothing new until that has
-    /// ended.
-    fn is_handing_over(&self) -> bool {
-        let Some(zab) = self.mode.zab() else {
-            return false;
-        };
-        self.serving && zab.state() == (ZabState::Leading { serving: false })
     }
 }

@@ -2,6 +2,7 @@
 
 use super::membership;
 use std::sync::Arc;
+use std::time::Duration;
 use zk_config::ServerConfig;
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
@@ -37,6 +38,14 @@ pub(super) fn zab_settings(config: &ServerConfig, me: ServerId) -> ZabSettings {
 /// What this member announces to the others.
 pub(super) fn dialect(config: &ServerConfig) -> Dialect {
     Dialect::OWN.with(Capability::KeyedPasswords, keyed_passwords_delay_ms(config).is_some())
+}
+
+/// How long an election must last until read-only mode starts. `None` if that mode is off. Source:
+/// `QuorumPeer.java` run.
+pub(super) fn read_only_delay(config: &ServerConfig) -> Option<Duration> {
+    const DELAY_MIN: Duration = Duration::from_secs(2);
+    let tick = Duration::from_millis(u64::try_from(config.tick_time_ms).unwrap_or(0));
+    config.client.read_only_mode.then(|| tick.max(DELAY_MIN))
 }
 
 /// Bytes that may be queued for a learner: the whole commit log, which the learner may lack, and

@@ -80,10 +80,10 @@ impl Shortages {
         &mut self,
         mode: &Mode,
         me: ServerId,
-        serving: bool,
+        is_synchronised: bool,
         status: &SharedStatus,
     ) {
-        if !serving || mode.link().is_some() {
+        if !is_synchronised || !mode.leads() {
             (self.capacity, self.refusal) = (None, Refusal::default());
             status.write().refusal = self.refusal;
             return;

@@ -1,22 +1,24 @@
 //! Starts a server: reads its disk, opens its ports and creates the engine.
 
 use super::clock::Clock;
-use super::consensus::{Mode, ZabMember};
+use super::consensus::{MemberRole, Mode, ZabMember};
 use super::containers::Containers;
 use super::dialects::Dialects;
 use super::digests::Digests;
 use super::error::EngineError;
 use super::events::{EventQueue, EventSender};
 use super::held_messages::HeldMessages;
+use super::lifecycle::State;
 use super::live_settings::{self, ConfigWatcher};
 use super::maintenance::{DiskMaintenance, MonitorLink};
 use super::measurements::{self, Measurements};
 use super::membership::{check_list_against_data, start_peers};
 use super::memory_monitor::MemoryMonitor;
-use super::read_only::ReadOnly;
 use super::recovery::FullDiskBackoff;
+use super::replace::TreeState;
 use super::sessions::Sessions;
 use super::shortages::Shortages;
+use super::slow_disk::SlowDisk;
 use super::standalone::Standalone;
 use super::writes::Writes;
 use super::{EngineEvent, settings};
@@ -27,7 +29,6 @@ use crate::admin::{
 use crate::engine::run_loop::Engine;
 use crate::peers::{PeerSecurity, PeerSink};
 use crate::status::{MemberStatus, SharedStatus};
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::thread;
@@ -333,17 +334,18 @@ pub(super) async fn prepare(
                 zab: Zab::new(settings::zab_settings(config, me), durable, NowMs(0), &mut outputs),
                 peers,
                 dialects: Dialects::new(config),
-                link: None,
+                role: MemberRole::Electing { read_only_at: None },
                 last_link: 0,
-                received_snapshot: None,
                 read_ahead: Vec::new(),
-                read_only: ReadOnly::new(config),
+                read_only_delay: settings::read_only_delay(config),
             }))
         }
     };
     let (live_config, config_changes) = watch::channel(config.clone());
     let engine = Engine {
         me,
+        state: State::Joining,
+        tree: TreeState::Loaded,
         sessions: Sessions::new(config, me, Arc::clone(&frontend), clock),
         frontend,
         status,
@@ -354,23 +356,15 @@ pub(super) async fn prepare(
         config: live_config,
         config_changes,
         full_disk_backoff: FullDiskBackoff::new(),
-        is_tree_released: false,
+        slow_disk: SlowDisk::default(),
         digests: Digests::default(),
-        counts_as_empty: false,
         writes: Writes::new(Preparer::new(settings::preparer_settings(config))),
-        postponed: VecDeque::new(),
-        syncs: VecDeque::new(),
-        route: None,
-        hold: None,
-        log_stall: None,
         containers: Containers::new(&config.container, clock.started),
         client_address: watch::Sender::new(config.client.address.clone()),
         events,
         clock,
         outputs,
         measurements: Measurements::default(),
-        serving: false,
-        is_shutting_down: false,
     };
     Ok((engine, security))
 }

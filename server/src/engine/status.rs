@@ -19,7 +19,10 @@ impl Engine {
         let mut status = self.status.write();
         status.heartbeat = Instant::now();
         set_clock(status.heartbeat - self.clock.started);
-        status.pending_syncs = if self.mode.link().is_some() { 0 } else { self.syncs.len() };
+        status.pending_syncs = match self.state.service() {
+            Some(service) if self.mode.leads() => service.syncs.len(),
+            _ => 0,
+        };
         match self.mode.zab() {
             Some(zab) => publish_role(&mut status, zab),
             None => status.state = MemberState::Standalone,

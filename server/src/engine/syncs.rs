@@ -48,10 +48,10 @@ impl Engine {
         origin: SyncOrigin,
     ) -> Result<(), EngineError> {
         self.propose_prepared()?;
-        if !self.serving {
+        let Some(service) = self.state.service_mut() else {
             return Ok(());
-        }
-        self.syncs.push_back(origin);
+        };
+        service.syncs.push_back(origin);
         match self.mode.link() {
             Some(link) => link.forward(request),
             None => self.step(Input::Sync)?,
@@ -66,7 +66,12 @@ impl Engine {
     /// Answers the oldest syncs.
     pub(super) fn complete_syncs(&mut self, count: usize) -> Result<(), EngineError> {
         self.flush()?;
-        for origin in self.syncs.drain(..count.min(self.syncs.len())) {
+        for _ in 0..count {
+            let Some(origin) =
+                self.state.service_mut().and_then(|service| service.syncs.pop_front())
+            else {
+                break;
+            };
             match origin {
                 SyncOrigin::Client { conn, number, .. } => {
                     self.frontend.complete_sync(conn, number)
@@ -79,15 +84,38 @@ impl Engine {
                 SyncOrigin::Revalidation { origin, session, is_open } => {
                     self.sessions.answer_revalidation(&self.mode, origin, session, is_open);
                 }
-                SyncOrigin::Fence => self.hold.iter_mut().for_each(|hold| hold.is_fenced = true),
+                SyncOrigin::Fence => self.complete_fence(),
                 SyncOrigin::Archiver(done) => _ = done.send(()),
             }
         }
         Ok(())
     }
 
+    /// Processes a client's wish to resume its session. `unchecked` is its password, if this member can
+    /// check that only after a sync.
+    pub(super) fn receive_revalidation(
+        &mut self,
+        request: Revalidation,
+        unchecked: Option<Password>,
+    ) -> Result<(), EngineError> {
+        // The connection's task repeats its request in the next role.
+        if !self.state.submits_requests() {
+            return Ok(());
+        }
+        // The client may have resumed its session at another member. It must not move back.
+        if !self.frontend.connections.contains(request.conn) {
+            return Ok(());
+        }
+
+        let Some(password) = unchecked else {
+            return self.revalidate(request);
+        };
+        let sync = Request::internal(request.session, OpCode::SYNC, Bytes::new());
+        self.sync(&sync, SyncOrigin::Password(request, password))
+    }
+
     /// Resumes the session of one of this server's clients.
-    pub(super) fn revalidate(&mut self, request: Revalidation) -> Result<(), EngineError> {
+    fn revalidate(&mut self, request: Revalidation) -> Result<(), EngineError> {
         let (origin, session) = (RevalidationOrigin::Client(request.conn), request.session);
         // The client gets no longer timeout than its first one.
         let first_ms = self.sessions.first_timeout_ms(session);
@@ -95,7 +123,7 @@ impl Engine {
         if self.sessions.touch_local(session, timeout_ms) {
             // It can't move, but the writes of its last connection must be applied first.
             self.sync_without_session(SyncOrigin::Revalidation { origin, session, is_open: true })
-        } else if self.mode.link().is_some() {
+        } else if self.mode.is_learner() {
             self.sessions.forward_revalidation(&self.mode, origin, session, timeout_ms);
             Ok(())
         } else {

@@ -97,9 +97,9 @@ fn uncommitted(engine: &Engine) -> usize {
 async fn prepared_transactions_are_discarded_with_the_other_requests() {
     let mut server = SteppedServer::start().await;
     let engine = &mut server.engine;
-    engine.submit(create_session_request(1, 60_000)).unwrap();
+    engine.receive_write(create_session_request(1, 60_000)).unwrap();
     assert_eq!(engine.writes.prepared.count(), 1);
-    engine.discard_requests();
+    engine.start_recovery(String::new());
     engine.flush().unwrap();
     assert_eq!(uncommitted(engine), 0);
 }
@@ -113,17 +113,17 @@ async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
         let sessions = |frontend: &Frontend| frontend.replica.read().sessions().len();
         for session in 1..=SESSIONS {
             let creation = create_session_request(session, timeout_ms);
-            server.engine.submit(creation).unwrap();
+            server.engine.receive_write(creation).unwrap();
         }
         let other = SESSIONS + 1;
         let creation = create_session_request(other, 60_000);
-        server.engine.submit(creation).unwrap();
+        server.engine.receive_write(creation).unwrap();
         server.apply_until(|frontend| sessions(frontend) == other as usize);
         let before = server.engine.frontend.replica.read().last_processed();
         if are_closed_by_clients {
             for session in 1..=SESSIONS {
                 let end = request(session, OpCode::CLOSE_SESSION, Vec::new());
-                server.engine.submit(end).unwrap();
+                server.engine.receive_write(end).unwrap();
             }
         } else {
             while uncommitted(&server.engine) < IN_FLIGHT_MAX {
@@ -131,7 +131,7 @@ async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
             }
         }
         let create = create_node_request(other, "/other");
-        server.engine.submit(create).unwrap();
+        server.engine.receive_write(create).unwrap();
         server.apply_until(|frontend| frontend.replica.read().tree.get("/other").is_some());
         {
             let database = server.engine.frontend.replica.read();
@@ -184,11 +184,11 @@ async fn a_client_that_closes_its_session_does_not_wait_for_thousands_that_have_
     let mut server = SteppedServer::start().await;
     for session in 1..=SESSIONS {
         let creation = create_session_request(session, 1);
-        server.engine.submit(creation).unwrap();
+        server.engine.receive_write(creation).unwrap();
     }
     let closed = SessionId(SESSIONS + 1);
     let creation = create_session_request(closed.0, 60_000);
-    server.engine.submit(creation).unwrap();
+    server.engine.receive_write(creation).unwrap();
     let has_session =
         |frontend: &Frontend| frontend.replica.read().sessions().contains_key(&closed);
     server.apply_until(has_session);
@@ -196,7 +196,7 @@ async fn a_client_that_closes_its_session_does_not_wait_for_thousands_that_have_
         server.engine.expire_sessions().unwrap();
     }
     let end = request(closed.0, OpCode::CLOSE_SESSION, Vec::new());
-    server.engine.submit(end).unwrap();
+    server.engine.receive_write(end).unwrap();
     while has_session(&server.engine.frontend) {
         server.run_once();
     }
@@ -232,7 +232,7 @@ fn ephemeral_count(server: &SteppedServer) -> usize {
 async fn closing_large_session(session: i64) -> SteppedServer {
     let mut server = SteppedServer::start().await;
     let creation = create_session_request(session, 60_000);
-    server.engine.submit(creation).unwrap();
+    server.engine.receive_write(creation).unwrap();
     for part in 0..4 {
         let creation = |node| {
             let request = CreateRequest {
@@ -245,18 +245,18 @@ async fn closing_large_session(session: i64) -> SteppedServer {
         };
         let ops = (0..LARGE / 4).map(creation).collect();
         let creations = request(session, OpCode::MULTI, MultiRequest { ops }.to_vec());
-        server.engine.submit(creations).unwrap();
+        server.engine.receive_write(creations).unwrap();
     }
     server.apply_until(|frontend| frontend.replica.read().tree.ephemerals_count() == LARGE);
     let end = request(session, OpCode::CLOSE_SESSION, Vec::new());
-    server.engine.submit(end).unwrap();
+    server.engine.receive_write(end).unwrap();
     server
 }
 
 #[tokio::test]
 async fn other_requests_are_processed_while_a_session_with_very_many_nodes_is_closed() {
     let mut server = closing_large_session(1).await;
-    server.engine.submit(create_session_request(2, 60_000)).unwrap();
+    server.engine.receive_write(create_session_request(2, 60_000)).unwrap();
     server.apply_until(|frontend| {
         let database = frontend.replica.read();
         database.sessions().contains_key(&SessionId(2))
@@ -274,7 +274,7 @@ async fn a_member_frees_its_tree_before_it_reads_its_disk_again() {
     for truncates in [false, true] {
         let mut server = SteppedServer::start().await;
         let creation = create_session_request(1, 60_000);
-        server.engine.submit(creation).unwrap();
+        server.engine.receive_write(creation).unwrap();
         let sessions = |frontend: &Frontend| frontend.replica.read().sessions().len();
         server.apply_until(|frontend| sessions(frontend) == 1);
         // Recovery starts by removing unfinished snapshots, and fails because this is a directory.
@@ -298,7 +298,7 @@ async fn the_next_leader_refuses_and_closes_a_session_whose_nodes_are_partly_del
         server.run_once();
     }
     assert!(ephemeral_count(&server) > 0);
-    server.engine.stop_serving().unwrap();
+    server.engine.end_role().unwrap();
     server.engine.start_serving().unwrap();
     let now_ms = server.engine.clock.now_ms();
     let tracker = server.engine.sessions.tracker_mut();
@@ -314,10 +314,10 @@ async fn a_large_write_releases_its_permit_once_it_is_applied() {
     let mut server = SteppedServer::start().await;
     let permits = Arc::new(Semaphore::new(1));
     let creation = create_session_request(1, 60_000);
-    server.engine.submit(creation).unwrap();
+    server.engine.receive_write(creation).unwrap();
     let mut write = create_node_request(1, "/large");
     write.permit = Arc::clone(&permits).try_acquire_owned().ok();
-    server.engine.submit(write).unwrap();
+    server.engine.receive_write(write).unwrap();
     assert_eq!(permits.available_permits(), 0);
     server.apply_until(|_| permits.available_permits() == 1);
     let database = server.engine.frontend.replica.read();
@@ -329,15 +329,15 @@ async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_the_role_en
     let mut server = SteppedServer::start().await;
     let permits = Arc::new(Semaphore::new(1));
     let write_and_sync = |server: &mut SteppedServer, write: WriteRequest| {
-        server.engine.submit(write).unwrap();
+        server.engine.receive_write(write).unwrap();
         let mut sync = request(1, OpCode::SYNC, Vec::new());
         sync.permit = Arc::clone(&permits).try_acquire_owned().ok();
-        server.engine.submit(sync).unwrap();
+        server.engine.receive_write(sync).unwrap();
         assert_eq!(permits.available_permits(), 0);
     };
     write_and_sync(&mut server, create_session_request(1, 60_000));
     server.apply_until(|_| permits.available_permits() == 1);
     write_and_sync(&mut server, create_node_request(1, "/a"));
-    server.engine.discard_requests();
+    server.engine.start_recovery(String::new());
     assert_eq!(permits.available_permits(), 1);
 }

@@ -1,7 +1,7 @@
 //! The path of a write, in reading order. A `setData` passes these steps:
 //!
-//! 1. [`Engine::submit`] takes it from a client's connection. A learner forwards it, and the leader
-//!    takes it in [`Engine::process_learner_message`].
+//! 1. [`Engine::receive_write`] takes it from a client's connection. A learner forwards it, and the
+//!    leader takes it in [`Engine::process_learner_message`].
 //! 2. [`Engine::propose`] prepares the transaction. [`Engine::propose_prepared`] passes it to the
 //!    consensus, in a batch of consecutive transactions.
 //!    [`Engine::prepare_ordinary`] shortens both steps for most writes of the leader's own clients.
@@ -10,10 +10,14 @@
 //!    commits it, and every member calls [`Engine::deliver`].
 //! 5. [`Engine::apply_committed`] changes the tree, and the frontend writes the reply.
 //!
+//! The request stays in its connection's queue until then. [`super::hold`] says what happens to it if the
+//! leader is lost meanwhile.
+//!
 //! The rest of this file handles the server's own writes. Source:
 //! `PrepRequestProcessor.java`, `LeaderRequestProcessor.java`, `FollowerZooKeeperServer.java`.
 
 use super::EngineError;
+use super::lifecycle::State;
 use super::measurements::{count_exceeded_quota, count_logged, record_applied_batch};
 use super::sessions::{LocalResult, RevalidationOrigin};
 use super::syncs::SyncOrigin;
@@ -54,6 +58,12 @@ impl Writes {
             deliveries: Vec::new(),
         }
     }
+
+    /// Discards the transactions that are not committed.
+    pub(super) fn end_role(&mut self) {
+        self.prepared = BatchEncoder::default();
+        self.preparer.reset();
+    }
 }
 
 impl Engine {
@@ -72,8 +82,7 @@ impl Engine {
         &mut self,
         writes: &[WriteRequest],
     ) -> Result<usize, EngineError> {
-        let must_wait = self.hold.is_some() || !self.postponed.is_empty();
-        if !self.may_propose() || must_wait || self.sessions.allows_local() {
+        if !self.state.submits_requests() || !self.may_propose() || self.sessions.allows_local() {
             return Ok(0);
         }
         let frontend = Arc::clone(&self.frontend);
@@ -95,12 +104,29 @@ impl Engine {
         Ok(count)
     }
 
-    /// Processes a write or sync of one of this server's clients.
-    pub(super) fn submit(&mut self, request: WriteRequest) -> Result<(), EngineError> {
+    /// Takes a write or sync of one of this server's clients.
+    pub(super) fn receive_write(&mut self, request: WriteRequest) -> Result<(), EngineError> {
+        match &mut self.state {
+            State::Serving(_) | State::Draining(..) => return self.submit(request),
+            // Its connection still has it, and submits it again at the end of the hold.
+            State::Holding(hold) | State::Fencing(_, hold) | State::Fenced(_, hold) => {
+                hold.keep_permit(request.permit);
+            }
+            State::HandingOver(_, permits) => permits.extend(request.permit),
+            // Its connection is being closed, or repeats its connect request.
+            State::Joining
+            | State::ReadOnly
+            | State::HandingOverToStop(..)
+            | State::Recovering
+            | State::Stopped => {}
+        }
+        Ok(())
+    }
+
+    fn submit(&mut self, request: WriteRequest) -> Result<(), EngineError> {
         let Request { session, op, .. } = request.request;
-        // The sync of a closed connection holds the permit of its pending writes.
-        if !self.serving || (op != OpCode::SYNC && self.sessions.has_moved_from(session, None)) {
-            // The connection is being closed, or repeats its connect request.
+        // Its connection is being closed. The sync of such a connection holds the permit of its writes.
+        if op != OpCode::SYNC && self.sessions.has_moved_from(session, None) {
             return Ok(());
         }
         // Apache's leader would close the connection to this member.
@@ -152,7 +178,7 @@ impl Engine {
         {
             return self.sync(&Request { session, xid, op, body, auth }, SyncOrigin::Learner(conn));
         }
-        if self.mode.link().is_some() {
+        if self.mode.is_learner() {
             self.sessions.relay_to_leader(&self.mode, conn, message);
             return Ok(());
         }
@@ -281,7 +307,11 @@ impl Engine {
         self.mode.send_queued();
         count_logged(&self.frontend, self.disk.queued_count());
         self.disk.submit_queued(self.mode.take_read_ahead())?;
-        if self.defers_deliveries() { Ok(()) } else { self.apply_committed() }
+        match self.state {
+            // No quorum may have them yet, and the held connections must not see them.
+            State::Holding(_) => Ok(()),
+            _ => self.apply_committed(),
+        }
     }
 
     /// Tells the consensus that the log is durable up to `zxid`.
@@ -292,19 +322,21 @@ impl Engine {
 
     /// Queues committed transactions for [`Engine::apply_committed`].
     pub(super) fn deliver(&mut self, batch: Batch) {
-        if self.serving {
+        if let State::Holding(hold) = &mut self.state {
+            hold.count_deferred(&batch);
+        } else if self.state.is_synchronised() {
             self.measurements.sample_commits(&self.mode, &self.frontend, &batch);
-        } else {
-            self.count_deferred(&batch);
         }
         self.writes.deliveries.push(batch);
     }
 
     /// Applies the committed transactions to the tree, and answers the requests that wait for them.
-    pub(super) fn apply_committed(&mut self) -> Result<(), EngineError> {
+    fn apply_committed(&mut self) -> Result<(), EngineError> {
         let Some(last) = self.writes.deliveries.last().map(Batch::last) else {
             return Ok(());
         };
+        self.assert_may_apply(self.writes.deliveries[0].first());
+
         // Taken, so that nothing is applied twice after an undecodable transaction, which is fatal.
         let mut deliveries = mem::take(&mut self.writes.deliveries);
         let count = deliveries.iter().map(Batch::count).sum();
@@ -340,7 +372,7 @@ impl Engine {
     /// Collects the activity of sessions twice a tick, and closes expired sessions as soon as they
     /// are due. Returns whether the collection was due.
     pub(super) fn expire_sessions(&mut self) -> Result<bool, EngineError> {
-        let is_report_due = self.sessions.start_report_if_due(self.serving);
+        let is_report_due = self.sessions.start_report_if_due(self.state.is_synchronised());
         if self.may_propose() {
             let now_ms = self.clock.now_ms();
             self.sessions.queue_expired(&self.mode, now_ms, is_report_due);
@@ -362,7 +394,7 @@ impl Engine {
     /// learner asks its leader to do so.
     pub(super) fn resume_session_closes(&mut self) -> Result<(), EngineError> {
         for request in self.sessions.unfinished_closes() {
-            if self.mode.link().is_some() {
+            if self.mode.is_learner() {
                 self.propose_or_forward(&request)?;
             } else {
                 self.sessions.queue_close(request, self.me);
@@ -405,6 +437,6 @@ impl Engine {
     }
 
     pub(super) fn may_propose(&self) -> bool {
-        self.serving && self.mode.orders_transactions()
+        self.state.is_synchronised() && self.mode.orders_transactions()
     }
 }

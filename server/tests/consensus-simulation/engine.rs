@@ -246,6 +246,7 @@ impl Simulation {
                 self.close_all(id, false);
                 self.check_config_matches_history(id);
             }
+            Output::HandOverStarted => {}
             Output::Lead => member.accepts_learners = true,
             Output::ConnectToLeader { leader } => self.start_connecting(id, member_of(leader)),
             Output::ToLeader(message) => {

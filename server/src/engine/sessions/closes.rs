@@ -131,7 +131,7 @@ impl Sessions {
     }
 
     /// Twice a tick, ends expired local sessions and returns true: activity must be collected now.
-    pub(crate) fn start_report_if_due(&mut self, serving: bool) -> bool {
+    pub(crate) fn start_report_if_due(&mut self, is_synchronised: bool) -> bool {
         let now = Instant::now();
         if now < self.next_activity_report {
             return false;
@@ -139,7 +139,7 @@ impl Sessions {
         let tick = Duration::from_millis(u64::try_from(self.tick_ms).unwrap_or(1));
         self.extend_after_pause(now.duration_since(self.next_activity_report), tick);
         self.next_activity_report = now + (tick / 2).max(Duration::from_millis(1));
-        if serving {
+        if is_synchronised {
             self.expire_local_sessions();
         }
         true

@@ -61,6 +61,19 @@ impl Lease {
         let newest_ms = self.answered_pings_ms.entry(voter).or_insert(sent_ms);
         *newest_ms = sent_ms.max(*newest_ms);
     }
+
+    /// A lease counts from a contact in the past, and is never longer than the next leader waits.
+    pub(super) fn assert_invariants(&self, now_ms: i64) {
+        let Lease { length_ms, end_ms, last_contact_ms, .. } = *self;
+        assert!(last_contact_ms <= now_ms, "a contact at {last_contact_ms} ms is in the future");
+        assert!(
+            end_ms <= last_contact_ms + length_ms,
+            "a lease of {length_ms} ms from {last_contact_ms} ms lasts until {end_ms} ms"
+        );
+        for (voter, sent_ms) in &self.answered_pings_ms {
+            assert!(*sent_ms <= now_ms, "member {voter} has answered a ping of the future");
+        }
+    }
 }
 
 impl Sessions {

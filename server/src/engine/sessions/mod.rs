@@ -164,13 +164,27 @@ impl Sessions {
         self.tracker.expiries().collect()
     }
 
-    /// Discards the global sessions and pending requests, because this server stops serving.
-    pub(super) fn clear(&mut self) {
+    /// Discards the global sessions and pending requests, because this server's role has ended.
+    pub(super) fn end_role(&mut self) {
         self.tracker = SessionTracker::new(self.tick_ms);
         self.forwarded_revalidations.clear();
         self.session_observers.clear();
         self.reports = Reports::default();
         self.close_queue = CloseQueue::default();
+    }
+
+    /// See [`super::invariants`].
+    pub(super) fn assert_invariants(&self, mode: &Mode, is_synchronised: bool) {
+        self.lease.assert_invariants(self.clock.now_ms());
+        self.reports.assert_invariants(mode, self.lease.end_ms);
+
+        if !(is_synchronised && mode.leads()) {
+            assert!(self.tracker.is_empty(), "sessions can expire here, but not on the leader");
+        }
+        if !mode.is_learner() {
+            let is_done = self.forwarded_revalidations.is_empty();
+            assert!(is_done, "a revalidation has outlasted its leader");
+        }
     }
 }
 

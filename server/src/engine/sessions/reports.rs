@@ -48,6 +48,21 @@ impl Default for Reports {
     }
 }
 
+impl Reports {
+    /// `lease_end_ms` is the end of this member's lease.
+    pub(super) fn assert_invariants(&self, mode: &Mode, lease_end_ms: i64) {
+        let granted_end_ms = self.granted_end_ms;
+        assert!(
+            granted_end_ms <= lease_end_ms,
+            "connections get leases until {granted_end_ms} ms, but the member's ends at {lease_end_ms} ms"
+        );
+        if !mode.is_learner() {
+            assert_eq!(granted_end_ms, 0, "a lease for connections has outlasted its leader");
+            assert!(self.unanswered.is_empty(), "a report has outlasted its leader");
+        }
+    }
+}
+
 // A member's own sessions.
 impl Sessions {
     /// Keeps a session for [`Sessions::report_waiting`].
@@ -68,7 +83,7 @@ impl Sessions {
         if active.is_empty() {
             return;
         }
-        if mode.link().is_some() {
+        if mode.is_learner() {
             self.report_to_leader(mode, active, resources);
         } else {
             self.report_to_tracker(mode, NO_STAMP, &active);
@@ -78,7 +93,7 @@ impl Sessions {
     /// Answers the leader's ping.
     pub(crate) fn answer_ping(&mut self, mode: &Mode, stamp: i64, resources: Resources) {
         // A held answer can outlast its leader, whose stamps mean nothing to the next one.
-        if mode.link().is_none() {
+        if !mode.is_learner() {
             return;
         }
         // With a later ping, these sessions would get a later lease than their packets justify.
@@ -162,8 +177,7 @@ impl Sessions {
     /// Pings a learner that is about to serve, so that it need not wait half a tick for a lease.
     pub(crate) fn send_first_ping(&self, mode: &Mode, conn: LearnerConn) {
         if mode.learner_link_has(conn, Capability::Leases) {
-            let stamp =
-                mode.link().map_or_else(|| self.clock.now_ms(), |_| self.reports.last_stamp);
+            let stamp = if mode.leads() { self.clock.now_ms() } else { self.reports.last_stamp };
             mode.send_to_learner(conn, FromLeader::Zab(LeaderMessage::Ping { stamp }));
         }
     }

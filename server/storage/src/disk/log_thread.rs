@@ -27,12 +27,30 @@ enum Command {
     Replace(Job),
 }
 
+/// What the log thread reports about its work.
+#[derive(Default)]
+struct Progress {
+    /// Commands that the thread has finished.
+    finished: AtomicU64,
+    /// See [`LogThread::writing_since`].
+    writing_since: Mutex<Option<Instant>>,
+}
+
+impl Progress {
+    fn begin_write(&self) {
+        *self.writing_since.lock() = Some(Instant::now());
+    }
+
+    fn end_write(&self) {
+        *self.writing_since.lock() = None;
+    }
+}
+
 /// The engine's handle of the log thread.
 pub(super) struct LogThread {
     /// Commands sent so far.
     sent: AtomicU64,
-    /// Commands that the thread has finished.
-    finished: Arc<AtomicU64>,
+    progress: Arc<Progress>,
     /// `None` once the thread is to end.
     commands: Option<mpsc::Sender<Command>>,
     thread: Option<JoinHandle<()>>,
@@ -58,12 +76,12 @@ impl LogThread {
         let failure = Arc::new(Mutex::new(None));
         let thread_failure = Arc::clone(&failure);
         let dir = log.dir().to_owned();
-        let finished = Arc::new(AtomicU64::new(0));
-        let thread_finished = Arc::clone(&finished);
+        let progress = Arc::new(Progress::default());
+        let thread_progress = Arc::clone(&progress);
         let thread_sink = Arc::clone(&sink);
         let spawned = thread::Builder::new().name("txn-log".into()).spawn(move || {
             let mut next = None;
-            let ended = run(log, &received, &mut next, &thread_sink, &thread_finished, generation);
+            let ended = run(log, &received, &mut next, &thread_sink, &thread_progress, generation);
             if let Err(error) = ended {
                 // Stored before the channel and `next` are dropped: the engine then reads it.
                 *thread_failure.lock() = Some(error);
@@ -74,7 +92,7 @@ impl LogThread {
             .map_err(|source| StorageError::Thread { thread: "the log's thread", source })?;
         Ok(LogThread {
             sent: AtomicU64::new(0),
-            finished,
+            progress,
             commands: Some(commands),
             thread: Some(thread),
             sink,
@@ -96,7 +114,7 @@ impl LogThread {
 
     fn sample_queue(&self) -> Option<Sample> {
         let sample = sample(Site::LogQueue)?;
-        let finished = self.finished.load(Ordering::Relaxed);
+        let finished = self.progress.finished.load(Ordering::Relaxed);
         let waiting = self.sent.load(Ordering::Relaxed).saturating_sub(finished);
         METRICS.sync_processor_queue_size.add_sample(sample, waiting as f64);
         Some(sample)
@@ -166,6 +184,12 @@ impl LogThread {
         }
     }
 
+    /// When the thread began its oldest unfinished write: a group of transactions with their fsync, or a
+    /// job. `None` while it is idle.
+    pub(super) fn writing_since(&self) -> Option<Instant> {
+        *self.progress.writing_since.lock()
+    }
+
     /// The generation of [`DiskEvent::Persisted`] events that are not obsolete.
     pub(super) fn generation(&self) -> u64 {
         self.generation
@@ -212,14 +236,15 @@ fn run(
     commands: &mpsc::Receiver<Command>,
     next: &mut Option<Command>,
     sink: &DiskSink,
-    finished_total: &AtomicU64,
+    progress: &Progress,
     mut generation: u64,
 ) -> Result<(), StorageError> {
     loop {
-        let Some(command) = next.take().or_else(|| receive(&mut log, commands)) else {
+        let Some(command) = next.take().or_else(|| receive(&mut log, commands, progress)) else {
             return Ok(());
         };
         let mut finished = 1;
+        progress.begin_write();
         match command {
             Command::Append(batches, guard, sample) => {
                 let mut guards = Vec::from_iter(guard);
@@ -242,6 +267,7 @@ fn run(
                         // also needs this bound to know how much a power failure can tear.
                         if log.pending_bytes() >= BATCH_BYTES {
                             commit(&mut log)?;
+                            progress.begin_write();
                             // Under a backlog, this loop may not end for a long time.
                             guards.drain(..std::mem::take(&mut earlier_guards));
                             if log.watermark_sync_at().is_some_and(|at| at <= Instant::now()) {
@@ -272,20 +298,27 @@ fn run(
                 job(&mut log)?;
             }
         }
-        finished_total.fetch_add(finished, Ordering::Relaxed);
+        progress.end_write();
+        progress.finished.fetch_add(finished, Ordering::Relaxed);
     }
 }
 
 /// Waits for the next command, and syncs the watermark when that is due. Returns `None` when the
 /// engine has ended the thread.
-fn receive(log: &mut TxnLog, commands: &mpsc::Receiver<Command>) -> Option<Command> {
+fn receive(
+    log: &mut TxnLog,
+    commands: &mpsc::Receiver<Command>,
+    progress: &Progress,
+) -> Option<Command> {
     loop {
         let Some(sync_at) = log.watermark_sync_at() else {
             return commands.recv().ok();
         };
         let wait = sync_at.saturating_duration_since(Instant::now());
         if wait.is_zero() {
+            progress.begin_write();
             log.sync_watermark();
+            progress.end_write();
             continue;
         }
         match commands.recv_timeout(wait) {
@@ -310,6 +343,33 @@ mod tests {
         fn drop(&mut self) {
             self.0();
         }
+    }
+
+    #[test]
+    fn the_thread_reports_the_start_of_a_write_only_until_it_is_finished() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = TxnLog::open(dir.path(), OPTIONS, Zxid::ZERO, &[]).unwrap();
+        let mut thread = LogThread::start(log, Arc::new(drop), 0).unwrap();
+        assert_eq!(thread.writing_since(), None);
+
+        let (paused, resumed) = mpsc::channel::<()>();
+        let (started, has_started) = mpsc::channel();
+        let submitted_at = Instant::now();
+        let hang = move |_: &mut TxnLog| {
+            started.send(Instant::now()).unwrap();
+            resumed.recv().unwrap_err();
+            Ok(())
+        };
+        thread.run(hang).unwrap();
+        let started_at = has_started.recv().unwrap();
+        // A later command does not make the write younger.
+        thread.run(|_| Ok(())).unwrap();
+        let since = thread.writing_since().unwrap();
+        assert!(submitted_at <= since && since <= started_at);
+
+        drop(paused);
+        thread.stop();
+        assert_eq!(thread.writing_since(), None);
     }
 
     /// A flush returns when its command is dropped. It must then find the cause, because the member

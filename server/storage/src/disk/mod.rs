@@ -23,7 +23,7 @@ use snapshots::Snapshots;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use zk_config::ServerConfig;
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_zab::{Batch, LearnerConn};
@@ -108,6 +108,11 @@ impl Disk {
     /// The error that ended the log thread.
     pub fn log_failure(&self) -> StorageError {
         self.log.failure()
+    }
+
+    /// When the log began its oldest unfinished write. Epoch files count too. `None` while it is idle.
+    pub fn writing_since(&self) -> Option<Instant> {
+        self.log.writing_since()
     }
 
     /// Queues transactions for [`Disk::submit_queued`].

@@ -96,7 +96,7 @@ pub enum Input {
     /// between the COMMIT of the last proposal and that of the next one.
     Sync,
     /// Hand over leadership: commit what is proposed, then vote for the follower that has most of
-    /// it. Ignored if the other members could not continue.
+    /// it. Ignored if the other members could not continue. Otherwise the role ends within a tick.
     HandOver,
     /// [`Output::Truncate`] succeeded. Until then, the log may need the proposed configuration.
     Truncated,
@@ -126,6 +126,8 @@ pub enum Output {
         /// Why the last role ended.
         reason: String,
     },
+    /// This leader accepts no more proposals. [`Output::Looking`] follows within a tick.
+    HandOverStarted,
     /// This member leads: accept learners.
     Lead,
     /// Close the existing connection to a leader, connect to this one and report

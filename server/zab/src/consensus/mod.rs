@@ -249,7 +249,7 @@ impl Zab {
                 Next::Stay
             }
             Input::HandOver => match &mut self.phase {
-                Phase::Leading(leader) => leader.hand_over(&self.core, now),
+                Phase::Leading(leader) => leader.hand_over(&self.core, now, out),
                 Phase::Looking | Phase::Learning(_) => Next::Stay,
             },
             Input::Truncated => {

@@ -522,6 +522,21 @@ fn a_leader_with_a_slow_disk_hands_over_before_its_memory_is_full() {
 }
 
 #[test]
+fn a_handover_ends_the_role_even_if_no_successor_is_left() {
+    let mut member = Member::leading();
+    let conn = LearnerConn(8);
+    member.add_follower(conn, LEADER);
+    member.propose(entry(2, 1));
+    member.persisted(zxid(2, 1));
+    assert_eq!(member.step(Input::HandOver), [Output::HandOverStarted]);
+
+    member.step(Input::LearnerDisconnected { conn });
+    let out = member.receive_from(CONN, ack(zxid(2, 1)));
+    assert!(out.iter().any(|output| matches!(output, Output::Deliver(_))), "{out:?}");
+    assert_eq!(member.state(), ZabState::Looking);
+}
+
+#[test]
 fn a_silent_follower_and_one_with_a_slow_disk_are_disconnected_for_different_reasons() {
     let mut member = Member::leading();
     let silent = LearnerConn(8);

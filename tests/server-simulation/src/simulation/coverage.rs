@@ -1,17 +1,21 @@
-//! Counts how often each feature and each fault occurred. A check that never applies proves nothing,
-//! so a long search fails if one of them never occurred.
+//! Counts how often each feature, each fault and each transition of a server occurred. A check that never
+//! applies proves nothing, so a long search fails if one of them never occurred.
 
 use super::nemesis::Fault;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+use zabra::engine::Transition;
 
-/// A search with this many seeds must show every feature and every fault.
+/// A search with this many seeds must show all of them.
 const LONG_SEARCH_SEEDS: u64 = 200;
 
-static OF_THIS_RUN: Mutex<Coverage> =
-    Mutex::new(Coverage { features: BTreeMap::new(), faults: BTreeMap::new() });
+static OF_THIS_RUN: Mutex<Coverage> = Mutex::new(Coverage {
+    features: BTreeMap::new(),
+    faults: BTreeMap::new(),
+    transitions: BTreeMap::new(),
+});
 
 /// Defines [`Feature`] together with its list, so that the list can't omit one.
 macro_rules! features {
@@ -63,6 +67,8 @@ features! {
 pub(super) struct Coverage {
     features: BTreeMap<Feature, usize>,
     faults: BTreeMap<Fault, usize>,
+    /// By the names of [`Transition`].
+    transitions: BTreeMap<String, usize>,
 }
 
 pub(super) fn count(feature: Feature) {
@@ -77,6 +83,10 @@ pub(super) fn count_fault(fault: Fault) {
     *OF_THIS_RUN.lock().faults.entry(fault).or_default() += 1;
 }
 
+pub(super) fn count_transition(name: &str) {
+    *OF_THIS_RUN.lock().transitions.entry(name.to_owned()).or_default() += 1;
+}
+
 pub(super) fn of_this_run() -> Coverage {
     OF_THIS_RUN.lock().clone()
 }
@@ -89,20 +99,27 @@ impl Coverage {
         for (fault, count) in other.faults {
             *self.faults.entry(fault).or_default() += count;
         }
+        for (transition, count) in other.transitions {
+            *self.transitions.entry(transition).or_default() += count;
+        }
     }
 
     /// The names of what should have occurred in this many seeds, but did not.
     pub(super) fn missing(&self, seeds: u64) -> Vec<String> {
         let required = if seeds >= LONG_SEARCH_SEEDS {
-            self.rows(Feature::ALL, &Fault::ALL)
+            self.rows(Feature::ALL, &Fault::ALL, Transition::ALL)
         } else {
             // Every seed has these.
-            self.rows(&[Feature::Election, Feature::SessionExpired, Feature::KeeperWrite], &[])
+            self.rows(
+                &[Feature::Election, Feature::SessionExpired, Feature::KeeperWrite],
+                &[],
+                &[Transition::Serve],
+            )
         };
         required.into_iter().filter(|row| row.count == 0).map(|row| row.name).collect()
     }
 
-    fn rows(&self, features: &[Feature], faults: &[Fault]) -> Vec<Row> {
+    fn rows(&self, features: &[Feature], faults: &[Fault], transitions: &[Transition]) -> Vec<Row> {
         let features = features.iter().map(|feature| Row {
             name: format!("{feature:?}"),
             count: self.features.get(feature).copied().unwrap_or(0),
@@ -111,7 +128,11 @@ impl Coverage {
             name: format!("fault {fault:?}"),
             count: self.faults.get(fault).copied().unwrap_or(0),
         });
-        features.chain(faults).collect()
+        let transitions = transitions.iter().map(|transition| Row {
+            name: format!("transition {transition:?}"),
+            count: self.transitions.get(&format!("{transition:?}")).copied().unwrap_or(0),
+        });
+        features.chain(faults).chain(transitions).collect()
     }
 }
 
@@ -122,7 +143,7 @@ struct Row {
 
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for Row { name, count } in self.rows(Feature::ALL, &Fault::ALL) {
+        for Row { name, count } in self.rows(Feature::ALL, &Fault::ALL, Transition::ALL) {
             writeln!(f, "{count:9} {name}")?;
         }
         Ok(())

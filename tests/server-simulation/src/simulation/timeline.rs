@@ -56,7 +56,8 @@ struct Logs(Level);
 impl<S: Subscriber> Layer<S> for Logs {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let (level, target) = (*event.metadata().level(), event.metadata().target());
-        if level > self.0.max(Level::INFO) && !target.contains("sessions") {
+        let is_needed = target.contains("sessions") || target.ends_with("lifecycle");
+        if level > self.0.max(Level::INFO) && !is_needed {
             return;
         }
         let mut text = String::new();
@@ -70,7 +71,11 @@ impl<S: Subscriber> Layer<S> for Logs {
         if let Some(session) = expired.and_then(|id| u64::from_str_radix(id, 16).ok()) {
             EXPIRIES.lock().insert(session.cast_signed(), unix_ms());
         }
-        if level <= self.0 || expired.is_some() {
+        let changed = text.strip_prefix("the state has changed transition=");
+        if let Some(transition) = changed.and_then(|fields| fields.split(' ').next()) {
+            coverage::count_transition(transition);
+        }
+        if level <= self.0 || expired.is_some() || (changed.is_some() && self.0 >= Level::INFO) {
             record(format_args!("{level:5} {text}"));
         }
         if text.starts_with("continuing on the clients' connections") {

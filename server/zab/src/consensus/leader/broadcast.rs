@@ -126,11 +126,8 @@ impl Leader {
         }
         self.complete_confirmed_syncs(core, out);
         let idle = core.history.pending().is_empty();
-        if idle
-            && self.hand_over_deadline.is_some()
-            && let next @ Next::Resign(..) = self.resign(core)
-        {
-            return next;
+        if idle && self.hand_over_deadline.is_some() {
+            return self.resign(core);
         }
         if idle && self.last_proposed.counter() >= self.counter_max {
             // All is committed, and nothing can follow in this epoch (ZOOKEEPER-1277).

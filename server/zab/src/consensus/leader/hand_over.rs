@@ -4,18 +4,29 @@
 
 use super::Leader;
 use crate::consensus::election::Candidate;
-use crate::consensus::{Core, Next, NowMs};
+use crate::consensus::{Core, Next, NowMs, Output};
 use zk_protocol::ids::{ServerId, Zxid};
 
 impl Leader {
-    /// Starts a handover if another member could lead.
-    pub(in crate::consensus) fn hand_over(&mut self, core: &Core, now: NowMs) -> Next {
+    /// Starts a handover if another member could lead. It always ends this leader's role, so the
+    /// requests that arrive meanwhile need no queue: their members submit them to the next leader.
+    pub(in crate::consensus) fn hand_over(
+        &mut self,
+        core: &Core,
+        now: NowMs,
+        out: &mut Vec<Output>,
+    ) -> Next {
         if !self.is_serving() || self.successor(core).is_none() {
             return Next::Stay;
         }
+        if core.history.pending().is_empty() {
+            return self.resign(core);
+        }
+
         // Followers that no longer acknowledge must not delay the handover by more than a tick.
         self.hand_over_deadline = Some(now.plus(core.settings.tick_ms));
-        if core.history.pending().is_empty() { self.resign(core) } else { Next::Stay }
+        out.push(Output::HandOverStarted);
+        Next::Stay
     }
 
     /// The member that would be elected without us, and the end of its log. `None` if the other
@@ -32,12 +43,10 @@ impl Leader {
         others().filter(|(id, _)| membership.may_lead(*id)).max_by_key(|(id, acked)| (*acked, *id))
     }
 
-    pub(super) fn resign(&mut self, core: &Core) -> Next {
-        self.hand_over_deadline = None;
+    pub(super) fn resign(&self, core: &Core) -> Next {
         match self.successor(core) {
             Some((id, zxid)) => Next::Resign(Candidate { epoch: core.history_epoch(), zxid, id }),
-            // The followers have disconnected meanwhile: continue to lead.
-            None => Next::Stay,
+            None => Next::Look("followers have disconnected during the handover".into()),
         }
     }
 }

@@ -54,8 +54,6 @@ pub(super) struct Leader {
     deadline: NowMs,
     next_ping: NowMs,
     next_check: NowMs,
-    /// A proposal that was neither committed nor on our disk at this time.
-    oldest_stalled: Option<(Zxid, NowMs)>,
     /// Set during a handover: nothing new is proposed, and pending proposals may commit until then.
     hand_over_deadline: Option<NowMs>,
 }
@@ -78,7 +76,6 @@ impl Leader {
             deadline: now.plus(core.settings.init_limit_ms()),
             next_ping: now,
             next_check: now,
-            oldest_stalled: None,
             hand_over_deadline: None,
         };
         let next = leader.advance(core, now, out);
@@ -285,12 +282,9 @@ impl Leader {
         // A quorum could commit without our disk until our memory is full.
         if self.is_serving()
             && core.history.disk_lags()
-            && let next @ Next::Resign(..) = self.hand_over(core, now)
+            && let next @ Next::Resign(..) = self.hand_over(core, now, out)
         {
             return next;
-        }
-        if self.is_broadcasting() && self.has_disk_stalled_commits(core, now) {
-            return Next::Look("commits have waited for this member's disk for syncLimit".into());
         }
         if self.hand_over_deadline.is_some_and(|at| now >= at) {
             return self.resign(core);
@@ -304,16 +298,6 @@ impl Leader {
             }
         }
         Next::Stay
-    }
-
-    /// The other voters may be a quorum although this leader does not reach enough of them.
-    fn has_disk_stalled_commits(&mut self, core: &Core, now: NowMs) -> bool {
-        let done = core.history.committed().max(core.history.durable());
-        if self.oldest_stalled.is_none_or(|(zxid, _)| zxid <= done) {
-            self.oldest_stalled = (core.history.end() > done).then(|| (done.next(), now));
-        }
-        self.oldest_stalled.is_some_and(|(_, at)| now > at.plus(core.settings.sync_limit_ms()))
-            && core.configs.is_quorum_of(|id| id != core.settings.me)
     }
 
     fn is_synchronising_voters(&self, core: &Core) -> bool {

@@ -1,0 +1,108 @@
+//! Keeps others from waiting for this member's slow or hung disk.
+//!
+//! The log reports when it began its oldest unfinished write. What that write delays decides how long it
+//! may take:
+//!
+//! | what waits | for at most | then this member |
+//! | --- | --- | --- |
+//! | held connections: the member can't vote or join | half a lease | closes them, because others may well serve |
+//! | an elected member's messages | a quarter of a tick, at first | steps down |
+//! | a leader's commits, because too few followers acknowledge | `syncLimit` | steps down |
+//!
+//! A member that has stepped down votes again once its disk has finished: see [`super::held_messages`].
+
+use super::EngineError;
+use super::run_loop::Engine;
+use std::time::{Duration, Instant};
+use zk_zab::{Input, Zab};
+
+/// The first limit of an elected member is at least this long.
+const ELECTED_LIMIT_MIN: Duration = Duration::from_millis(500);
+/// Each step-down multiplies that limit by this, until the member serves. So an ensemble elects a leader
+/// even if all of its disks are slow.
+const ELECTED_LIMIT_FACTOR: u32 = 4;
+
+/// How often this member was elected, and has stepped down for its disk, since it last served.
+#[derive(Default)]
+pub(super) struct SlowDisk {
+    step_downs: u32,
+}
+
+impl SlowDisk {
+    pub(super) fn reset(&mut self) {
+        self.step_downs = 0;
+    }
+
+    fn elected_limit(&self, tick: Duration) -> Duration {
+        let first = ELECTED_LIMIT_MIN.max(tick / 4);
+        first.saturating_mul(ELECTED_LIMIT_FACTOR.saturating_pow(self.step_downs))
+    }
+}
+
+impl Engine {
+    /// Runs after each batch of events.
+    pub(super) fn react_to_slow_disk(&mut self) -> Result<(), EngineError> {
+        let Some(age) = self.disk.writing_since().map(|since| since.elapsed()) else {
+            return Ok(());
+        };
+
+        if age > self.sessions.lease_length() / 2 {
+            self.give_up_hold("this member's disk is slow or hangs");
+        }
+        if self.limit_of_elected_member().is_some_and(|limit| age >= limit) {
+            self.slow_disk.step_downs += 1;
+            let reason = "this member was elected, but its disk is slow or hangs: it votes again when the disk has finished its writes";
+            return self.step(Input::StepDown { reason });
+        }
+        if age > self.sessions.lease_length() && self.commits_wait_for_own_disk() {
+            let reason = "commits have waited for this member's disk for syncLimit";
+            return self.step(Input::StepDown { reason });
+        }
+        Ok(())
+    }
+
+    /// When an elected member has to step down. The other limits are much longer than a wait for events.
+    pub(super) fn slow_disk_deadline(&self) -> Option<Instant> {
+        let limit = self.limit_of_elected_member()?;
+        self.disk.writing_since()?.checked_add(limit)
+    }
+
+    fn limit_of_elected_member(&self) -> Option<Duration> {
+        if !self.held_messages.is_holding() {
+            return None;
+        }
+        let zab = self.replaceable_leader()?;
+        Some(self.slow_disk.elected_limit(Duration::from_millis(zab.tick_ms())))
+    }
+
+    /// With a successor, the followers are a quorum, and commit without this disk.
+    fn commits_wait_for_own_disk(&self) -> bool {
+        self.replaceable_leader().is_some_and(|zab| {
+            let has_uncommitted = !zab.history().pending().is_empty();
+            self.state.is_synchronised() && has_uncommitted && zab.successor().is_none()
+        })
+    }
+
+    /// The consensus, if this member leads and the other voters could elect one of them. They may be a
+    /// quorum although this leader does not reach enough of them.
+    fn replaceable_leader(&self) -> Option<&Zab> {
+        let zab = self.mode.zab()?;
+        let are_others_a_quorum = zab.config().membership.is_quorum_of(|id| id != self.me);
+        (self.mode.leads() && are_others_a_quorum).then_some(zab)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_step_down_lengthens_the_limit_of_an_elected_member() {
+        let limit_ms = |step_downs, tick_ms| {
+            SlowDisk { step_downs }.elected_limit(Duration::from_millis(tick_ms)).as_millis()
+        };
+        assert_eq!([0, 1, 2].map(|step_downs| limit_ms(step_downs, 100)), [500, 2_000, 8_000]);
+        assert_eq!(limit_ms(0, 10_000), 2_500);
+        assert!(limit_ms(u32::MAX, 2_000) > limit_ms(10, 2_000));
+    }
+}
