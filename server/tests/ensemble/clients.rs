@@ -1,12 +1,9 @@
-//! Clients that retry, and a writer that records which writes were acknowledged.
+//! Clients that retry.
 
-use harness::{Ensemble, PATIENCE, Server};
+use harness::{Ensemble, PATIENCE, Server, Writers};
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, Error};
 
 pub(crate) const PERSISTENT: CreateOptions = CreateMode::Persistent.with_acls(Acls::anyone_all());
@@ -71,74 +68,7 @@ pub(crate) async fn assert_has_writes(member: &Server, expected: &BTreeSet<Strin
     );
 }
 
-/// Creates children of [`PARENT`] in the background, and continues after every error.
-pub(crate) struct Writer {
-    stop: Arc<AtomicBool>,
-    /// Notified of each acknowledgement.
-    written: Arc<Notify>,
-    task: tokio::task::JoinHandle<(BTreeSet<String>, Duration)>,
-}
-
-impl Writer {
-    /// Returns after the first acknowledgement.
-    pub(crate) async fn start(ensemble: &Ensemble) -> Self {
-        let servers = ensemble.connect_string();
-        let stop = Arc::new(AtomicBool::new(false));
-        let stopped = Arc::clone(&stop);
-        let written = Arc::new(Notify::new());
-        let notifier = Arc::clone(&written);
-        let task = tokio::spawn(async move {
-            let mut client = connect(&servers).await;
-            create_with_retries(&client, PARENT).await;
-            let mut acknowledged = BTreeSet::new();
-            let mut longest_gap = Duration::ZERO;
-            let mut last = Instant::now();
-            let mut number = 0_u64;
-            while !stopped.load(Ordering::Relaxed) {
-                number += 1;
-                let name = format!("{number:010}");
-                let path = format!("{PARENT}/{name}");
-                if client.create(&path, name.as_bytes(), &PERSISTENT).await.is_ok() {
-                    acknowledged.insert(name);
-                    notifier.notify_waiters();
-                    longest_gap = longest_gap.max(last.elapsed());
-                    last = Instant::now();
-                } else {
-                    if client.state().is_terminated() {
-                        client = connect(&servers).await;
-                    }
-                    sleep(Duration::from_millis(10)).await;
-                }
-            }
-            (acknowledged, longest_gap)
-        });
-        let writer = Writer { stop, written, task };
-        writer.wait_for_writes(1).await;
-        writer
-    }
-
-    /// Waits until at least `count` further writes are acknowledged.
-    pub(crate) async fn wait_for_writes(&self, count: usize) {
-        for _ in 0..count {
-            let written = timeout(PATIENCE, self.written.notified()).await;
-            written.expect("the ensemble acknowledges a write");
-        }
-    }
-
-    /// Returns the names of the nodes whose creation was acknowledged.
-    pub(crate) async fn stop(self) -> BTreeSet<String> {
-        self.stop.store(true, Ordering::Relaxed);
-        let (acknowledged, longest_gap) = self.task.await.unwrap();
-        let count = acknowledged.len();
-        println!("{count} writes acknowledged, longest gap {longest_gap:?}");
-        acknowledged
-    }
-
-    /// Stops, and checks that every member has all acknowledged writes.
-    pub(crate) async fn stop_and_check(self, ensemble: &Ensemble) {
-        let acknowledged = self.stop().await;
-        for member in &ensemble.members {
-            assert_has_writes(member, &acknowledged).await;
-        }
-    }
+/// Starts a writer without pauses. Returns after its first acknowledgement.
+pub(crate) fn start_writer(ensemble: &Ensemble) -> Writers {
+    Writers::on(ensemble, 1, Duration::ZERO).unwrap()
 }

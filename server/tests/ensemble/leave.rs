@@ -1,6 +1,6 @@
 //! `zabra leave`: members that stop only when their ensemble does not need them.
 
-use crate::ensemble::clients::Writer;
+use crate::ensemble::clients::start_writer;
 use crate::ensemble::tls::{STORES, write_stores};
 use crate::ensemble::{configure, use_own_addresses};
 use harness::pki::Authority;
@@ -54,7 +54,7 @@ fn wait_for_end(leave: &mut Child) {
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_members_stopped_at_once_the_second_waits_until_the_first_has_restarted() {
     let mut ensemble = start_three();
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     for leader_stops_first in [true, false] {
         let leader = ensemble.leader().unwrap();
         let follower = (leader + 1) % 3;
@@ -85,7 +85,7 @@ async fn of_two_members_stopped_at_once_the_second_waits_until_the_first_has_res
         ensemble.members[second].terminate().unwrap();
         ensemble.start_all().unwrap();
     }
-    writer.stop_and_check(&ensemble).await;
+    writer.stop_and_check(&ensemble).unwrap();
 }
 
 #[test]

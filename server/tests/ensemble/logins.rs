@@ -1,6 +1,6 @@
 //! Logins between members.
 
-use crate::ensemble::clients::Writer;
+use crate::ensemble::clients::start_writer;
 use crate::ensemble::configure;
 use harness::pki::Authority;
 
@@ -21,12 +21,12 @@ async fn a_running_ensemble_with_tls_changes_to_required_logins_member_by_member
         member.write_jaas_file("secret").unwrap();
     }
     ensemble.start_all().unwrap();
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     for step in [ENABLED].into_iter().chain(REQUIRED.split_inclusive('\n')) {
         ensemble.restart_each_with("", step).unwrap();
     }
-    writer.wait_for_writes(1).await;
-    writer.stop_and_check(&ensemble).await;
+    writer.wait_for_writes(1).unwrap();
+    writer.stop_and_check(&ensemble).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -20,7 +20,7 @@ mod restarts;
 mod tls;
 mod wrong_trees;
 
-use clients::{PERSISTENT, SESSION_TIMEOUT, Writer, connect, create, has_node};
+use clients::{PERSISTENT, SESSION_TIMEOUT, connect, create, has_node, start_writer};
 use harness::wire::{code, create_mode};
 use harness::{Connect, Ensemble, PATIENCE, Programs, Server, wait_for};
 use std::fs;
@@ -111,18 +111,18 @@ async fn logs_with_large_batches_on_a_real_disk_survive_kills_and_synchronise_a_
     let leader = ensemble.leader().unwrap();
     let client = connect(ensemble.members[leader].client).await;
     create(&client, "/large", &[7; 100_000]).await;
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     let follower = &mut ensemble.members[(leader + 1) % 3];
     // With an empty log, it would get a snapshot.
     wait_until_logged(follower, b"/large");
     follower.kill();
-    writer.wait_for_writes(50).await;
+    writer.wait_for_writes(50).unwrap();
     ensemble.start_all().unwrap();
     let sent = ensemble.members[leader].wait_for_line(&["sending transactions from the log"]);
     sent.unwrap();
     ensemble.members.iter_mut().for_each(Server::kill);
     ensemble.start_all().unwrap();
-    writer.stop_and_check(&ensemble).await;
+    writer.stop_and_check(&ensemble).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

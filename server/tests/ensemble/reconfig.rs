@@ -1,6 +1,6 @@
 //! Reconfigurations and changes of the leader while a client writes.
 
-use crate::ensemble::clients::{Writer, assert_has_writes, connect, create, has_node};
+use crate::ensemble::clients::{connect, create, has_node, start_writer};
 use crate::ensemble::{configure, start};
 use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Ensemble, Outcome, PATIENCE, Server, free_ports, wait_for, wait_until};
@@ -83,14 +83,14 @@ async fn an_ensemble_grows_from_one_to_five_and_shrinks_to_one_under_load_and_lo
     }
     ensemble.members[0].start().unwrap();
     ensemble.wait_until_all_serve().unwrap();
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     let servers = ensemble.connect_string();
     for index in 1..5 {
         ensemble.members[index].start().unwrap();
         let joining = [server_line(&ensemble.members[index], "participant")];
         let config = reconfigure(&servers, &joining, &[]).await;
         assert_eq!(count_voters(&config), index + 1, "{config}");
-        writer.wait_for_writes(5).await;
+        writer.wait_for_writes(5).unwrap();
     }
     ensemble.wait_until_all_serve().unwrap();
     for index in 0..4 {
@@ -99,25 +99,25 @@ async fn an_ensemble_grows_from_one_to_five_and_shrinks_to_one_under_load_and_lo
         assert_eq!(count_voters(&config), 4 - index, "{config}");
         let status = ensemble.members[index].terminate().unwrap();
         assert_eq!(status.code(), Some(0));
-        writer.wait_for_writes(5).await;
+        writer.wait_for_writes(5).unwrap();
     }
     let last = &mut ensemble.members[4];
     last.wait_for_mode("leader").unwrap();
-    let acknowledged = writer.stop().await;
-    assert_has_writes(last, &acknowledged).await;
+    let acknowledged = writer.stop().unwrap();
+    acknowledged.check(last).unwrap();
 
     last.kill();
     last.start().unwrap();
     last.wait_until_it_serves().unwrap();
     let client = connect(last.client).await;
     assert_eq!(count_voters(&get_config(&client).await), 1);
-    assert_has_writes(last, &acknowledged).await;
+    acknowledged.check(last).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn roles_change_in_both_directions_and_the_leader_becomes_an_observer() {
     let ensemble = start("SSS", RECONFIGURABLE);
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     let servers = ensemble.connect_string();
     for _ in 0..2 {
         let leader = &ensemble.members[ensemble.leader().unwrap()];
@@ -131,7 +131,7 @@ async fn roles_change_in_both_directions_and_the_leader_becomes_an_observer() {
         })
         .unwrap();
     }
-    writer.stop_and_check(&ensemble).await;
+    writer.stop_and_check(&ensemble).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -249,7 +249,7 @@ fn wait_until_voters_are_stored(member: &Server, voters: usize) -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_receives_sigterm_hands_over_leadership() {
     let mut ensemble = start("SSS", "");
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     let leader = ensemble.leader().unwrap();
     let status = ensemble.members[leader].terminate().unwrap();
     assert_eq!(status.code(), Some(0));
@@ -257,13 +257,13 @@ async fn a_leader_that_receives_sigterm_hands_over_leadership() {
     let log = ensemble.members[leader].log();
     assert!(log.contains("handing over leadership to member"));
     ensemble.start_all().unwrap();
-    writer.stop_and_check(&ensemble).await;
+    writer.stop_and_check(&ensemble).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_hands_over_leadership_on_request_and_follows_its_successor() {
     let ensemble = start("SSS", SUPER_DIGEST);
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     let leader = ensemble.leader().unwrap();
     let hand_over = |credentials: Option<&str>| {
         let member = &ensemble.members[leader];
@@ -282,7 +282,7 @@ async fn a_leader_hands_over_leadership_on_request_and_follows_its_successor() {
     assert_ne!(successor, leader);
     assert_eq!(ensemble.leader().unwrap(), successor);
     assert_eq!(hand_over(Some(SUPERUSER)).status, 409, "it does not lead");
-    writer.stop_and_check(&ensemble).await;
+    writer.stop_and_check(&ensemble).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -322,7 +322,7 @@ async fn a_changed_client_port_accepts_new_clients_and_existing_connections_stay
 #[tokio::test(flavor = "multi_thread")]
 async fn all_members_move_to_other_ports_and_connect_to_each_other_again() {
     let mut ensemble = start("SSS", RECONFIGURABLE);
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     let servers = ensemble.connect_string();
     let first = ensemble.leader().unwrap();
     // The leader moves last, when the others have new ports.
@@ -344,7 +344,7 @@ async fn all_members_move_to_other_ports_and_connect_to_each_other_again() {
         ensemble.leader().unwrap();
         ensemble.start_all().unwrap();
     }
-    writer.stop_and_check(&ensemble).await;
+    writer.stop_and_check(&ensemble).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
 //! The history on each member's disk after restarts and changes of the leader.
 
-use crate::ensemble::clients::{Writer, connect, create, has_node};
+use crate::ensemble::clients::{connect, create, has_node, start_writer};
 use crate::ensemble::old_files::wait_for_disk;
 use crate::ensemble::start;
 use harness::Ensemble;
@@ -31,7 +31,7 @@ fn count_gaps(ensemble: &mut Ensemble) -> Vec<usize> {
 async fn restart_each_under_load(config: &str) -> Ensemble {
     let mut ensemble = start("SSS", &format!("{CONFIG}snapCount=1000\n{config}"));
     write(&ensemble, "/busy").await;
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     let leader = ensemble.leader().unwrap();
     for index in [1, 2, 0].map(|offset| (leader + offset) % 3) {
         ensemble.members[index].stop().unwrap();
@@ -40,7 +40,7 @@ async fn restart_each_under_load(config: &str) -> Ensemble {
         futures::future::try_join_all(writes).await.unwrap();
         ensemble.start_all().unwrap();
     }
-    writer.stop_and_check(&ensemble).await;
+    writer.stop_and_check(&ensemble).unwrap();
     ensemble
 }
 

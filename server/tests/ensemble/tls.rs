@@ -1,6 +1,6 @@
 //! TLS between members.
 
-use crate::ensemble::clients::{Writer, has_node};
+use crate::ensemble::clients::{has_node, start_writer};
 use crate::ensemble::{configure, start};
 use harness::pki::Authority;
 use harness::wire::{code, create_mode};
@@ -36,12 +36,12 @@ async fn a_running_ensemble_changes_to_tls_member_by_member_and_then_refuses_pla
     let authority = Authority::new("members");
     let mut ensemble = start("SSS", STORES);
     write_stores(&authority, &ensemble);
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     ensemble.restart_each_with("", "portUnification=true\n").unwrap();
     ensemble.restart_each_with("", "sslQuorum=true\n").unwrap();
     ensemble.restart_each_with("portUnification=true\n", "").unwrap();
-    writer.wait_for_writes(1).await;
-    writer.stop_and_check(&ensemble).await;
+    writer.wait_for_writes(1).unwrap();
+    writer.stop_and_check(&ensemble).unwrap();
     let leader = &ensemble.members[ensemble.leader().unwrap()];
     // The introductions of an observer, and of a member in an election.
     let learner = [&[0, 0, 0, 16][..], &[0; 8], &[255; 8]].concat();
@@ -81,7 +81,7 @@ async fn authority_and_certificates_are_replaced_without_a_restart() {
     let mut ensemble = configure("SSS", &format!("{STORES}sslQuorum=true\n{limits}"));
     write_stores(&old, &ensemble);
     ensemble.start_all().unwrap();
-    let writer = Writer::start(&ensemble).await;
+    let writer = start_writer(&ensemble);
     let pids = ensemble.members.iter().map(|member| member.pid().unwrap());
     let pids = pids.collect::<Vec<_>>();
     let new = Authority::new("new");
@@ -113,8 +113,8 @@ async fn authority_and_certificates_are_replaced_without_a_restart() {
     .unwrap();
     // Every connection is made again with the new certificates.
     let leader = ensemble.leader().unwrap();
-    writer.wait_for_writes(1).await;
-    writer.stop_and_check(&ensemble).await;
+    writer.wait_for_writes(1).unwrap();
+    writer.stop_and_check(&ensemble).unwrap();
     for (member, pid) in ensemble.members.iter().zip(pids) {
         assert_eq!(member.pid().unwrap(), pid, "{member} was restarted");
     }

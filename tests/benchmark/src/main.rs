@@ -25,17 +25,18 @@ mod results;
 mod sessions;
 mod topics;
 mod tree;
-mod writers;
 
 use clap::Parser;
 use ensemble::Servers;
 use figures::Figures;
 use harness::{Context, Outcome, Programs};
+use harness::{WriteKind, Writers};
 use options::{Options, no_match};
 use plan::{Run, candidates, plan};
 use results::{Conditions, Results, Sample};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitCode};
 use std::time::{Duration, Instant};
@@ -110,6 +111,16 @@ fn run(options: &Options) -> Outcome {
 /// The path of a program, from the environment.
 fn variable(name: &str) -> Outcome<String> {
     std::env::var(name).context(format!("{name}, which `cargo xtask bench` sets"))
+}
+
+/// Starts a writer at each server, at a steady rate. Returns after `warm_up`, once each has another write.
+fn start_writers(servers: &[SocketAddr], warm_up: Duration) -> Outcome<Writers> {
+    const PAUSE: Duration = Duration::from_millis(3);
+    let servers = Vec::from_iter(servers.iter().map(|server| vec![*server]));
+    let writers = Writers::start(WriteKind::SetData, PAUSE, &servers);
+    std::thread::sleep(warm_up);
+    writers.wait_for_writes(1)?;
+    Ok(writers)
 }
 
 /// Kills a process unless it has ended, and waits for its end.

@@ -3,7 +3,6 @@
 use crate::client::{LONG_TIMEOUT, ReconnectingClient};
 use crate::figures::{Figure, Figures};
 use crate::load::{Load, Requests, TREE_CHILDREN, Target};
-use crate::writers::Writers;
 use harness::http::{Request, SUPERUSER};
 use harness::wire::create_mode;
 use harness::{Client, Connect, Context, Ensemble, Memory, Outcome, Server, wait_for};
@@ -73,11 +72,10 @@ pub(crate) fn measure(
 
 /// Returns how long `work` takes, and a writer's longest pause meanwhile in milliseconds.
 fn time_beside_writer(leader: &Server, work: impl FnOnce() -> Outcome) -> Outcome<(Duration, f64)> {
-    let writers = Writers::start(&[leader.client]);
-    writers.wait_for_writes(BEFORE)?;
+    let writers = crate::start_writers(&[leader.client], BEFORE)?;
     let since = writers.now();
     let took = time(work)?;
-    let gap = writers.stop(since)?.longest_gap_of_all();
+    let gap = writers.stop()?.since(since).longest_gap_of_all();
     Ok((took, gap.as_secs_f64() * 1e3))
 }
 

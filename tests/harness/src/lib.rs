@@ -2,7 +2,7 @@
 //! the client protocol with a codec of its own.
 //!
 //! Reading order: [`Ensemble`] and [`Server`] run processes; [`Client`] sends requests that
-//! [`Encoder`] writes; [`http`] reads pages; [`free_ports`], [`scratch`] and [`wait_for`] serve
+//! [`Encoder`] writes; [`Writers`] keep writing during faults; [`http`] reads pages; [`free_ports`], [`scratch`] and [`wait_for`] serve
 //! everything else.
 
 mod client;
@@ -20,6 +20,7 @@ mod s3;
 mod server;
 pub mod suite;
 pub mod wire;
+mod writers;
 
 pub use client::{
     Client, Connect, REQUEST_HEADER_BYTES, Reply, Session, connect_tcp, disconnect, frame,
@@ -33,6 +34,7 @@ pub use ports::free_ports;
 pub use s3::S3;
 pub use server::{Memory, Program, Programs, Server, terminate};
 pub use wire::{Decoder, Encoder, Stat};
+pub use writers::{WriteKind, WriteRecord, Writers};
 
 use std::fmt::Display;
 use std::path::Path;

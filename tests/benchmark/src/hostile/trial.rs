@@ -1,7 +1,7 @@
 //! A scenario's ensemble, the writers beside the hostile client, and what these measure.
 
 use crate::ensemble::{MEMBERS, clients_except, start};
-use crate::writers::Writers;
+use harness::Writers;
 use harness::{Ensemble, Memory, Outcome, Programs, Server};
 use std::fs;
 use std::time::{Duration, Instant};
@@ -68,8 +68,7 @@ impl Trial {
 
     /// The same without a writer at a member that will be killed.
     pub(crate) fn measure_without(&mut self, killed: Option<usize>) -> Outcome {
-        let writers = Writers::start(&clients_except(&self.ensemble, killed));
-        writers.wait_for_writes(WARM_UP)?;
+        let writers = crate::start_writers(&clients_except(&self.ensemble, killed), WARM_UP)?;
         let mut resident_bytes = [0; MEMBERS];
         for (member, bytes) in self.ensemble.members.iter().zip(&mut resident_bytes) {
             // Resets the peak of the resident memory. Source: proc_pid_clear_refs(5).
@@ -106,7 +105,7 @@ impl Trial {
     pub(crate) fn finish(mut self) -> Outcome<Costs> {
         let measurement = self.measurement.take().ok_or("nothing was measured")?;
         let growth_bytes = self.growth_bytes(&measurement, Memory::Peak)?;
-        let record = measurement.writers.stop(measurement.since)?;
+        let record = measurement.writers.stop()?.since(measurement.since);
         Ok(Costs {
             longest_gap: record.longest_gap_of_one(),
             write_p99: record.p99(),

@@ -1,9 +1,9 @@
 //! Leaders are killed one after the other under load.
 
 use super::Case;
-use crate::load::{LongSession, Writers};
+use crate::load::LongSession;
 use crate::tree::assert_equal_trees;
-use harness::{Ensemble, Outcome};
+use harness::{Ensemble, Outcome, Writers};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub(super) fn cases() -> Vec<Case> {
 async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
     ensemble.start_led_by_the_last_voter()?;
     let sessions = LongSession::open(ensemble, 0..4).await?;
-    let writers = Writers::start(&ensemble.connect_string(), 2, Duration::from_millis(2));
+    let writers = Writers::on(ensemble, 2, Duration::from_millis(2))?;
     let mut leaders = BTreeSet::new();
     for number in 0..KILLS {
         tokio::time::sleep(Duration::from_millis(300)).await;
@@ -35,8 +35,8 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
         ensemble.start_all()?;
         LongSession::assert_alive(&sessions).await?;
     }
-    let report = writers.stop().await?;
-    report.assert_complete(ensemble).await?;
+    let report = writers.stop()?;
+    report.check_all(ensemble)?;
     let nodes = assert_equal_trees(ensemble).await?;
     Ok(format!("servers {leaders:?} led; {report}; {nodes} nodes equal"))
 }

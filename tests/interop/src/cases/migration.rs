@@ -4,11 +4,11 @@
 use super::{Case, swap_program};
 use crate::client::{connect, open};
 use crate::connection;
-use crate::load::{LongSession, Writers};
+use crate::load::LongSession;
 use crate::tree::{assert_equal_digests, assert_equal_trees};
 use crate::workload::write_through;
 use harness::wire::password;
-use harness::{Context, Ensemble, Outcome, PATIENCE, wait_until};
+use harness::{Context, Ensemble, Outcome, PATIENCE, Writers, wait_until};
 use std::time::Duration;
 use zookeeper_client::CreateMode;
 
@@ -59,7 +59,7 @@ async fn test(ensemble: &mut Ensemble, kills: bool) -> Outcome<String> {
     ensemble.start_led_by_the_last_voter()?;
     let mut clients = write_through(ensemble, 0..3, "before").await?;
     let sessions = LongSession::open(ensemble, 0..6).await?;
-    let writers = Writers::start(&ensemble.connect_string(), 2, Duration::from_millis(2));
+    let writers = Writers::on(ensemble, 2, Duration::from_millis(2))?;
     let mut swaps = 0;
     for to_java in [false, true].repeat(if kills { 2 } else { 1 }) {
         while let Some(index) = next_to_swap(ensemble, to_java)? {
@@ -83,8 +83,8 @@ async fn test(ensemble: &mut Ensemble, kills: bool) -> Outcome<String> {
         }
     }
     tokio::time::sleep(Duration::from_millis(500)).await;
-    let report = writers.stop().await?;
-    report.assert_complete(ensemble).await?;
+    let report = writers.stop()?;
+    report.check_all(ensemble)?;
     let nodes = assert_equal_trees(ensemble).await?;
     Ok(format!("{swaps} servers swapped; {report}; {nodes} nodes equal"))
 }

@@ -1,11 +1,11 @@
 //! Observers that learn from followers (`observerMasterPort`), from either program.
 
 use super::Case;
-use crate::load::{LongSession, Writers};
+use crate::load::LongSession;
 use crate::sessions;
 use crate::tree::assert_equal_trees;
 use crate::workload::write_through;
-use harness::{Context, Ensemble, Outcome, PATIENCE, free_ports, wait_until};
+use harness::{Context, Ensemble, Outcome, PATIENCE, WriteKind, Writers, free_ports, wait_until};
 use std::fs;
 use std::ops::Range;
 use std::time::Duration;
@@ -43,9 +43,8 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
     configure(ensemble)?;
     ensemble.start_led_by_the_last_voter()?;
     let observers = ensemble.members[OBSERVERS].iter();
-    let observers = observers.map(|server| server.client.to_string());
-    let observers = observers.collect::<Vec<_>>().join(",");
-    let writers = Writers::start(&observers, 1, Duration::from_millis(5));
+    let observers = observers.map(|server| server.client).collect();
+    let writers = Writers::start(WriteKind::Create, Duration::from_millis(5), &[observers]);
     let sessions = LongSession::open(ensemble, OBSERVERS).await?;
     let mut clients = Vec::new();
     for (follower, other) in [(1, 0), (0, 1)] {
@@ -58,9 +57,9 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
         ensemble.wait_until_all_serve()?;
     }
     let moves = sessions::move_through_all(ensemble).await?;
-    let report = writers.stop().await?;
+    let report = writers.stop()?;
     LongSession::assert_alive(&sessions).await?;
-    report.assert_complete(ensemble).await?;
+    report.check_all(ensemble)?;
     let nodes = assert_equal_trees(ensemble).await?;
     if ensemble.leader()? != LEADER {
         return Err("the leader changed without a failure".into());

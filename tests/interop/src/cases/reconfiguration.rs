@@ -3,9 +3,8 @@
 
 use super::{Case, swap_program};
 use crate::client::connect;
-use crate::load::Writers;
 use crate::tree::assert_equal_trees;
-use harness::{Context, Ensemble, Outcome, PATIENCE, Server, wait_until};
+use harness::{Context, Ensemble, Outcome, PATIENCE, Server, Writers, wait_until};
 use std::fs;
 use std::time::{Duration, Instant};
 use zookeeper_client::{EnsembleUpdate, Error};
@@ -93,7 +92,7 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
         ensemble.wait_until_all_serve()?;
     }
     let cluster = ensemble.connect_string();
-    let writers = Writers::start(&cluster, 1, Duration::from_millis(5));
+    let writers = Writers::on(ensemble, 1, Duration::from_millis(5))?;
 
     if !joins_early {
         ensemble.members[JOINER].start()?;
@@ -123,8 +122,8 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
     ensemble.members[leader].stop()?;
     ensemble.wait_until_all_serve()?;
     let next = ensemble.leader()?;
-    let report = writers.stop().await?;
-    report.assert_complete(ensemble).await?;
+    let report = writers.stop()?;
+    report.check_all(ensemble)?;
     let nodes = assert_equal_trees(ensemble).await?;
 
     for index in (0..ensemble.members.len()).filter(|index| *index != leader) {
@@ -134,7 +133,7 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
         server.start()?;
         ensemble.wait_until_all_serve()?;
     }
-    report.assert_complete(ensemble).await?;
+    report.check_all(ensemble)?;
     let more = assert_equal_trees(ensemble).await?;
     Ok(format!(
         "{report}; server {} led after server {id} left; {nodes} nodes equal, {more} after all \

@@ -5,12 +5,12 @@ use super::migration::next_to_swap;
 use super::reconfiguration::{reconfigure, server_line};
 use crate::client::connect;
 use crate::connection::{expect, open, sync_and_find};
-use crate::load::{LongSession, Writers};
+use crate::load::LongSession;
 use crate::tree::assert_equal_trees_except;
 use harness::wire::{code, create_mode::PERSISTENT, op};
 use harness::{
     Client, Connect, Context, Encoder, Ensemble, Outcome, PATIENCE, Program, Programs, Server,
-    wait_until,
+    Writers, wait_until,
 };
 use std::process::Command;
 use std::time::Duration;
@@ -73,7 +73,7 @@ async fn migrate(ensemble: &mut Ensemble, release: &str) -> Outcome<String> {
     let java = use_release(ensemble, release)?;
     ensemble.start_all()?;
     let sessions = LongSession::open(ensemble, 0..6).await?;
-    let writers = Writers::start(&ensemble.connect_string(), 2, Duration::from_millis(10));
+    let writers = Writers::on(ensemble, 2, Duration::from_millis(10))?;
     for (to_java, program) in [(false, Programs::from_env()?.by_letter('S')?), (true, java)] {
         while let Some(index) = next_to_swap(ensemble, to_java)? {
             ensemble.members[index].stop()?;
@@ -82,8 +82,8 @@ async fn migrate(ensemble: &mut Ensemble, release: &str) -> Outcome<String> {
             LongSession::assert_alive(&sessions).await?;
         }
     }
-    let report = writers.stop().await?;
-    report.assert_complete(ensemble).await?;
+    let report = writers.stop()?;
+    report.check_all(ensemble)?;
     // 3.4 has /zookeeper/config only if it starts from a later server's snapshot.
     let skipped = release.starts_with("3.4.").then_some("/zookeeper");
     let nodes = assert_equal_trees_except(ensemble, skipped.as_slice()).await?;

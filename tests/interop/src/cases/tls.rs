@@ -1,10 +1,10 @@
 //! TLS between members of both programs.
 
 use super::Case;
-use crate::load::{LongSession, Writers};
+use crate::load::LongSession;
 use crate::tree::assert_equal_trees;
 use harness::pki::Authority;
-use harness::{Context as _, Ensemble, Outcome};
+use harness::{Context as _, Ensemble, Outcome, Writers};
 use std::time::Duration;
 
 const CONFIG: &str =
@@ -40,7 +40,7 @@ pub(super) async fn change_under_load(
 ) -> Outcome<String> {
     ensemble.start_led_by_the_last_voter()?;
     let sessions = LongSession::open(ensemble, 0..4).await?;
-    let writers = Writers::start(&ensemble.connect_string(), 2, Duration::from_millis(2));
+    let writers = Writers::on(ensemble, 2, Duration::from_millis(2))?;
     for (remove, add) in steps {
         ensemble.restart_each_with(remove, add)?;
         LongSession::assert_alive(&sessions).await?;
@@ -54,8 +54,8 @@ pub(super) async fn change_under_load(
         ensemble.start_all()?;
     }
     LongSession::assert_alive(&sessions).await?;
-    let report = writers.stop().await?;
-    report.assert_complete(ensemble).await?;
+    let report = writers.stop()?;
+    report.check_all(ensemble)?;
     let nodes = assert_equal_trees(ensemble).await?;
     Ok(format!("led by {leaders:?}; {report}; {nodes} nodes equal"))
 }

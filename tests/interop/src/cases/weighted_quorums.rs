@@ -1,9 +1,9 @@
 //! Hierarchical quorums: votes count by groups and weights.
 
 use super::Case;
-use crate::load::{LongSession, Writers};
+use crate::load::LongSession;
 use crate::tree::assert_equal_trees;
-use harness::{Ensemble, Outcome, PATIENCE, wait_until};
+use harness::{Ensemble, Outcome, PATIENCE, Writers, wait_until};
 use std::time::Duration;
 
 /// How long a majority that is no quorum must not serve: several times as long as an election.
@@ -70,14 +70,14 @@ async fn test(ensemble: &mut Ensemble, quorums: Quorums) -> Outcome<String> {
         })?;
         leaders.push(kill_leader(ensemble, quorums)?);
     }
-    let writers = Writers::start(&ensemble.connect_string(), 1, Duration::from_millis(5));
+    let writers = Writers::on(ensemble, 1, Duration::from_millis(5))?;
     for _ in 0..quorums.kills {
         tokio::time::sleep(Duration::from_millis(300)).await;
         leaders.push(kill_leader(ensemble, quorums)?);
     }
-    let report = writers.stop().await?;
+    let report = writers.stop()?;
     LongSession::assert_alive(&sessions).await?;
-    report.assert_complete(ensemble).await?;
+    report.check_all(ensemble)?;
     let nodes = assert_equal_trees(ensemble).await?;
     let ids = leaders.iter().map(|index| index + 1).collect::<Vec<_>>();
     if !both_led(ensemble, &leaders) {
