@@ -13,6 +13,7 @@
 //! | [`server_list`], [`properties`] | the `server.N` lines and their quorums; Java's properties files |
 //! | [`dialect`] | what the members of an ensemble can do |
 //! | [`moment`] | points of a history, as people write them |
+//! | [`used_versions`] | the versions that a restored node must avoid |
 //!
 //! ```
 //! use zk_protocol::ids::ServerId;
@@ -40,3 +41,4 @@ pub mod quota;
 pub mod server_list;
 pub mod tenant;
 pub mod txn;
+pub mod used_versions;

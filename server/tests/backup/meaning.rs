@@ -53,7 +53,7 @@ fn a_restored_node_has_no_version_that_a_later_write_gave_it() {
         let stats = paths.map(|path| database.tree.get(path).unwrap().stat());
         (stats.map(|it| (it.version, it.aversion)), text.contains("raised the versions of 3 nodes"))
     };
-    let raised = ([(1, 0), (1, 0), (3, 0), (1, 2), (2, 1)], true);
+    let raised = ([(1, 0), (1, 0), (3, 0), (1, 2), (2, 0)], true);
     assert_eq!(restore("", 0), raised);
     assert_eq!(restore(" --keep-versions", 0), ([(1, 0); 5], false));
 

@@ -4,78 +4,87 @@
 use std::collections::HashMap;
 use zk_protocol::client::OpCode;
 use zk_protocol::ephemeral::EphemeralKind;
-use zk_protocol::ids::Zxid;
 use zk_protocol::paths;
 use zk_protocol::txn::Txn;
+use zk_protocol::used_versions::{UsedVersions, VersionedNode, Versions};
 use zk_tree::{Database, StatPersisted};
 
 /// What a path was given after the moment.
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Copy)]
 pub(super) struct Later {
     counter: Option<i32>,
-    version: Option<i32>,
-    aversion: Option<i32>,
+    versions: UsedVersions,
 }
 
+/// Raises the sequence counters as it reads the later history, and the versions at its end.
 pub(super) struct Raiser<'a> {
-    pub(super) database: &'a mut Database,
-    pub(super) moment: Zxid,
-    pub(super) keeps_versions: bool,
-    /// The nodes with a raised version, each with its `aversion` at the moment.
-    pub(super) raised: HashMap<Box<str>, i32>,
+    database: &'a mut Database,
+    /// Only for paths that the restored tree has.
+    used: HashMap<Box<str>, UsedVersions>,
 }
 
-impl Raiser<'_> {
+impl<'a> Raiser<'a> {
+    pub(super) fn new(database: &'a mut Database) -> Self {
+        Raiser { database, used: HashMap::new() }
+    }
+
     pub(super) fn add_transaction(&mut self, txn: &Txn) {
-        let none = Later::default();
+        if let Txn::Multi { txns } = txn
+            && txns.iter().all(|(op, _)| *op != OpCode::ERROR)
+        {
+            return txns.iter().for_each(|(_, txn)| self.add_transaction(txn));
+        }
+
         if let Some((path, cversion)) = txn.created()
             && let Some((parent, _)) = paths::split(path)
         {
             self.database.raise_sequence_counter(parent, cversion);
-            self.raise(path, Later { version: Some(0), aversion: Some(0), ..none });
         }
-        match txn {
-            Txn::SetData { path, version, .. } => {
-                self.raise(path, Later { version: Some(*version), ..none });
-            }
-            Txn::SetAcl { path, version, .. } => {
-                self.raise(path, Later { aversion: Some(*version), ..none });
-            }
-            Txn::Multi { txns } if txns.iter().all(|(op, _)| *op != OpCode::ERROR) => {
-                txns.iter().for_each(|(_, txn)| self.add_transaction(txn));
-            }
-            _ => {}
+        if let Some((path, versions)) = UsedVersions::of_operation(txn) {
+            self.add(path, Later { counter: None, versions });
         }
     }
 
     /// The changes that a node of a later snapshot shows.
-    pub(super) fn compare(&self, path: &str, stat: &StatPersisted) -> Option<Later> {
+    pub(super) fn compare(&self, path: &str, later: &StatPersisted) -> Option<Later> {
         let own = self.database.tree.get(path)?.stat_persisted();
-        let aversion = self.raised.get(path).copied().unwrap_or(own.aversion);
-        let has_new_acl = stat.czxid > self.moment || stat.aversion != aversion;
-        let later = Later {
-            counter: (stat.cversion > own.cversion.max(0)).then_some(stat.cversion),
-            version: (stat.mzxid > self.moment).then_some(stat.version),
-            aversion: has_new_acl.then_some(stat.aversion),
-        };
-        (later != Later::default()).then_some(later)
+        let counter = (later.cversion > own.cversion.max(0)).then_some(later.cversion);
+        let versions = UsedVersions::of_later_node(versioned(&own), versioned(later));
+        (counter.is_some() || !versions.is_empty()).then_some(Later { counter, versions })
     }
 
-    pub(super) fn raise(&mut self, path: &str, later: Later) {
+    pub(super) fn add(&mut self, path: &str, later: Later) {
         if let Some(counter) = later.counter {
             self.database.raise_sequence_counter(path, counter);
         }
-        let Some(own) = self.database.tree.get(path).map(|node| node.stat_persisted()) else {
-            return;
-        };
-        let is_restored = path != paths::CONFIG_NODE
-            && !EphemeralKind::of(own.ephemeral_owner, true).is_session();
-        let above =
-            |own: i32, later: Option<i32>| later.map_or(own, |it| own.max(it.saturating_add(1)));
-        let new = (above(own.version, later.version), above(own.aversion, later.aversion));
-        if is_restored && !self.keeps_versions && new != (own.version, own.aversion) {
-            self.database.set_versions(path, new.0, new.1);
-            self.raised.entry(paths::canonical(path).into()).or_insert(own.aversion);
+        if self.database.tree.get(path).is_some() {
+            self.used.entry(paths::canonical(path).into()).or_default().add(later.versions);
         }
+    }
+
+    /// Returns the number of nodes whose versions were raised.
+    pub(super) fn raise_versions(self) -> usize {
+        let mut count = 0;
+        for (path, used) in self.used {
+            let Some(own) = self.database.tree.get(&path).map(|node| node.stat_persisted()) else {
+                continue;
+            };
+            let is_restored = &*path != paths::CONFIG_NODE
+                && !EphemeralKind::of(own.ephemeral_owner, true).is_session();
+            let old = versioned(&own).versions;
+            let new = used.raise(old);
+            if is_restored && new != old {
+                self.database.set_versions(&path, new.data, new.acl);
+                count += 1;
+            }
+        }
+        count
+    }
+}
+
+fn versioned(stat: &StatPersisted) -> VersionedNode {
+    VersionedNode {
+        czxid: stat.czxid,
+        versions: Versions { data: stat.version, acl: stat.aversion },
     }
 }

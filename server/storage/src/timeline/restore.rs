@@ -7,7 +7,7 @@ use crate::files::epochs::Epochs;
 use crate::snapshot;
 use crate::snapshot::LoadedSnapshot;
 use crate::{Directories, SnapshotOptions, SnapshotWriter, StorageError};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::PathBuf;
 use std::{fmt, fs};
@@ -124,14 +124,9 @@ pub fn restore(
     {
         return Err(RestoreError::NoTransaction(zxid, position.zxid));
     }
-    let mut raiser = Raiser {
-        database: &mut database,
-        moment: position.zxid,
-        keeps_versions: settings.keeps_versions,
-        raised: HashMap::new(),
-    };
+    let mut raiser = Raiser::new(&mut database);
     let end = restore.raise_counters(&mut raiser, position)?;
-    let raised_versions = raiser.raised.len();
+    let raised_versions = if settings.keeps_versions { 0 } else { raiser.raise_versions() };
     let epoch = i32::try_from(end.epoch().0 + SKIPPED_EPOCHS)
         .map_err(|_| RestoreError::NoEpochLeft(end))?;
     let start = Epoch(epoch.into()).start();
@@ -310,7 +305,7 @@ impl Restore<'_> {
             })
         })?;
         for (path, later) in higher {
-            raiser.raise(&path, later);
+            raiser.add(&path, later);
         }
         Ok(())
     }

@@ -4,12 +4,13 @@
 use super::nodes::{Nodes, raise_counter};
 use super::timeline::{Gap, Visitor};
 use std::collections::{BTreeMap, HashMap};
-use zk_admin_api::history::Item;
+use zk_admin_api::history::{Item, Node};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::SessionId;
 use zk_protocol::moment::Range;
 use zk_protocol::paths::parent;
 use zk_protocol::txn::{Txn, TxnEntry};
+use zk_protocol::used_versions::{UsedVersions, VersionedNode, Versions};
 
 /// Visits everything after the moment, and then the current nodes.
 #[derive(Default)]
@@ -21,8 +22,8 @@ pub(super) struct Goal {
     pub(super) lost_ephemerals: HashMap<SessionId, Vec<String>>,
     /// The numbers that were used in these gaps are unknown.
     pub(super) gaps: Vec<Range>,
-    /// The highest versions of data and list that a path of `nodes` got after the moment.
-    used: HashMap<String, [Option<i32>; 2]>,
+    /// Only for paths of `nodes`.
+    used: HashMap<String, UsedVersions>,
     /// The ephemeral nodes that exist.
     owners: HashMap<String, SessionId>,
 }
@@ -34,18 +35,10 @@ impl Goal {
 
     pub(super) fn finish(&mut self, now: &Nodes) {
         self.observe(now);
-        for (path, [data, list]) in self.used.drain() {
-            let (Some(node), now) = (self.nodes.get_mut(&path), now.get(&path)) else { continue };
-            let version = choose_version(
-                node.version,
-                data,
-                now.filter(|it| it.data == node.data).map(|it| it.version),
-            );
-            node.aversion = choose_version(
-                node.aversion,
-                list,
-                now.filter(|it| it.acl == node.acl).map(|it| it.aversion),
-            );
+        for (path, used) in self.used.drain() {
+            let Some(node) = self.nodes.get_mut(&path) else { continue };
+            let Versions { data: version, acl } = choose_versions(node, used, now.get(&path));
+            node.aversion = acl;
             if version != node.version {
                 self.old_versions.insert(path, std::mem::replace(&mut node.version, version));
             }
@@ -60,10 +53,9 @@ impl Goal {
         });
     }
 
-    fn mark_used(&mut self, path: &str, versions: [Option<i32>; 2]) {
-        if versions != [None, None] && self.nodes.contains_key(path) {
-            let used = self.used.entry(path.to_owned()).or_default();
-            *used = [used[0].max(versions[0]), used[1].max(versions[1])];
+    fn mark_used(&mut self, path: &str, versions: UsedVersions) {
+        if !versions.is_empty() && self.nodes.contains_key(path) {
+            self.used.entry(path.to_owned()).or_default().add(versions);
         }
     }
 
@@ -72,10 +64,7 @@ impl Goal {
         for (path, node) in later {
             raise_counter(&mut self.nodes, path, node.counter);
             let Some(old) = self.nodes.get(path) else { continue };
-            let if_new = |then, now| ((old.czxid, then) != (node.czxid, now)).then_some(now);
-            // Each node begins with version 0 of its list. Avoiding it would cost a transaction for each.
-            let list = if_new(old.aversion, node.aversion).filter(|it| *it != 0);
-            self.mark_used(path, [if_new(old.version, node.version), list]);
+            self.mark_used(path, UsedVersions::of_later_node(versioned(old), versioned(node)));
         }
     }
 }
@@ -88,15 +77,11 @@ impl Visitor for Goal {
             Item::Change(TxnEntry { header, txn, .. }) => {
                 if let Some((path, counter)) = txn.created() {
                     raise_counter(&mut self.nodes, parent(path), counter);
-                    self.mark_used(path, [Some(0), None]);
+                }
+                if let Some((path, versions)) = UsedVersions::of_operation(&txn) {
+                    self.mark_used(path, versions);
                 }
                 match txn {
-                    Txn::SetData { path, version, .. } => {
-                        self.mark_used(&path, [Some(version), None])
-                    }
-                    Txn::SetAcl { path, version, .. } => {
-                        self.mark_used(&path, [None, Some(version)])
-                    }
                     Txn::Create { path, ephemeral: true, .. } => {
                         self.owners.insert(path.into(), header.client_id);
                     }
@@ -133,12 +118,27 @@ fn owners(nodes: &Nodes) -> HashMap<String, SessionId> {
     owned.collect()
 }
 
-/// Prefers the version of the moment, because applications store it. `unchanged` is the current
-/// version, if the node has the old content and so needs no write.
-fn choose_version(old: i32, used: Option<i32>, unchanged: Option<i32>) -> i32 {
-    match (used, unchanged) {
-        (None, _) => old,
-        (Some(used), Some(current)) if current >= old.max(used) => current,
-        (Some(used), _) => old.max(used.saturating_add(1)),
+fn versioned(node: &Node) -> VersionedNode {
+    VersionedNode {
+        czxid: node.czxid,
+        versions: Versions { data: node.version, acl: node.aversion },
     }
+}
+
+/// The raised versions of a node. Where it has its old content `now`, and the highest version so far, it
+/// keeps that version: it needs no write.
+fn choose_versions(then: &Node, used: UsedVersions, now: Option<&Node>) -> Versions {
+    let mut chosen = used.raise(versioned(then).versions);
+    let Some(now) = now else {
+        return chosen;
+    };
+    let is_highest =
+        |version, old: i32, used: Option<i32>| used.is_some_and(|used| version >= old.max(used));
+    if now.data == then.data && is_highest(now.version, then.version, used.data) {
+        chosen.data = now.version;
+    }
+    if now.acl == then.acl && is_highest(now.aversion, then.aversion, used.acl) {
+        chosen.acl = now.aversion;
+    }
+    chosen
 }
