@@ -299,13 +299,11 @@ impl Frontend {
         }
     }
 
-    /// Counts a request that a limit of this server refuses, and logs the reason now and then.
+    /// Counts a request that a limit of this server refuses, and logs the reason.
     #[cold]
     pub fn report_limit(&self, session: SessionId, reason: &'static str) {
         METRICS.requests_over_limit.add(1);
-        if self.log_limits.by_reason.lock().entry(reason).or_default().allows_now() {
-            tracing::warn!(%session, "refusing a request: {reason}");
-        }
+        tracing::warn!(%session, "refusing a request: {reason}");
     }
 
     /// Answers the connection's request `number` with `err` in its turn, without the ensemble.

@@ -8,7 +8,6 @@ use crate::connections::Connections;
 use crate::consensus::{Consensus, WriteRequest};
 use crate::journal::Journal;
 use crate::load::LoadMeter;
-use crate::log_limit::LogLimits;
 use crate::login::Logins;
 use crate::replica::Replica;
 use crate::serving::Serving;
@@ -68,7 +67,6 @@ pub struct Frontend {
     /// `None` for a member without a disk.
     pub journal: Option<Journal>,
     pub(crate) consensus: Arc<dyn Consensus>,
-    pub(crate) log_limits: LogLimits,
     /// [`Frontend::announces_keeper_writes`].
     pub(crate) keeper_writes: AtomicBool,
     started: Instant,
@@ -99,7 +97,6 @@ impl Frontend {
             audit: Auditor::new(backends.audit_log),
             journal: backends.journal,
             consensus: backends.consensus,
-            log_limits: LogLimits::default(),
             started: Instant::now(),
             serving: AtomicU8::new(0),
             answer_deadline_ms: AtomicU64::new(NO_LIMIT_MS),

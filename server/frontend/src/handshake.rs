@@ -241,10 +241,8 @@ impl Frontend {
         self.logins.limit.charge(connection.peer.ip());
         let login = Login::new("session", Outcome::Failure("wrong password".to_owned()));
         self.audit.record_login(login, || connection.audit_event(&connection.lock()));
-        if self.log_limits.wrong_password.allows_now() {
-            tracing::warn!(peer = %connection.peer, %session, in_total = self.stats.wrong_passwords(),
+        tracing::warn!(peer = %connection.peer, %session, in_total = self.stats.wrong_passwords(),
                 "refusing a client: wrong password for its session");
-        }
         self.complete_revalidation(connection.id, session, false);
     }
 

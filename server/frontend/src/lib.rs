@@ -25,6 +25,7 @@
 //! | module | content |
 //! | --- | --- |
 //! | [`ports`], [`listen`] | sockets, TLS, and the task of each connection |
+//! | `invariants` | what must hold for the connections |
 //! | `hold` | open connections during an election or a stop |
 //! | `handshake`, `apply`, `serve` | what a [`Frontend`] does: opens sessions, applies transactions, serves requests |
 //! | `keeper` | whether ClickHouse Keeper's writes are announced |
@@ -35,7 +36,7 @@
 //! | `admission` | [`Admission`]: **all limits for clients**, with a list and how to add one |
 //! | `login`, `journal` | authentication; the record of which client each session is |
 //! | `credentials`, `login_limit` | the passwords in effect; the limit on failed logins |
-//! | `measurements`, `log_limit` | the metrics of requests; limits on log lines |
+//! | `measurements` | the metrics of requests |
 //! | `replica` | [`Replica`]: the tree and the watches |
 //! | `connections`, `connection` | [`Connections`], by id and session; one [`Connection`] and its state |
 //! | `stats`, [`load`], [`audit`] | what the member reports: counters, the heaviest clients, the audit log |
@@ -111,7 +112,6 @@ mod keeper;
 mod lease;
 pub mod listen;
 pub mod load;
-mod log_limit;
 mod login;
 mod login_limit;
 mod measurements;
@@ -140,7 +140,6 @@ pub use frontend::{Backends, Frontend};
 pub use hold::Unanswered;
 pub use invariants::{ExpectedConnections, OpenConnections};
 pub use journal::{Journal, JournalWriter};
-pub use log_limit::RefusalLogLimit;
 pub use login::{Logins, identities};
 pub use login_limit::LoginLimit;
 pub use replica::Replica;

@@ -1,19 +1,16 @@
 //! Logging to standard error, coloured only on a terminal.
 
+use super::line_limit::LineLimit;
 use crate::admin::log_level;
 use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use parking_lot::Mutex;
 use std::backtrace::Backtrace;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{IsTerminal, Write};
-use std::time::{Duration, Instant};
-use tracing::{Event, Level, Subscriber, warn};
+use tracing::warn;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
-use tracing_subscriber::layer::{Context, Layer};
 use tracing_subscriber::prelude::*;
 use zk_metrics::METRICS;
 use zk_metrics::log_writer;
@@ -63,33 +60,6 @@ impl FormatTime for Clock {
     }
 }
 
-/// Limits each message that names a client, because a client can cause it at any rate.
-#[derive(Default)]
-struct ClientLineLimit {
-    /// By the place in the source: when its period began, and the lines since then.
-    periods: Mutex<BTreeMap<&'static str, (Instant, u64)>>,
-}
-
-impl<S: Subscriber> Layer<S> for ClientLineLimit {
-    fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
-        const PERIOD: Duration = Duration::from_secs(10);
-        const LINES_MAX: u64 = 100;
-        let names_client =
-            event.fields().any(|it| matches!(it.name(), "peer" | "from" | "session"));
-        if !names_client || *event.metadata().level() > Level::INFO {
-            return true;
-        }
-        let (now, mut periods) = (Instant::now(), self.periods.lock());
-        let (began, lines) = periods.entry(event.metadata().name()).or_insert((now, 0));
-        if now >= *began + PERIOD {
-            (*began, *lines) = (now, 0);
-        }
-        *lines += 1;
-        METRICS.log_lines_suppressed.add((*lines > LINES_MAX).into());
-        *lines <= LINES_MAX
-    }
-}
-
 /// Only a panic of the engine ends the process. Others end a connection or background work, such as
 /// deleting old files, and would go unnoticed.
 fn count_panics() {
@@ -110,7 +80,7 @@ impl Logging {
         let is_unknown = zone.is_none();
         let logger = tracing_subscriber::registry()
             .with(log_level::replaceable_filter(&self.log_level))
-            .with(ClientLineLimit::default());
+            .with(LineLimit::default());
         let lines = tracing_subscriber::fmt::layer()
             .with_timer(Clock(zone.unwrap_or(TimeZone::UTC)))
             .with_writer(|| log_writer::Lines);

@@ -12,6 +12,7 @@ mod doctor;
 mod init;
 mod installation;
 mod leave;
+mod line_limit;
 mod logging;
 mod memory;
 mod open_files;

@@ -8,7 +8,7 @@ use super::liveness::{MonitoredReader, ProgressReporter, heartbeat, heartbeat_in
 use super::packets::{read_packet, read_packets};
 use super::send_queue::{COPIED_BYTES_MAX, SendQueue};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
-use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
+use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink, Refusals};
 use parking_lot::Mutex;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -376,13 +376,13 @@ impl LearnerNet {
             }
         };
         if port == Port::Quorum && !self.wait_until_leading().await {
-            refusals.log("a learner", address, "this member does not lead");
+            Refusals::log("a learner", address, "this member does not lead");
             return;
         }
         let introduction =
             timeout(self.shared.settings.handshake_timeout, read_learner_info(&mut read)).await;
         let Ok(Some(introduction)) = introduction else {
-            refusals.log("a learner", address, "it did not identify itself");
+            Refusals::log("a learner", address, "it did not identify itself");
             return;
         };
         let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));

@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, SocketAddr};
 use tracing::info;
-use zk_frontend::RefusalLogLimit;
 use zk_frontend::audit::{AuditLog, Event, Outcome};
 use zk_protocol::client::describe::cut;
 use zk_tls::HandshakeError;
@@ -12,12 +11,11 @@ use zk_tls::HandshakeError;
 pub(crate) struct Refusals {
     /// The audit log, and the `operation` in its lines.
     audit: Option<(AuditLog, &'static str)>,
-    limit: RefusalLogLimit,
 }
 
 impl Refusals {
     pub(crate) fn new(audit_log: &AuditLog, operation: &'static str) -> Self {
-        Refusals { audit: Some((audit_log.clone(), operation)), limit: RefusalLogLimit::default() }
+        Refusals { audit: Some((audit_log.clone(), operation)) }
     }
 
     /// Writes a failed handshake to the log, and a failed login also to the audit log.
@@ -25,14 +23,12 @@ impl Refusals {
         if let Some((log, operation)) = &self.audit {
             log.record(audit_event(error, operation, from.ip()));
         }
-        self.log(what, from, &cut(&error.to_string()));
+        Self::log(what, from, &cut(&error.to_string()));
     }
 
-    /// Writes a line to the log, unless there are too many.
-    pub(crate) fn log(&self, what: &str, from: SocketAddr, reason: &str) {
-        if self.limit.allows_now(from.ip(), reason) {
-            info!(%from, "refused {what}: {}", reason.escape_debug());
-        }
+    /// Writes a line to the log only.
+    pub(crate) fn log(what: &str, from: SocketAddr, reason: &str) {
+        info!(%from, "refused {what}: {}", reason.escape_debug());
     }
 }
 

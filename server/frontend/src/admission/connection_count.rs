@@ -2,7 +2,6 @@
 
 use crate::connection::CloseReason;
 use crate::connections::Registry;
-use crate::log_limit::RefusalLogLimit;
 use parking_lot::MutexGuard;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -14,7 +13,6 @@ use zk_metrics::METRICS;
 pub(super) struct ConnectionCountLimit {
     total_max: AtomicU32,
     address_max: AtomicU32,
-    log: RefusalLogLimit,
 }
 
 impl ConnectionCountLimit {
@@ -43,9 +41,9 @@ impl ConnectionCountLimit {
         }
         // Logging can block, and every write needs the registry.
         drop(registry);
-        if is_full && self.log.allows_now(peer.ip(), "maxCnxns") {
+        if is_full {
             tracing::error!(%peer, maxCnxns = total_max, "refusing a client: too many connections");
-        } else if !is_full && self.log.allows_now(peer.ip(), "maxClientCnxns") {
+        } else {
             tracing::warn!(%peer, maxClientCnxns = address_max,
                 "refusing a client: too many connections from its address");
         }

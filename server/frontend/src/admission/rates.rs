@@ -2,7 +2,6 @@
 //! turn.
 
 use crate::connection::{ConnState, Connection, RateBuckets, Share};
-use crate::log_limit::LogLimit;
 use crate::request::{ClientRequest, is_limitable, is_set_watches};
 use parking_lot::RwLock;
 use std::fmt;
@@ -36,7 +35,6 @@ fn operations_in(root: &str, ClientRequest { op, body, .. }: ClientRequest<'_>) 
 struct RateLimit {
     limit: Limit,
     shared: RateBuckets,
-    log: LogLimit,
 }
 
 impl RateLimit {
@@ -67,7 +65,6 @@ pub(crate) struct RateLimits {
     all: RwLock<Vec<RateLimit>>,
     /// Whether `all` has an entry. Without one, requests take no lock.
     has_any: AtomicBool,
-    tenant_log: LogLimit,
     started: Instant,
 }
 
@@ -76,7 +73,6 @@ impl RateLimits {
         let rates = RateLimits {
             all: RwLock::default(),
             has_any: AtomicBool::default(),
-            tenant_log: LogLimit::default(),
             started: Instant::now(),
         };
         rates.set_limits(limits);
@@ -87,11 +83,8 @@ impl RateLimits {
     pub(super) fn set_limits(&self, limits: &[Limit]) {
         let limits = limits.iter();
         let rates = limits.filter(|it| it.requests_per_second.or(it.bytes_per_second).is_some());
-        let rates = rates.map(|limit| RateLimit {
-            limit: limit.clone(),
-            shared: RateBuckets::default(),
-            log: LogLimit::default(),
-        });
+        let rates =
+            rates.map(|limit| RateLimit { limit: limit.clone(), shared: RateBuckets::default() });
         let mut all = self.all.write();
         *all = rates.collect();
         self.has_any.store(!all.is_empty(), Relaxed);
@@ -139,7 +132,7 @@ impl RateLimits {
         request: ClientRequest<'_>,
     ) -> bool {
         let now_ns = self.now_ns();
-        let refuse = |log: &LogLimit, rate: fmt::Arguments<'_>| {
+        let refuse = |rate: fmt::Arguments<'_>| {
             // Thousands of queued reads may be refused at once. The pause must stay short.
             let refusals = &connection.limits.refusals;
             if !refusals.is_empty(now_ns) {
@@ -147,22 +140,20 @@ impl RateLimits {
                 refusals.take(tokens as u64, REFUSALS_PER_SECOND, now_ns);
             }
             METRICS.requests_over_limit.add(1);
-            if log.allows_now() {
-                tracing::warn!(peer = %connection.peer, session = %state.session.id,
+            tracing::warn!(peer = %connection.peer, session = %state.session.id,
                     user = %connection.load_key(state).user.escape_debug(),
                     "refusing requests: they exceed {rate}");
-            }
             false
         };
         let exceeded = |share: &Arc<Share>| share.rates.read().as_ref()?.buckets.exceeded(now_ns);
         if let Some(key) = state.share().and_then(exceeded) {
-            return refuse(&self.tenant_log, format_args!("the tenant's {key}"));
+            return refuse(format_args!("the tenant's {key}"));
         }
         for (index, rate) in self.all.read().iter().enumerate() {
             if rate.operations(state.identities.all(), request) > 0
                 && let Some(key) = rate.with_buckets(connection, index, |it| it.exceeded(now_ns))
             {
-                return refuse(&rate.log, format_args!("limit.{}.{key}", rate.limit.name));
+                return refuse(format_args!("limit.{}.{key}", rate.limit.name));
             }
         }
         true

@@ -8,7 +8,6 @@ use crate::connection::{
     Budget, CloseReason, ConnState, Connection, Namespace, RateBuckets, Share, Standing,
     TenantRates, Total,
 };
-use crate::log_limit::RefusalLogLimit;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -38,7 +37,6 @@ pub(crate) struct Shares {
     sessions_max: AtomicUsize,
     /// No other lock of the frontend is taken while this one is held.
     table: Mutex<Table>,
-    log: RefusalLogLimit,
 }
 
 #[derive(Default)]
@@ -103,7 +101,7 @@ impl Shares {
             && let Some(displaced) = table.take_oldest_of_busiest_address()
         {
             drop(table);
-            self.report(&displaced, "too many connections have not logged in yet");
+            report(&displaced, "too many connections have not logged in yet");
             displaced.close(CloseReason::TooManyConnections);
             // A task in its TLS handshake would not notice the close.
             if let Some(task) = displaced.limits.task.get() {
@@ -138,7 +136,7 @@ impl Shares {
             Principal::Superuser => None,
             // The client has logged in before the ensemble was shared.
             Principal::Tenant(tenant) if state.identities.is_from_kerberos(&tenant.to_string()) => {
-                self.report(connection, "its Kerberos identity is the name of a tenant");
+                report(connection, "its Kerberos identity is the name of a tenant");
                 return state.abort(CloseReason::AuthFailed);
             }
             Principal::Tenant(tenant) => Some(tenant),
@@ -190,15 +188,8 @@ impl Shares {
     }
 
     fn refuse(&self, connection: &Connection, state: &mut ConnState) {
-        self.report(connection, "its login has used its share of the sessions");
+        report(connection, "its login has used its share of the sessions");
         state.abort(CloseReason::TooManyConnections);
-    }
-
-    fn report(&self, connection: &Connection, reason: &str) {
-        METRICS.connections_over_limit.add(1);
-        if self.log.allows_now(connection.peer.ip(), reason) {
-            tracing::warn!(peer = %connection.peer, "closing a client's connection: {reason}");
-        }
     }
 
     /// Forgets a connection that has ended.
@@ -303,6 +294,11 @@ impl Table {
         let busiest = by_address.max_by_key(|keys| (keys.len(), Reverse(keys[0].1)))?;
         self.newcomers.remove(&busiest[0])
     }
+}
+
+fn report(connection: &Connection, reason: &str) {
+    METRICS.connections_over_limit.add(1);
+    tracing::warn!(peer = %connection.peer, "closing a client's connection: {reason}");
 }
 
 #[cfg(test)]

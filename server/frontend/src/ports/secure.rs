@@ -77,17 +77,13 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: Conn
             if is_about_certificate {
                 record_login(&guard, Outcome::Failure(cut(&error)));
             }
-            if should_log(&guard, &error) {
-                tracing::warn!(%peer, error = %error.escape_debug(), "closing a connection: its TLS handshake failed");
-            }
+            tracing::warn!(%peer, error = %error.escape_debug(), "closing a connection: its TLS handshake failed");
             return;
         }
         Err(_) => {
             METRICS.unsuccessful_handshake.add(1);
-            if should_log(&guard, "timeout") {
-                tracing::warn!(%peer, ms = handshake.as_millis() as u64,
+            tracing::warn!(%peer, ms = handshake.as_millis() as u64,
                     "closing a connection: its TLS handshake timed out");
-            }
             return;
         }
     };
@@ -106,10 +102,8 @@ fn admit_plaintext(stream: &TcpStream, guard: &mut ConnectionGuard) -> bool {
         return true;
     }
     if guard.frontend.config.client.require_tls {
-        if guard.frontend.log_limits.plaintext.allows_now() {
-            tracing::warn!(peer = %guard.connection.peer,
+        tracing::warn!(peer = %guard.connection.peer,
                 "closing connections without TLS: clients must use it (client.requireTls)");
-        }
         return false;
     }
     guard.count_as_plaintext();
@@ -129,15 +123,9 @@ fn admit_certificate(guard: &ConnectionGuard, subject: &str, serial: &[u8]) -> b
     };
     logins.limit.charge(peer.ip());
     let reason = format!("the certificate of `{}` {problem}", cut(subject));
-    if should_log(guard, &reason) {
-        tracing::warn!(%peer, "closing a connection: {}", reason.escape_debug());
-    }
+    tracing::warn!(%peer, "closing a connection: {}", reason.escape_debug());
     record_login(guard, Outcome::Failure(reason));
     false
-}
-
-fn should_log(guard: &ConnectionGuard, reason: &str) -> bool {
-    guard.frontend.log_limits.tls.allows_now(guard.connection.peer.ip(), reason)
 }
 
 fn record_login(guard: &ConnectionGuard, outcome: Outcome) {

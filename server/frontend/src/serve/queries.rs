@@ -7,9 +7,8 @@ use crate::admission::{
 };
 use crate::connection::{Budget, ConnState, KeeperClient, Share, Wait, user_name};
 use crate::frontend::Frontend;
-use crate::log_limit::LogLimit;
 use crate::replica::{LazyWatches, WATCHES_AT_ONCE};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use zk_metrics::METRICS;
 use zk_protocol::client::describe::cut;
 use zk_protocol::client::multi::{MultiHeader, MultiRead};
@@ -64,14 +63,11 @@ impl From<WatchesFull> for ReadError {
 
 #[cold]
 fn refuse_long_reply() -> ReadError {
-    static LOG: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
     METRICS.requests_over_limit.add(1);
-    if LOG.allows_now() {
-        tracing::warn!(
-            bytes_max = RESULTS_BYTES_MAX,
-            "refusing a multiRead or getEphemerals: its reply is too long"
-        );
-    }
+    tracing::warn!(
+        bytes_max = RESULTS_BYTES_MAX,
+        "refusing a multiRead or getEphemerals: its reply is too long"
+    );
     ReadError::Bare(ErrorCode::MARSHALLING_ERROR)
 }
 
