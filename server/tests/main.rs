@@ -8,7 +8,6 @@
 
 mod backup;
 mod cli;
-mod client_service;
 mod ensemble;
 mod golden_client;
 mod java_disk;
@@ -16,7 +15,6 @@ mod java_reads_ours;
 mod java_swaps_disks;
 mod java_tree;
 mod keeper_twin;
-mod loopback;
 mod many_sessions;
 mod security;
 mod tools;

@@ -3,7 +3,7 @@
 //! To add a field:
 //! 1. Add it to [`MemberReport`] as an `Option`: during an upgrade, some members don't send it yet.
 //! 2. Fill it in `server/src/admin/member.rs`. Add its key to the test of the complete page below,
-//!    and to the list in `server/tests/client_service/admin.rs`.
+//!    and to the list in `server/src/engine/client_tests/admin.rs`.
 //! 3. To show it in a ZooKeeperCluster, follow "Add a field of the status" in `CONTRIBUTING.md`.
 
 use crate::OrUnknown;

@@ -67,7 +67,7 @@ impl Engine {
             ),
             State::ReadOnly => consensus == ZabState::Looking,
             State::Fencing(..) => matches!(consensus, ZabState::Learning { serving: true, .. }),
-            State::Serving(_) | State::Draining(..) => matches!(
+            State::Fenced(..) | State::Serving(_) | State::Draining(..) => matches!(
                 consensus,
                 ZabState::Leading { serving: true } | ZabState::Learning { serving: true, .. }
             ),
@@ -75,7 +75,7 @@ impl Engine {
                 consensus == ZabState::Leading { serving: false }
             }
             // No batch ends in these.
-            State::Fenced(..) | State::Recovering | State::Stopped => false,
+            State::Recovering | State::Stopped => false,
         };
         assert!(fits, "the engine is {state}, but the consensus is {consensus:?}");
     }

@@ -59,7 +59,7 @@ pub(super) enum State {
     Holding(Hold),
     /// It is synchronised again. The old leader may still commit writes of the held connections.
     Fencing(Service, Hold),
-    /// No unanswered write can commit any more. `Resume` follows before the next event.
+    /// No unanswered write can commit any more. `Resume` follows at once.
     Fenced(Service, Hold),
     /// It serves as part of the ensemble, or as a standalone server.
     Serving(Service),

@@ -35,6 +35,8 @@
 //!
 //! `live_settings` and `memory_monitor` are tasks beside the engine, which makes no file calls.
 
+#[cfg(test)]
+mod client_tests;
 mod clock;
 mod consensus;
 mod containers;

@@ -2,6 +2,7 @@
 
 use super::events::{EventQueue, EventSender};
 use super::membership::read_config_node;
+use super::settings::frontend_config;
 use super::start::prepare;
 use super::tests::new_engine;
 use super::{EngineError, EngineEvent};
@@ -505,7 +506,13 @@ fn members_are_served_while_all_client_threads_are_busy() {
     let (clients, peers) = (runtime(), runtime());
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports(7));
     let config = config(dir.path(), &ports, &[]);
-    let prepared = clients.block_on(prepare(&config, EventQueue::new(), None, peers.handle()));
+    let prepared = clients.block_on(prepare(
+        &config,
+        frontend_config(&config),
+        EventQueue::new(),
+        None,
+        peers.handle(),
+    ));
     let _member = prepared.unwrap();
     let (_dropped_at_end, test_end) = mpsc::channel::<()>();
     let (started, is_busy) = mpsc::channel();

@@ -4,6 +4,7 @@ use super::membership;
 use std::sync::Arc;
 use std::time::Duration;
 use zk_config::ServerConfig;
+use zk_frontend::FrontendConfig;
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_tree::acl::Schemes;
@@ -33,6 +34,11 @@ pub(super) fn zab_settings(config: &ServerConfig, me: ServerId) -> ZabSettings {
         },
         counter_max: Zxid::COUNTER_MAX,
     }
+}
+
+pub(super) fn frontend_config(config: &ServerConfig) -> FrontendConfig {
+    let me = config.server_id.unwrap_or(ServerId(0));
+    FrontendConfig::new(me, config.client.clone(), config.auth.clone())
 }
 
 /// What this member announces to the others.

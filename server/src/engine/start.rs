@@ -44,7 +44,6 @@ use zk_frontend::listen::{BACKLOG, listen_on};
 use zk_frontend::ports::{Listener, Security, WordHandler, accept_clients, resolve};
 use zk_frontend::{Backends, Frontend, FrontendConfig, Journal, watch_credentials};
 use zk_os::now;
-use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
 use zk_storage::{Disk, DiskContent, DiskSink, StorageError, read_cluster_id};
 use zk_tls::TlsServer;
@@ -87,7 +86,8 @@ pub async fn run(
     let queue = EventQueue::new();
     let events = queue.sender();
     let (journal, journal_writer) = Journal::new(&config.data_dir);
-    let (engine, peer_security) = prepare(&config, queue, Some(journal), peers).await?;
+    let (engine, peer_security) =
+        prepare(&config, settings::frontend_config(&config), queue, Some(journal), peers).await?;
     stop.0.get_or_init(|| events.clone());
     let frontend = Arc::clone(&engine.frontend);
     let maintenance = Arc::new(DiskMaintenance::new(
@@ -282,6 +282,7 @@ async fn open_disk(
 /// Reads the disk and opens the ports for other members.
 pub(super) async fn prepare(
     config: &ServerConfig,
+    frontend_config: FrontendConfig,
     events: EventQueue,
     journal: Option<Journal>,
     peers_runtime: &Handle,
@@ -305,8 +306,7 @@ pub(super) async fn prepare(
     );
     check_list_against_data(config, &database, last_logged)?;
 
-    let me = config.server_id.unwrap_or(ServerId(0));
-    let frontend_config = FrontendConfig::new(me, config.client.clone(), config.auth.clone());
+    let me = frontend_config.server_id;
     let backends = Backends { consensus: Arc::new(events.sender()), audit_log, journal };
     let frontend = Frontend::new(frontend_config, database, backends, now());
     let status = SharedStatus::new(MemberStatus {

@@ -5,6 +5,7 @@ use super::EngineError;
 use super::events::EventQueue;
 use super::run_loop::Engine;
 use super::sessions::IN_FLIGHT_MAX;
+use super::settings::frontend_config;
 use super::start::prepare;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,7 +26,10 @@ use zk_zab::{Entry, Output};
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) async fn new_engine(config: &ServerConfig) -> Engine {
-    prepare(config, EventQueue::new(), None, &Handle::current()).await.unwrap().0
+    prepare(config, frontend_config(config), EventQueue::new(), None, &Handle::current())
+        .await
+        .unwrap()
+        .0
 }
 
 fn request(session: i64, op: OpCode, body: Vec<u8>) -> WriteRequest {
@@ -280,6 +284,7 @@ async fn a_member_frees_its_tree_before_it_reads_its_disk_again() {
         // Recovery starts by removing unfinished snapshots, and fails because this is a directory.
         let unfinished = server.dir.path().join("version-2/tmp.snapshot.1");
         std::fs::create_dir(unfinished).unwrap();
+        server.engine.end_role().unwrap();
         let (to, reload) = (Zxid(1), true);
         let read = if truncates {
             server.engine.perform(Output::Truncate { to, reload })

@@ -54,7 +54,7 @@
 //! 4. If it can change at run time, set it in [`Admission::set_limits`], and add its key to
 //!    [`zk_admin_api::settings::LIVE_KEYS`].
 //! 5. Add it to the table above and to `docs/reference/limits.md`. Test it in
-//!    `server/tests/client_service/limits.rs`.
+//!    `server/src/engine/client_tests/limits.rs`.
 
 mod arrivals;
 mod connection_count;

@@ -73,6 +73,8 @@ fn a_client_that_has_seen_a_later_zxid_is_disconnected_without_a_response() {
 fn a_member_that_stops_serving_closes_connections_and_opens_no_session() {
     with_server(config(), |server| {
         let mut client = connect(server);
+        // Otherwise the engine would start the frontend again.
+        let _paused = server.pause_engine();
         server.frontend.stop_serving();
         assert_closed(&mut client.stream);
         let mut stream = connect_tcp(server.address).unwrap();

@@ -7,7 +7,7 @@ use std::io::{ErrorKind, Read as _};
 fn reads_and_pings_wait_for_the_writes_before_them() {
     with_server(config(), |server| {
         let mut client = connect(server);
-        let paused = server.pause_writes();
+        let paused = server.pause_engine();
         client.write(&create(1, "/w", b"", 0));
         client.write(&read(2, op::GET_DATA, "/w", false));
         client.write(&ping());

@@ -1,7 +1,5 @@
-//! What clients see, byte for byte: real sockets and raw frames against a [`Frontend`] without an
-//! ensemble.
-//!
-//! [`Frontend`]: zk_frontend::Frontend
+//! What clients see, byte for byte: real sockets and raw frames against a standalone server. The tests
+//! can pause its engine, and look into its frontend.
 
 mod admin;
 mod auth;
@@ -11,7 +9,11 @@ mod limits;
 mod ordering;
 mod sessions;
 
-use crate::loopback::Server;
+use super::EngineEvent;
+use super::events::{EventQueue, EventSender};
+use super::maintenance::Query;
+use super::start::prepare;
+use crate::admin::{AdminContext, four_letter};
 use harness::wire::{code, op, xid};
 use harness::{
     Client, Connect, Decoder, Encoder, PATIENCE, Reply, Session, connect_tcp, frame, is_closed,
@@ -19,8 +21,13 @@ use harness::{
 };
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::Duration;
-use zk_frontend::FrontendConfig;
+use tokio::runtime::{Builder, Handle};
+use zk_config::ServerConfig;
+use zk_frontend::ports::Listener;
+use zk_frontend::{Frontend, FrontendConfig};
 use zk_protocol::ids::ServerId;
 
 fn config() -> FrontendConfig {
@@ -32,15 +39,52 @@ fn config() -> FrontendConfig {
     config
 }
 
+/// A running server.
+struct Server {
+    frontend: Arc<Frontend>,
+    address: SocketAddr,
+    events: EventSender,
+}
+
+impl Server {
+    /// Blocks the engine until the returned value is dropped.
+    fn pause_engine(&self) -> mpsc::Sender<()> {
+        let (has_paused, paused) = mpsc::channel();
+        let (pause, end) = mpsc::channel();
+        self.events.send(EngineEvent::Query(Query(Box::new(move |_| {
+            has_paused.send(()).unwrap();
+            end.recv().unwrap_err();
+        }))));
+        paused.recv().unwrap();
+        pause
+    }
+}
+
 /// Starts a server and runs `test` on a thread that may block.
-fn with_server(config: FrontendConfig, test: impl FnOnce(&Server) + Send + 'static) {
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+fn with_server(frontend_config: FrontendConfig, test: impl FnOnce(&Server) + Send + 'static) {
+    let dir = harness::scratch().unwrap();
+    let settings = [("dataDir", dir.path().display().to_string()), ("tickTime", "200".to_owned())];
+    let config = ServerConfig::without_file(&settings.map(|(key, value)| (key.to_owned(), value)));
+    let config = config.unwrap();
+
+    let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(async move {
-        let server = Server::start(config, 200, any).unwrap();
-        let run = tokio::task::spawn_blocking(move || test(&server));
-        run.await.unwrap();
+        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let listener = Listener::bind(any, frontend_config.client.listen_backlog).unwrap();
+        let (queue, peers) = (EventQueue::new(), Handle::current());
+        let (engine, _) = prepare(&config, frontend_config, queue, None, &peers).await.unwrap();
+        let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
+        let engine = thread::spawn(move || engine.run());
+        wait_until("the server", PATIENCE, || frontend.serving().is_some()).unwrap();
+
+        let address = listener.local_address().unwrap();
+        let words = four_letter::handler(Arc::new(AdminContext::new(Arc::clone(&frontend))));
+        tokio::spawn(listener.run(Arc::clone(&frontend), words));
+        let server = Server { frontend, address, events: events.clone() };
+        tokio::task::spawn_blocking(move || test(&server)).await.unwrap();
+
+        events.send(EngineEvent::Shutdown);
+        engine.join().unwrap().unwrap();
     });
 }
 

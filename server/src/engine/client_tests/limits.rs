@@ -202,7 +202,7 @@ fn beyond_the_global_outstanding_limit_each_connection_has_one_write_and_reads_c
         let mut first = connect(server);
         let mut second = connect(server);
         let mut reader = connect(server);
-        let paused = server.pause_writes();
+        let paused = server.pause_engine();
         first.write(&creates(100, "first"));
         wait_for_outstanding(server, 11);
         second.write(&creates(3, "second"));
@@ -227,7 +227,7 @@ fn the_request_throttle_limits_outstanding_writes_and_keeps_their_order() {
     with_server(config, |server| {
         let mut clients: Vec<Client> = (0..6).map(|_| connect(server)).collect();
         let mut reader = connect(server);
-        let paused = server.pause_writes();
+        let paused = server.pause_engine();
         for client in &mut clients {
             let prefix = client.session.id.to_string();
             client.write(&creates(20, &prefix));
@@ -254,7 +254,7 @@ fn requests_that_waited_too_long_at_the_throttle_are_refused_with_those_behind_t
     with_server(config, |server| {
         let mut first = connect(server);
         let mut late = connect(server);
-        let paused = server.pause_writes();
+        let paused = server.pause_engine();
         let submitted = create(1, "/first", b"", 0);
         first.write(&submitted);
         wait_for_outstanding(server, 1);
@@ -320,7 +320,7 @@ fn a_write_that_waits_at_the_throttle_until_its_session_expires_is_dropped() {
     with_server(config, |server| {
         let mut first = connect(server);
         let mut expiring = connect_for(server, 600);
-        let paused = server.pause_writes();
+        let paused = server.pause_engine();
         first.write(&create(1, "/first", b"", 0));
         wait_for_outstanding(server, 1);
         expiring.write(&[create(1, "/expired", b"", 0), ping()].concat());
@@ -342,7 +342,7 @@ fn large_requests_beyond_their_limit_close_the_connection_and_small_ones_pass() 
     with_server(config, |server| {
         let [mut first, mut small, mut third, mut fourth] =
             std::array::from_fn(|_| connect(server));
-        let paused = server.pause_writes();
+        let paused = server.pause_engine();
         for xid in 1..=2 {
             first.write(&create(xid, &format!("/l{xid}"), &[1; 20_000], 0));
         }
@@ -369,7 +369,7 @@ fn the_bytes_of_outstanding_requests_are_limited_for_each_connection() {
     config.connection_outstanding_bytes = 2 << 20;
     with_server(config, |server| {
         let mut client = connect(server);
-        let paused = server.pause_writes();
+        let paused = server.pause_engine();
         let mut sender = client.stream.try_clone().unwrap();
         let send = std::thread::spawn(move || {
             sender.write_all(&create(1, "/w", b"", 0)).unwrap();
@@ -397,7 +397,7 @@ fn large_writes_of_several_clients_take_turns_and_small_writes_pass_them() {
     with_server(config(), |server| {
         let mut clients = [connect(server), connect(server)];
         let mut other = connect(server);
-        let paused = server.pause_writes();
+        let paused = server.pause_engine();
         let senders = clients.each_ref().map(|client| {
             let mut stream = client.stream.try_clone().unwrap();
             std::thread::spawn(move || {

@@ -1,10 +1,9 @@
 //! Four-letter words and the AdminServer.
 
 use super::*;
+use crate::admin::{AdminServer, Certificates};
 use harness::four_letter_word;
 use harness::http::Request;
-use std::sync::Arc;
-use zabra::admin::{AdminContext, AdminServer, Certificates};
 use zk_config::AdminConfig;
 
 const VERSION: &str = concat!("3.9.7-", env!("CARGO_PKG_VERSION"));
@@ -105,7 +104,7 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         assert_eq!(keys, expected, "the operator reads these keys");
         assert_eq!(page["connections"], 1);
         assert_eq!(page["serving"], true);
-        assert_eq!(page["lastZxid"], "0x100000001");
+        assert_eq!(page["lastZxid"], server.frontend.replica.read().last_processed().to_string());
         assert_eq!(page["version"], VERSION);
         let (code, body) = http_get(address, "/commands/srvr");
         assert_eq!(code, 200);
@@ -122,6 +121,8 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         let (code, list) = http_get(address, "/commands");
         assert_eq!((code, list.matches("<a href=").count()), (200, 32));
 
+        // Otherwise the engine would start the frontend again.
+        let _paused = server.pause_engine();
         server.frontend.stop_serving();
         assert_eq!(http_get(address, "/ready").0, 503);
         assert_eq!(http_get(address, "/live").0, 200);
