@@ -132,9 +132,11 @@ impl Engine {
         }
         assert!(self.writes.deliveries.is_empty(), "the snapshot at {zxid} lacks transactions");
 
-        self.digests.copies.extend(self.mode.zab().and_then(|zab| zab.learner_id(conn)));
+        let member = self.mode.zab().and_then(|zab| zab.learner_id(conn));
+        self.digests.copies.extend(member);
         let frozen = self.frontend.replica.read().freeze();
-        info!(conn = conn.0, %zxid, nodes = frozen.node_count(), "sending a snapshot to a learner");
+        let (member, nodes) = (member.map(|id| id.0), frozen.node_count());
+        info!(member, conn = conn.0, %zxid, nodes, "sending a snapshot to a learner");
         self.queue_transfer(conn, Box::new(move |out| write_snapshot(out, zxid, &frozen)));
         Ok(())
     }

@@ -179,6 +179,16 @@ impl Disk {
         self.change_entries(vec![(old_parent, old_name, None), (new_parent, new_name, inode)])
     }
 
+    /// Gives a file another name. Its space counts once for each name.
+    pub(crate) fn link(&mut self, from: &str, to: &str) -> Result {
+        let inode = self.find(ROOT, from)?;
+        self.file(inode)?;
+        let (parent, name, None) = self.entry(ROOT, to)? else {
+            return Err(EEXIST);
+        };
+        self.change_entries(vec![(parent, name, Some(inode))])
+    }
+
     /// Checks that a node may lose its name, and frees its space.
     fn release(&mut self, inode: Inode, is_directory: bool) -> Result {
         if is_directory {

@@ -64,11 +64,12 @@ async fn a_held_connection_is_closed_when_its_client_would_give_up_or_the_lease_
     for (lease, is_resumed, end) in [(24, false, Some(8)), (4, false, Some(4)), (4, true, None)] {
         let frontend = new_frontend(FrontendConfig::default());
         let connection = open_connection(&frontend, SessionId(1));
+        let twelfth = Duration::from_secs(1);
+        connection.lock().session.timeout_ms = 12_000;
         let (_client, stream) = tokio::io::duplex(1000);
         let guard =
             ConnectionGuard::new(Arc::clone(&frontend), no_words(), Arc::clone(&connection));
         tokio::spawn(Task::new(guard, stream).run());
-        let twelfth = connection.lock().session.timeout() / 12;
 
         let now = Instant::now().into_std();
         assert_eq!(frontend.hold_connections(now, now + twelfth * lease), 1);

@@ -110,6 +110,8 @@ fn a_silent_session_expires_and_its_connection_is_closed() {
         owner.exchange_ok(&create(1, "/quiet", b"", 1));
         let mut watcher = connect(server);
         watcher.exchange_ok(&read(1, op::EXISTS, "/quiet", true));
+        // A later report of this activity would renew the long timeout.
+        server.frontend.connections.drain_touched();
         // The timeout becomes short only now, so that the session can't expire before the watch.
         let mut silent = resume(server, &owner.session.with_timeout(600));
         assert_eq!(watcher.next_event().0, 2);

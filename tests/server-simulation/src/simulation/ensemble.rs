@@ -2,6 +2,7 @@
 
 use super::plan::{DATA_DIR, Plan};
 use super::timeline;
+use harness::http::SUPERUSER;
 use harness::pki::Authority;
 use harness::{Client, Connect, Context as _, Outcome};
 use histories::reconfigurer::Members;
@@ -12,7 +13,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::thread::sleep;
+use std::thread::{sleep, spawn};
 use std::time::Duration;
 use tokio::runtime::Builder;
 use zabra::engine::{self, StopHandle};
@@ -72,6 +73,15 @@ impl Member {
         if !self.stop.request() {
             self.process.kill();
         }
+    }
+
+    /// Returns at once. A member that does not lead refuses the request.
+    pub(super) fn request_hand_over(&self) {
+        let admin = (self.host.ip(), 8080).into();
+        let request = format!(
+            "POST /commands/hand_over HTTP/1.0\r\nAuthorization: {SUPERUSER}\r\nContent-Length: 0\r\n\r\n"
+        );
+        spawn(move || harness::four_letter_word(admin, &request, REQUEST_LIMIT));
     }
 
     /// `None` if the member does not serve.

@@ -23,6 +23,8 @@ use std::time::Duration;
 pub(super) enum Fault {
     Kill,
     Terminate,
+    /// An administrator asks the member to hand over leadership.
+    HandOver,
     Pause,
     CutPower,
     /// The process ends or the power fails between two of the next file operations.
@@ -48,9 +50,10 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 18] = [
+    pub(super) const ALL: [Fault; 19] = [
         Fault::Kill,
         Fault::Terminate,
+        Fault::HandOver,
         Fault::Pause,
         Fault::CutPower,
         Fault::CrashWhileWriting,
@@ -70,9 +73,10 @@ impl Fault {
     ];
 
     /// These separate a leader from its learners. After a reset, a learner finds the same leader again.
-    const OF_LEADER_LOSS: [Fault; 9] = [
+    const OF_LEADER_LOSS: [Fault; 10] = [
         Fault::Kill,
         Fault::Terminate,
+        Fault::HandOver,
         Fault::Pause,
         Fault::Isolate,
         Fault::BlockFrom,
@@ -155,7 +159,7 @@ impl Nemesis {
             if self.random.chance(10) {
                 self.run_memory_round(ensemble)?;
             }
-            if self.plan.can_replace_wrong_tree() && self.random.chance(15) {
+            if self.plan.can_replace_wrong_tree() && self.random.chance(25) {
                 self.run_wrong_tree_round(ensemble)?;
             }
         }
@@ -187,6 +191,13 @@ impl Nemesis {
         let mut candidates: Vec<_> = (0..compared).collect();
         candidates.retain(|member| *member != leader && Some(*member) != self.plan.fragile);
         let member = self.random.pick(&candidates);
+
+        // A copy of the leader's tree can't confirm it. Without a quorum of others, no member is replaced.
+        let is_copy = |voter| timeline::is_copy_of(ensemble.members[leader].host, voter + 1);
+        let confirming = (0..self.plan.voters).filter(|voter| *voter != member && !is_copy(*voter));
+        if confirming.count() <= self.plan.voters / 2 {
+            return Ok(());
+        }
 
         self.wrong_trees.push(ensemble.members[member].host);
         self.inject(ensemble, member, Fault::Kill)?;
@@ -378,6 +389,7 @@ impl Nemesis {
         match fault {
             Fault::Kill | Fault::Damage => member.process.kill(),
             Fault::Terminate => member.terminate(),
+            Fault::HandOver => member.request_hand_over(),
             Fault::Pause => {
                 member.process.pause();
                 member.is_paused = true;

@@ -35,8 +35,15 @@ pub(super) enum Expected {
 type Scenario = (&'static str, &'static str, Expected, u64, fn(&[Member]));
 
 /// After 18 s, the shortest sessions of a cut-off member have expired.
-pub(super) const ALL: [Scenario; 18] = [
+pub(super) const ALL: [Scenario; 19] = [
     ("leader-stops", "-++", NewLeader(2_000), 8, |all| stop(all, 0)),
+    ("leader-hands-over", "+++", NewLeader(2_000), 3, |all| {
+        // Its followers' acknowledgements are late, so requests arrive during the handover.
+        link(&all[1..], &all[..1], Link { delay: Duration::from_millis(900), loss_percent: 0 });
+        all[0].request_hand_over();
+        sleep(INTERVAL / 2);
+        link(&all[1..], &all[..1], Link::default());
+    }),
     ("leader-killed", "-++", NewLeader(2_000), 3, |all| all[0].process.kill()),
     ("leader-frozen", "-++", NewLeader(2_000), 3, |all| all[0].process.pause()),
     ("leader-cut-off", "-++", NewLeader(2_000), 18, |all| cut(&all[..1], &all[1..])),

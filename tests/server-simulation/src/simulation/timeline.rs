@@ -16,6 +16,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 static LINES: Mutex<String> = Mutex::new(String::new());
 static ERRORS: Mutex<Vec<(Host, String)>> = Mutex::new(Vec::new());
 static HOLD_ENDS: Mutex<Vec<(Host, Duration)>> = Mutex::new(Vec::new());
+static COPIES: Mutex<Vec<(Host, usize)>> = Mutex::new(Vec::new());
 static EXPIRIES: Mutex<Expiries> = Mutex::new(Expiries::new());
 
 /// Adds the members' log lines up to `level` from now on.
@@ -51,6 +52,16 @@ pub(super) fn hold_ends() -> Vec<(Host, Duration)> {
     HOLD_ENDS.lock().clone()
 }
 
+/// Whether the member with this id got the leader's snapshot since that leader's election.
+pub(super) fn is_copy_of(leader: Host, id: usize) -> bool {
+    COPIES.lock().contains(&(leader, id))
+}
+
+/// The value of a line's first field, if the line begins with this message and that field's name.
+fn first_field<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
+    text.strip_prefix(prefix)?.split(' ').next()
+}
+
 struct Logs(Level);
 
 impl<S: Subscriber> Layer<S> for Logs {
@@ -71,8 +82,8 @@ impl<S: Subscriber> Layer<S> for Logs {
         if let Some(session) = expired.and_then(|id| u64::from_str_radix(id, 16).ok()) {
             EXPIRIES.lock().insert(session.cast_signed(), unix_ms());
         }
-        let changed = text.strip_prefix("the state has changed transition=");
-        if let Some(transition) = changed.and_then(|fields| fields.split(' ').next()) {
+        let changed = first_field(&text, "the state has changed transition=");
+        if let Some(transition) = changed {
             coverage::count_transition(transition);
         }
         if level <= self.0 || expired.is_some() || (changed.is_some() && self.0 >= Level::INFO) {
@@ -80,6 +91,12 @@ impl<S: Subscriber> Layer<S> for Logs {
         }
         if text.starts_with("continuing on the clients' connections") {
             HOLD_ENDS.lock().extend(Host::current().map(|host| (host, simulated_linux::now())));
+        }
+        if text.starts_with("elected") {
+            COPIES.lock().retain(|(leader, _)| Some(*leader) != Host::current());
+        }
+        if let Some(id) = first_field(&text, "sending a snapshot to a learner member=") {
+            COPIES.lock().extend(Host::current().zip(id.parse().ok()));
         }
         if text.starts_with("the leader's snapshot has replaced this member's files") {
             coverage::count(Feature::WrongTreeReplaced);

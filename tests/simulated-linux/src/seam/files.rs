@@ -234,6 +234,10 @@ replace! {
         begin(Access::Write).disk().rename(text(from)?, text(to)?).map(|()| 0)
     }
 
+    fn linkat(_from_start: Fd, from: *const c_char, _to_start: Fd, to: *const c_char, _flags: c_int) -> c_int {
+        begin(Access::Write).disk().link(text(from)?, text(to)?).map(|()| 0)
+    }
+
     fn unlinkat(start: Fd, path: *const c_char, flags: c_int) -> c_int {
         let mut kernel = begin(Access::Write);
         let start = kernel.start(start)?;

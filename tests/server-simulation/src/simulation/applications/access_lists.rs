@@ -101,6 +101,7 @@ impl Behaviour for Writer {
                 }
                 coverage::count(Feature::WriteRefusedByAcl);
             }
+            code::NOT_READ_ONLY => {}
             error => return unexpected("a setData", GUARDED, error),
         }
         Ok(())

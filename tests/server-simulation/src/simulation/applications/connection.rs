@@ -125,7 +125,7 @@ impl Connection {
         Ok(self.ask(op::DELETE, Encoder::default().string(path).int(-1))?.error)
     }
 
-    /// Sets empty data, which no shortage refuses.
+    /// Sets empty data. A shortage refuses that, because the data does not shrink.
     pub(super) fn touch(&mut self, path: &str) -> Step<Reply> {
         self.ask(op::SET_DATA, Encoder::default().string(path).string("").int(-1))
     }

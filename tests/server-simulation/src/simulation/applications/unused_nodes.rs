@@ -124,6 +124,7 @@ impl Behaviour for TtlUser {
         match reply.error {
             code::OK if renews => *changed_at = sent_at,
             code::OK => {}
+            code::NOT_READ_ONLY if renews => {}
             code::NO_NODE if now() < *changed_at + *ttl => {
                 return violation(format!(
                     "{path} is gone, although it changed at {changed_at:?} and has a TTL of {ttl:?}"
