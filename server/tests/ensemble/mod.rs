@@ -11,6 +11,7 @@ mod logins;
 mod logs;
 mod memory;
 mod metrics;
+mod next_dialect;
 mod observers;
 mod old_files;
 mod passwords;

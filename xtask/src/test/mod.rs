@@ -1,5 +1,6 @@
 //! `cargo xtask test`: chooses the stages of a form, and runs them in parallel lanes.
 
+mod next_dialect;
 mod nextest;
 mod report;
 mod stages;
@@ -89,6 +90,8 @@ enum Stage {
     Sessions,
     /// Archives on an S3 server, restored into Zabra and into Apache ZooKeeper
     Backup,
+    /// Roll an ensemble to a build with one more capability, and back
+    Dialect,
     /// The test suites of the clients kazoo, go-zookeeper and Curator
     Suites,
     /// Curator's recipes, the C client, ClickHouse and the examples, while leaders are killed
@@ -132,7 +135,7 @@ const PHASES: [&[Lane]; 4] = {
         &[
             // Kubernetes has the shortest timeouts.
             (0, &[Pages, Compose, Release, Up, E2e, Down]),
-            (5, &[Unit, Disks, Histories, Interop, Backup, Applications, CargoTest]),
+            (5, &[Unit, Disks, Histories, Interop, Backup, Dialect, Applications, CargoTest]),
             // These use the CPU all the time.
             (
                 10,
@@ -174,7 +177,7 @@ impl Stage {
         match self {
             E2e => &[Build, Up],
             Unit | Simulation | Disks | Interop | Histories | Conformance | Merge | Up
-            | Sessions | Backup | Applications => &[Build],
+            | Sessions | Backup | Dialect | Applications => &[Build],
             _ => &[],
         }
     }

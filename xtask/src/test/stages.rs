@@ -12,7 +12,7 @@ use local_cluster::project::Project;
 use local_cluster::tools::Tools;
 use local_cluster::{Cluster, command};
 
-use super::{Form, Stage, nextest};
+use super::{Form, Stage, next_dialect, nextest};
 use crate::names::{VERSION, server_image};
 use crate::programs::{ACTIONLINT, CARGO_DENY, MDBOOK, Program, S3_SERVER};
 use crate::up::EXAMPLE;
@@ -25,6 +25,7 @@ use crate::{
 const DISKS: &str = "test(/^ensemble::full_disk::|^cli::init_gives_the_files/)";
 const SESSIONS: &str = "test(/^many_sessions::/)";
 const BACKUP: &str = "binary(server) & test(/^backup::/)";
+const DIALECT: &str = "test(/^ensemble::next_dialect::/)";
 const HISTORIES: &str = "package(histories)";
 const CONFORMANCE: &str = "package(conformance)";
 const MERGE: &str = "test(/^objects::merge::kubectl_tests::/)";
@@ -114,6 +115,11 @@ impl Session<'_> {
             Stage::Backup => {
                 let mut tests = self.java_tests(BACKUP)?;
                 tests.env("S3_SERVER", S3_SERVER.install(project, progress)?);
+                run(tests)
+            }
+            Stage::Dialect => {
+                let mut tests = self.ignored_tests(DIALECT)?;
+                tests.env("ZABRA_NEXT_SERVER", next_dialect::build(project, progress, log, step)?);
                 run(tests)
             }
             Stage::Histories => run(self.histories(log)?),
@@ -260,6 +266,7 @@ impl Session<'_> {
             DISKS,
             SESSIONS,
             BACKUP,
+            DIALECT,
             HISTORIES,
             CONFORMANCE,
             MERGE,
