@@ -118,6 +118,7 @@ impl Frontend {
             let mut sample = None;
             if let Some((connection, state)) = origin.lock() {
                 answer_reads_before_write(self, connection, state, &db, &mut watches);
+                // A connection is open without `serving` only during a hold or a stop.
                 if state.queue.is_first_sync() && self.serving().is_none() {
                     self.answer_lost_syncs(connection, state, entry, &db, &mut watches);
                 }

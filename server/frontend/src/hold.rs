@@ -1,4 +1,4 @@
-//! Open connections of a member that does not serve: it has lost its leader, or it stops.
+//! The open connections of a member that opens no more sessions: it has lost its leader, or it stops.
 //!
 //! After [`Frontend::stop_accepting`], the open connections continue under their leases. The tree must
 //! have only committed transactions for as long as they exist.
@@ -17,13 +17,14 @@ use zk_protocol::ids::{ConnId, SessionId};
 pub struct Unanswered {
     /// In the order of each connection.
     pub requests: Vec<WriteRequest>,
+    /// For each open connection, a number between those of its collected and its later requests.
     last_numbers: HashMap<ConnId, u64>,
 }
 
 impl Unanswered {
-    /// Whether one of the open connections has submitted this request since.
+    /// Whether one of the open connections has submitted this request after the others were collected.
     #[must_use]
-    pub fn is_before(&self, request: &WriteRequest) -> bool {
+    pub fn is_later_request(&self, request: &WriteRequest) -> bool {
         self.last_numbers.get(&request.conn).is_some_and(|last| *last < request.number)
     }
 }
@@ -47,7 +48,7 @@ impl Frontend {
         connections
     }
 
-    /// Keeps the open connections until [`Frontend::resume_connections`]. Returns their number. The last
+    /// Keeps the open connections until [`Frontend::continue_connections`]. Returns their number. The last
     /// leader must have logged each resumed session (`TxnEntry::session_resumed`).
     ///
     /// A connection is closed at `lease_end`. It is closed earlier if its client would give up on a server
@@ -60,7 +61,8 @@ impl Frontend {
             let read_timeout = state.session.timeout() * 2 / 3;
             state.session.held_until = Some(lease_end.min(last_contact + read_timeout));
 
-            // The barrier may be lost, but that transaction has had the same effect.
+            // A resumed connection waits for its `barrier_sync`, which the old leader may never answer. It
+            // needs none: it opened after its `session_resumed`, so no former connection's result follows.
             state.queue.has_passed_barrier = true;
             answer_queued_pings(self, connection, &mut state);
             drop(state);
@@ -71,7 +73,7 @@ impl Frontend {
 
     /// Collects what has to be submitted again, and repeats the requests for leases. Closes the
     /// connections of sessions that are neither in the tree nor local: their upgrade was lost.
-    pub fn resume_connections(&self, is_local: impl Fn(SessionId) -> bool) -> Unanswered {
+    pub fn continue_connections(&self, is_local: impl Fn(SessionId) -> bool) -> Unanswered {
         let mut unanswered = Unanswered::default();
         let db = self.replica.read();
         for connection in self.connections.all() {

@@ -1,27 +1,31 @@
 //! Keeps the clients' connections while this member has no leader. That is a *hold*.
 //!
-//! A write that is in flight when the leader is lost stays in its connection's queue. It is then either
-//! answered from the next leader's history, or submitted again. These are the steps, by
-//! [state](super::lifecycle):
+//! A client's connection keeps each write in its queue until it is answered; the engine gets only a copy.
+//! After a hold, a write is either answered from the next leader's history, or submitted again. These are
+//! the steps, by [state](super::lifecycle):
 //!
-//! 1. **`Holding`: election and synchronisation.** New writes and syncs stay in their connections'
-//!    queues too. Delivered transactions are not applied, because they may still be lost. So reads and
-//!    pings continue.
+//! 1. **`Holding`: election and synchronisation.** The engine drops its copies of new writes and syncs.
+//!    It applies no delivered transaction, because no quorum may have it yet. So reads and pings continue.
 //! 2. **`Fencing`: the leader serves.** Its history is committed, so it is applied: watches fire, and the
 //!    writes in it are answered. No other write of an earlier epoch can commit any more. But the leader
-//!    may be the old one, and may still commit what it has received on this member's old link. So this
-//!    member sends a sync, which is the *fence*.
-//! 3. **`Fenced`: the sync has returned.** The leader has closed the old link, and everything that it had
-//!    proposed from there is applied.
-//! 4. **`Serving`.** The remaining requests are submitted again, in order.
+//!    may be the same one as before, and may still commit what it has received on this member's old link.
+//!    So this member sends a sync, which is the *fence*. A member that leads now needs none.
+//! 3. **`Fenced`: the sync has returned.** Everything that the leader had proposed from the old link is
+//!    applied. Nothing more can come from there: the leader has closed that link when the new one
+//!    registered (`Learners::admit`), and ignores its last messages ([`Engine::process_learner_message`]).
+//! 4. **`Serving`.** The engine submits the requests that are still in the queues, in order.
 //!
-//! A transaction names its request only by session and xid, and the client may have moved and started
-//! its xids again. But Zabra's leader logs each move (`TxnEntry::session_resumed`), which closes
-//! the old connection in step 2. So the hold is given up if a part of the history is unknown, or may be
-//! from Apache's leader. The clients then lose their connections, and can't know the results of their
-//! writes, as with Apache's server.
+//! # No write gets another one's result
 //!
-//! The frontend closes each held connection when its client would give up on it.
+//! A transaction names its request only by session and xid (`Frontend::reply`). During a hold, the client
+//! may resume its session on another connection, and use the same xids there. So Zabra's leader logs a
+//! marker for each resumed session (`TxnEntry::session_resumed`). In step 2, the marker closes the held
+//! connection before the other connection's transactions are applied.
+//!
+//! Without the marker, one of those could answer the held write. So the hold is given up if Apache's server
+//! may have led. [`Engine::give_up_hold`] lists all reasons. The clients then lose their connections, and
+//! can't know the results of their writes, as with Apache's server. The frontend also closes each held
+//! connection when its client would give up on it.
 
 use super::EngineError;
 use super::consensus::MemberRole;
@@ -131,7 +135,10 @@ impl Engine {
         if hold.deferred_bytes > DEFERRED_BYTES_MAX {
             return Some("this member has missed too many transactions");
         }
-        if SessionPasswords::of(&self.frontend.replica.read()).has_obsolete_keys() {
+        // Only now, so that the history has answered what it can.
+        if self.state.is_synchronised()
+            && SessionPasswords::of(&self.frontend.replica.read()).has_obsolete_keys()
+        {
             return Some("the clients need Apache's session passwords");
         }
         self.doubt_about_results(hold.lost)
@@ -167,10 +174,10 @@ impl Engine {
         self.flush()?;
 
         let is_local = |session| self.sessions.is_local(session);
-        let unanswered = self.frontend.resume_connections(is_local);
+        let unanswered = self.frontend.continue_connections(is_local);
         // The queue of events may have copies of these requests. A connection submits under its lock, so
         // no copy arrives later.
-        self.events.retain_writes(|request| unanswered.is_before(request));
+        self.events.retain_writes(|request| unanswered.is_later_request(request));
 
         info!(requests = unanswered.requests.len(), "continuing on the clients' connections");
         for request in unanswered.requests {

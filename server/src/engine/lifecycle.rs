@@ -57,7 +57,8 @@ pub(super) enum State {
     ReadOnly,
     /// As `Joining`, but it keeps the connections of its last role. See [`super::hold`].
     Holding(Hold),
-    /// It is synchronised again. The old leader may still commit writes of the held connections.
+    /// It is synchronised again. If the leader is the same as before, it may still commit writes of the
+    /// held connections.
     Fencing(Service, Hold),
     /// No unanswered write can commit any more. `Resume` follows at once.
     Fenced(Service, Hold),
@@ -229,7 +230,7 @@ impl Engine {
         if self.tree == TreeState::HistoryDiscarded {
             return Err(EngineError::ReloadDisk("the leader was lost before its snapshot arrived"));
         }
-        self.hold_votes_until_durable()
+        self.delay_votes_until_durable()
     }
 
     pub(super) fn start_leading(&mut self) {
@@ -284,7 +285,7 @@ impl Engine {
         self.publish_status(true);
 
         if is_holding && self.mode.leads() {
-            // The old leader's epoch has ended, so it can't commit anything more.
+            // This is a new epoch, so no earlier write can commit any more.
             self.complete_fence();
         } else if is_holding {
             self.sync_without_session(SyncOrigin::Fence)?;
@@ -370,12 +371,23 @@ impl Engine {
     }
 
     /// Closes the held connections, if there are any. Their clients then try other members.
+    ///
+    /// | the reason | who calls this |
+    /// | --- | --- |
+    /// | the hold has lasted too long, or can't show the results of the writes | `hold` |
+    /// | the tree must get transactions that no quorum has | `send_snapshot`, `begin_read_only_if_due` |
+    /// | the tree is replaced | `drop_tree` |
+    /// | the disk is slow | `slow_disk` |
+    /// | the server stops | `start_shutdown` |
+    ///
+    /// The assertions of [`super::invariants`] fail if the tree changes without it.
     pub(super) fn give_up_hold(&mut self, reason: &str) {
         if self.state.hold().is_none() {
             return;
         }
         warn!(reason, "closing the clients' connections");
 
+        // `change_state` closes them only on the way to `Joining`.
         if self.state.is_synchronised() {
             self.close_connections();
         }
@@ -467,7 +479,7 @@ impl Engine {
         }
         self.writes.deliveries.clear();
         self.disk.discard_queued();
-        self.held_messages.clear();
+        self.delayed_messages.clear();
         self.outputs.clear();
 
         let mut status = self.status.write();

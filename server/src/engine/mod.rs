@@ -4,7 +4,7 @@
 //! ```text
 //!  client connections ──Submit──┐              ┌──> log thread ──Persisted──┐
 //!  peer connections ──PeerEvent─┼─> engine ────┼──> peers' queues           │
-//!  log thread ──────────────────┘   (Zab)      └──> Frontend::apply         │
+//!  log thread ──────────────────┘   (Zab)      └──> Frontend::apply_part    │
 //!        ^──────────────────────────────────────────────────────────────────┘
 //! ```
 //!
@@ -15,7 +15,7 @@
 //! | `consensus` | Zab, the connection to the leader | outputs to carry out |
 //! | `sessions` | expiry, revalidations, passwords, leases | requests to propose |
 //! | [`zk_storage::Disk`] | the log, snapshots, epoch files | durable zxids |
-//! | `held_messages` | messages that wait for a file | messages to send |
+//! | `delayed_messages` | messages that wait for a file | messages to send |
 //! | `shortages` | the disk space and memory of the voters | whether writes are refused |
 //! | `dialects` | what the other members can do | which writes and features are allowed |
 //! | `membership` | configurations, the connections to other members | a connection to the leader |
@@ -40,12 +40,12 @@ mod client_tests;
 mod clock;
 mod consensus;
 mod containers;
+mod delayed_messages;
 mod dialects;
 mod digests;
 mod drain;
 mod error;
 mod events;
-mod held_messages;
 mod hold;
 mod invariants;
 #[cfg(test)]

@@ -19,9 +19,9 @@ impl Engine {
         if let State::Stopped = self.state {
             return Ok(());
         }
-        if self.held_messages.must_hold(&output) {
+        if self.delayed_messages.must_delay(&output) {
             let link = self.mode.last_link();
-            self.held_messages.hold(link, output);
+            self.delayed_messages.delay(link, output);
             return Ok(());
         }
         if matches!(output, Output::Lead | Output::Serve | Output::Deliver(_)) {
@@ -77,11 +77,11 @@ impl Engine {
                 }
             }
             Output::WriteAcceptedEpoch(epoch) => {
-                self.held_messages.add_pending_file();
+                self.delayed_messages.add_pending_file();
                 self.disk.write_accepted_epoch(epoch)?;
             }
             Output::WriteCurrentEpoch(epoch) => {
-                self.held_messages.add_pending_file();
+                self.delayed_messages.add_pending_file();
                 self.disk.write_current_epoch(epoch)?;
             }
             Output::Truncate { to, reload } => self.truncate(to, reload)?,
@@ -106,11 +106,11 @@ impl Engine {
         Ok(())
     }
 
-    /// To be called when a file is durable. After the last one, sends the messages that were held.
-    pub(super) fn release_held_messages(&mut self) -> Result<(), EngineError> {
-        self.held_messages.remove_pending_file();
+    /// To be called when a file is durable. After the last one, sends the messages that were delayed.
+    pub(super) fn release_delayed_messages(&mut self) -> Result<(), EngineError> {
+        self.delayed_messages.remove_pending_file();
         let last_link = self.mode.last_link();
-        while let Some(output) = self.held_messages.release_next(last_link) {
+        while let Some(output) = self.delayed_messages.release_next(last_link) {
             self.perform(output)?;
         }
         Ok(())
@@ -167,12 +167,12 @@ impl Engine {
 
     /// Takes no part in the election until the disk has finished its writes. A member whose disk
     /// hangs could otherwise win, or complete a quorum that then waits for it.
-    pub(super) fn hold_votes_until_durable(&mut self) -> Result<(), EngineError> {
+    pub(super) fn delay_votes_until_durable(&mut self) -> Result<(), EngineError> {
         if let Some(peers) = self.mode.peers() {
             peers.election.discard_notifications();
         }
-        self.held_messages.end_role();
-        self.held_messages.add_pending_file();
+        self.delayed_messages.end_role();
+        self.delayed_messages.add_pending_file();
         Ok(self.disk.report_when_durable()?)
     }
 

@@ -36,7 +36,7 @@ use zk_storage::{Directories, SnapshotDir, SnapshotOptions, StorageError};
 use zk_tree::prepare::ENDING_TIMEOUT_MS;
 use zk_zab::wire::{FromLeader, FromLearner, Hello, Lease};
 use zk_zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
-use zk_zab::{Notification, PeerState, Vote};
+use zk_zab::{Input, Notification, Output, PeerState, Vote};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const SESSION: SessionId = SessionId(77);
@@ -756,6 +756,41 @@ fn large_write(zxid: Zxid) -> TxnEntry<'static> {
     (entry.header.zxid, entry.header.op) = (zxid, OpCode::SET_DATA);
     entry.txn = Txn::SetData { path: "/".into(), data: Some(vec![0; DATA_MAX].into()), version: 1 };
     entry
+}
+
+/// A later build treats this one as Apache's server if they have no version in common. Its syncs then
+/// wait for these answers.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_returns_each_stamp_on_a_link_without_leases() {
+    let (_follower, mut leader) = TestMember::following().await;
+    for sent in [5, -1] {
+        leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp: sent }));
+        let returned = leader.receive(|message| match message {
+            FromLearner::Ping { stamp, .. } => Some(*stamp),
+            _ => None,
+        });
+        assert_eq!(returned, sent);
+    }
+}
+
+/// One step can let a leader serve, and then follow the leader that a reconfiguration names.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_keeps_the_voters_dialect_if_its_consensus_already_follows_another_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut engine = new_engine(&config(dir.path(), &free_ports(7), &[])).await;
+    engine.set_dialect_of_voters(Dialect::OWN);
+    elect(ServerId(1), &engine.events.sender());
+    while let Some(EngineEvent::Peer(PeerEvent::Notification { from, notification, .. }, _)) =
+        engine.events.try_next()
+    {
+        let input = Input::Notification { from, notification };
+        engine.mode.step(engine.clock.now(), input, &mut Vec::new());
+    }
+    assert!(matches!(engine.mode.zab().unwrap().state(), zk_zab::ZabState::Learning { .. }));
+
+    engine.perform(Output::Lead).unwrap();
+    engine.perform(Output::Serve).unwrap();
+    assert!(engine.frontend.announces_keeper_writes());
 }
 
 /// Apache's leader does not know that the session is closing.

@@ -72,7 +72,7 @@ impl Engine {
         info!(%zxid, nodes = database.tree.node_count(), "installing the leader's snapshot");
         let was_damaged = self.disk.damage().is_some();
         self.disk.install_snapshot(zxid, file)?;
-        self.held_messages.add_pending_file();
+        self.delayed_messages.add_pending_file();
         self.digests.record_installed_snapshot();
         self.set_tree(*database);
         if was_damaged {

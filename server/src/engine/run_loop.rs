@@ -3,10 +3,10 @@
 use super::clock::Clock;
 use super::consensus::Mode;
 use super::containers::Containers;
+use super::delayed_messages::DelayedMessages;
 use super::digests::Digests;
 use super::drain::Drain;
 use super::events::EventQueue;
-use super::held_messages::HeldMessages;
 use super::lifecycle::State;
 use super::measurements::{Measurements, record_queue};
 use super::membership::read_config_node;
@@ -51,7 +51,7 @@ pub(super) struct Engine {
     pub(super) status: Arc<SharedStatus>,
     pub(super) mode: Mode,
     pub(super) disk: Disk,
-    pub(super) held_messages: HeldMessages,
+    pub(super) delayed_messages: DelayedMessages,
     pub(super) shortages: Shortages,
     /// The configuration in effect.
     pub(super) config: watch::Sender<ServerConfig>,
@@ -249,7 +249,7 @@ impl Engine {
         }
         match event {
             DiskEvent::Persisted { zxid, .. } => self.acknowledge(zxid),
-            DiskEvent::Written { .. } => self.release_held_messages(),
+            DiskEvent::Written { .. } => self.release_delayed_messages(),
             DiskEvent::LogFailed { .. } => Err(self.disk.log_failure().into()),
             DiskEvent::LogSearched { conn, found } => self.step(Input::LogSearched { conn, found }),
             DiskEvent::SnapshotDone(result) => {

@@ -9,7 +9,7 @@
 //! | an elected member's messages | a quarter of a tick, at first | steps down |
 //! | a leader's commits, because too few followers acknowledge | `syncLimit` | steps down |
 //!
-//! A member that has stepped down votes again once its disk has finished: see [`super::held_messages`].
+//! A member that has stepped down votes again once its disk has finished: see [`super::delayed_messages`].
 
 use super::EngineError;
 use super::run_loop::Engine;
@@ -68,7 +68,7 @@ impl Engine {
     }
 
     fn limit_of_elected_member(&self) -> Option<Duration> {
-        if !self.held_messages.is_holding() {
+        if !self.delayed_messages.waits_for_file() {
             return None;
         }
         let zab = self.replaceable_leader()?;

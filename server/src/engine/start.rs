@@ -3,11 +3,11 @@
 use super::clock::Clock;
 use super::consensus::{MemberRole, Mode, ZabMember};
 use super::containers::Containers;
+use super::delayed_messages::DelayedMessages;
 use super::dialects::Dialects;
 use super::digests::Digests;
 use super::error::EngineError;
 use super::events::{EventQueue, EventSender};
-use super::held_messages::HeldMessages;
 use super::lifecycle::State;
 use super::live_settings::{self, ConfigWatcher};
 use super::maintenance::{DiskMaintenance, MonitorLink};
@@ -351,7 +351,7 @@ pub(super) async fn prepare(
         status,
         mode,
         disk,
-        held_messages: HeldMessages::default(),
+        delayed_messages: DelayedMessages::default(),
         shortages: Shortages::default(),
         config: live_config,
         config_changes,

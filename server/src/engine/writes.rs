@@ -45,7 +45,7 @@ pub(super) struct Writes {
     pub(super) prepared: BatchEncoder,
     /// The time of the prepared transactions. The clock is read once for each batch.
     batch_time: WallMs,
-    /// Committed transactions that are not applied yet.
+    /// Transactions of [`zk_zab::Output::Deliver`] that are not applied yet.
     pub(super) deliveries: Vec<Batch>,
 }
 
@@ -59,7 +59,7 @@ impl Writes {
         }
     }
 
-    /// Discards the transactions that are not committed.
+    /// Discards the transactions that are not proposed yet. Proposed ones stay in the log.
     pub(super) fn end_role(&mut self) {
         self.prepared = BatchEncoder::default();
         self.preparer.reset();
@@ -108,7 +108,7 @@ impl Engine {
     pub(super) fn receive_write(&mut self, request: WriteRequest) -> Result<(), EngineError> {
         match &mut self.state {
             State::Serving(_) | State::Draining(..) => return self.submit(request),
-            // Its connection still has it, and submits it again at the end of the hold.
+            // This is a copy. `submit_unanswered` takes the original from its connection's queue.
             State::Holding(hold) | State::Fencing(_, hold) | State::Fenced(_, hold) => {
                 hold.keep_permit(request.permit);
             }
@@ -170,6 +170,7 @@ impl Engine {
         conn: LearnerConn,
         message: FromLearner,
     ) -> Result<(), EngineError> {
+        // This drops what arrives on a link that a newer one has replaced. A hold's fence relies on that.
         let Some(owner) = self.mode.zab().and_then(|zab| zab.learner_id(conn)) else {
             return Ok(());
         };
@@ -320,7 +321,7 @@ impl Engine {
         self.step(Input::Persisted { zxid })
     }
 
-    /// Queues committed transactions for [`Engine::apply_committed`].
+    /// Queues delivered transactions for [`Engine::apply_committed`].
     pub(super) fn deliver(&mut self, batch: Batch) {
         if let State::Holding(hold) = &mut self.state {
             hold.count_deferred(&batch);

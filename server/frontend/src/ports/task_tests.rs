@@ -75,7 +75,7 @@ async fn a_held_connection_is_closed_when_its_client_would_give_up_or_the_lease_
         assert_eq!(frontend.hold_connections(now, now + twelfth * lease), 1);
         sleep(twelfth / 2).await;
         if is_resumed {
-            frontend.resume_connections(|_| true);
+            frontend.continue_connections(|_| true);
         }
         for passed in 1..10 {
             sleep(twelfth).await;

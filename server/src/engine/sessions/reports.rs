@@ -92,7 +92,7 @@ impl Sessions {
 
     /// Answers the leader's ping.
     pub(crate) fn answer_ping(&mut self, mode: &Mode, stamp: i64, resources: Resources) {
-        // A held answer can outlast its leader, whose stamps mean nothing to the next one.
+        // A delayed answer can outlast its leader, whose stamps mean nothing to the next one.
         if !mode.is_learner() {
             return;
         }

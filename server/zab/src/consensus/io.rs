@@ -210,8 +210,10 @@ pub enum Output {
         /// Its position.
         zxid: Zxid,
     },
-    /// Apply committed transactions to the tree. A proposal that was followed by [`Input::Sync`] is
-    /// the last of its batch.
+    /// Apply transactions to the tree. After [`Output::Serve`], they are committed. Before it, they are
+    /// only the elected leader's history, which a later leader can still truncate.
+    ///
+    /// A proposal that was followed by [`Input::Sync`] is the last of its batch.
     Deliver(Batch),
     /// Answer the oldest syncs. No later leader had committed anything when they arrived.
     SyncsComplete {

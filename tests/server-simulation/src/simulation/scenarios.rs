@@ -37,13 +37,7 @@ type Scenario = (&'static str, &'static str, Expected, u64, fn(&[Member]));
 /// After 18 s, the shortest sessions of a cut-off member have expired.
 pub(super) const ALL: [Scenario; 19] = [
     ("leader-stops", "-++", NewLeader(2_000), 8, |all| stop(all, 0)),
-    ("leader-hands-over", "+++", NewLeader(2_000), 3, |all| {
-        // Its followers' acknowledgements are late, so requests arrive during the handover.
-        link(&all[1..], &all[..1], Link { delay: Duration::from_millis(900), loss_percent: 0 });
-        all[0].request_hand_over();
-        sleep(INTERVAL / 2);
-        link(&all[1..], &all[..1], Link::default());
-    }),
+    ("leader-hands-over", "+++", NewLeader(2_000), 3, hand_over_slowly),
     ("leader-killed", "-++", NewLeader(2_000), 3, |all| all[0].process.kill()),
     ("leader-frozen", "-++", NewLeader(2_000), 3, |all| all[0].process.pause()),
     ("leader-cut-off", "-++", NewLeader(2_000), 18, |all| cut(&all[..1], &all[1..])),
@@ -90,6 +84,19 @@ fn cut(some: &[Member], others: &[Member]) {
 fn stop(all: &[Member], member: usize) {
     link(all, &all[member..=member], Link { delay: Duration::from_millis(40), loss_percent: 0 });
     all[member].terminate();
+}
+
+/// The handover waits for a proposal until the probes have sent their next requests.
+fn hand_over_slowly(all: &[Member]) {
+    sleep(INTERVAL / 2);
+    stall(&all[1..]);
+    let leader = all[0].address();
+    spawn(move || Client::connect(leader, &Connect::default()).map(drop));
+    sleep(INTERVAL / 10);
+    all[0].request_hand_over();
+
+    sleep(INTERVAL);
+    all[1..].iter().for_each(|member| member.host.change_disk(|disk| disk.hang = None));
 }
 
 fn stall(members: &[Member]) {

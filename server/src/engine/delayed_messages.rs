@@ -9,15 +9,15 @@ use zk_zab::Output;
 
 /// Messages to other members that wait for files.
 #[derive(Default)]
-pub(super) struct HeldMessages {
+pub(super) struct DelayedMessages {
     /// Writes of files that are not durable yet.
     pending_writes: usize,
     /// Each with the number of the connection to the leader at that time.
     messages: VecDeque<(u64, Output)>,
 }
 
-impl HeldMessages {
-    /// Holds later messages until [`HeldMessages::remove_pending_file`].
+impl DelayedMessages {
+    /// Delays later messages until [`DelayedMessages::remove_pending_file`].
     pub(super) fn add_pending_file(&mut self) {
         self.pending_writes += 1;
     }
@@ -26,17 +26,17 @@ impl HeldMessages {
         self.pending_writes = self.pending_writes.saturating_sub(1);
     }
 
-    pub(super) fn is_holding(&self) -> bool {
+    pub(super) fn waits_for_file(&self) -> bool {
         self.pending_writes > 0
     }
 
     /// Whether the output is a message that has to wait for files.
-    pub(super) fn must_hold(&self, output: &Output) -> bool {
-        self.is_holding() && is_message(output)
+    pub(super) fn must_delay(&self, output: &Output) -> bool {
+        self.waits_for_file() && is_message(output)
     }
 
     /// A notification replaces the one before it, because a disk can hang for good.
-    pub(super) fn hold(&mut self, last_link: u64, output: Output) {
+    pub(super) fn delay(&mut self, last_link: u64, output: Output) {
         if let Output::Notify { to, .. } = output {
             self.messages
                 .retain(|(_, it)| !matches!(it, Output::Notify { to: id, .. } if *id == to));
@@ -51,7 +51,7 @@ impl HeldMessages {
 
     /// Also forgets the files, because the log was opened again.
     pub(super) fn clear(&mut self) {
-        *self = HeldMessages::default();
+        *self = DelayedMessages::default();
     }
 
     /// The next message to send once all files are durable. Discards the messages for earlier
