@@ -10,7 +10,7 @@
 //!   the last voter has it, and ends when an older one announces itself.
 
 use super::EngineError;
-use super::consensus::{Mode, ZabMember};
+use super::consensus::{MemberRole, Mode, ZabMember};
 use super::run_loop::Engine;
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::info;
@@ -139,7 +139,10 @@ impl Engine {
             let presumed = if last.is_apache() { presumed } else { last };
             let voters = member.common_dialect_of_voters(presumed);
             self.set_dialect_of_voters(voters);
-        } else if is_synchronised && !member.dialect_of_leader().has(Capability::Leases) {
+        } else if is_synchronised
+            && matches!(member.role, MemberRole::Learner(_))
+            && !member.dialect_of_leader().has(Capability::Leases)
+        {
             // No lease will tell. A role under Apache's leader begins without open connections, and
             // this runs before the first one. So no write of Keeper's reaches that leader.
             self.set_dialect_of_voters(Dialect::Apache34);

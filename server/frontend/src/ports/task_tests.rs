@@ -66,6 +66,7 @@ async fn a_held_connection_is_closed_when_its_client_would_give_up_or_the_lease_
         let connection = open_connection(&frontend, SessionId(1));
         let twelfth = Duration::from_secs(1);
         connection.lock().session.timeout_ms = 12_000;
+        connection.lock().session.opened_at = Instant::now().into_std();
         let (_client, stream) = tokio::io::duplex(1000);
         let guard =
             ConnectionGuard::new(Arc::clone(&frontend), no_words(), Arc::clone(&connection));

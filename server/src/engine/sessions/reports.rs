@@ -98,8 +98,13 @@ impl Sessions {
         }
         // With a later ping, these sessions would get a later lease than their packets justify.
         self.report_waiting(mode, resources);
-        // Pings that waited for the leader's disk can be older than its first ping.
-        self.reports.last_stamp = stamp.max(self.reports.last_stamp);
+        self.reports.last_stamp = if mode.leader_link_has(Capability::Leases) {
+            // Pings that waited for the leader's disk can be older than its first ping.
+            stamp.max(self.reports.last_stamp)
+        } else {
+            // As Apache's learner: a negative stamp asks for a confirmation.
+            stamp
+        };
         let active = self.take_active_sessions();
         self.report_to_leader(mode, active, resources);
     }
