@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use local_cluster::command;
 use local_cluster::prerequisites::{self, GO};
 use local_cluster::progress::Progress;
@@ -29,11 +29,10 @@ pub(crate) fn simulate(
     kubectl::exec(simulation, arguments)
 }
 
-/// The argument for seeds that no earlier search has run. Each second has a thousand of them, and no
-/// machine runs them that fast.
-pub(crate) fn new_seeds() -> Result<String> {
-    let now = UNIX_EPOCH.elapsed().context("read the clock")?;
-    Ok(format!("--first={}", now.as_millis()))
+/// The first of the seeds that no earlier search has run. Each second has a thousand of them, and no
+/// simulation runs them that fast.
+pub(crate) fn first_new_seed() -> u128 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()
 }
 
 /// Builds the simulation or the server: optimised, with assertions, and dynamically linked.

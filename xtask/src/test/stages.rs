@@ -96,7 +96,8 @@ impl Session<'_> {
                 command::run_logged(tests.envs(lengths(Form::Fast).iter().copied()), log)
             }
             Stage::Simulation if self.form == Form::Long => {
-                self.run_xtask(&["simulate", "--seconds=3600", &simulate::new_seeds()?], log)
+                let first = format!("--first={}", simulate::first_new_seed());
+                self.run_xtask(&["simulate", "--seconds=3600", &first], log)
             }
             Stage::Simulation => {
                 let checker = simulate::build_checker(project, progress, "simulation", log)?;
@@ -195,6 +196,9 @@ impl Session<'_> {
     fn configure(&self, tests: &mut Command) {
         let lengths = lengths(self.form).iter().copied();
         tests.envs(lengths.filter(|(name, _)| env::var_os(name).is_none()));
+        if self.form == Form::Long && env::var_os("SIMULATION_FIRST").is_none() {
+            tests.env("SIMULATION_FIRST", simulate::first_new_seed().to_string());
+        }
         tests.env("ZABRA_SERVER", self.built("zabra"));
     }
 
