@@ -60,17 +60,15 @@ impl Engine {
         );
         assert!(has_same_role, "the engine has another role than the consensus, {consensus:?}");
 
+        let consensus_serves = matches!(
+            consensus,
+            ZabState::Leading { serving: true } | ZabState::Learning { serving: true, .. }
+        );
         let fits = match self.state {
-            State::Joining | State::Holding(_) => !matches!(
-                consensus,
-                ZabState::Leading { serving: true } | ZabState::Learning { serving: true, .. }
-            ),
+            State::Joining | State::Holding(_) => !consensus_serves,
             State::ReadOnly => consensus == ZabState::Looking,
             State::Fencing(..) => matches!(consensus, ZabState::Learning { serving: true, .. }),
-            State::Fenced(..) | State::Serving(_) | State::Draining(..) => matches!(
-                consensus,
-                ZabState::Leading { serving: true } | ZabState::Learning { serving: true, .. }
-            ),
+            State::Fenced(..) | State::Serving(_) | State::Draining(..) => consensus_serves,
             State::HandingOver(..) | State::HandingOverToStop(..) => {
                 consensus == ZabState::Leading { serving: false }
             }

@@ -254,7 +254,7 @@ impl Leader {
     }
 
     fn grant_lease(&mut self) {
-        self.receive(|it| matches!(it, FromLearner::Report(_)).then_some(()));
+        self.receive(|packet| matches!(packet, FromLearner::Report(_)).then_some(()));
         let lease = Lease { length_ms: 600_000, voters: Dialect::OWN, refused: Vec::new() };
         self.send(FromLeader::Lease(lease));
     }

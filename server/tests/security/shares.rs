@@ -326,7 +326,8 @@ mod full {
             wait_until(metric, 5 * PATIENCE, || {
                 ensemble.members.iter().for_each(work_as_b);
                 rounds += 1;
-                let has_reached = ensemble.members.iter().all(|it| it.metric(metric).unwrap() > 0);
+                let has_reached =
+                    ensemble.members.iter().all(|member| member.metric(metric).unwrap() > 0);
                 rounds >= 10 && has_reached
             })
         };

@@ -21,7 +21,8 @@ pub(super) fn warn_of_dormant_settings(
     keys: &[KeyInfo],
 ) {
     let is_ours = |key: &str| {
-        is_among(key, "limit.* sasl.user.*") || keys.iter().any(|it| it.only_here && it.name == key)
+        is_among(key, "limit.* sasl.user.*")
+            || keys.iter().any(|info| info.only_here && info.name == key)
     };
     let mut warnings = Vec::new();
     for (key, setting) in s.known().filter(|(key, _)| !is_ours(key)) {
