@@ -45,6 +45,12 @@ pub(crate) fn build_directory(project: &Project) -> PathBuf {
     project.target.join("pages")
 }
 
+/// Where the examples build. Cargo locks a directory while it builds, so in that of the other pages an example
+/// could wait for minutes before it starts.
+pub(crate) fn examples_build_directory(project: &Project) -> PathBuf {
+    project.target.join("examples")
+}
+
 /// Runs every block of every page about Kubernetes; a block fails with its first command that fails.
 pub(crate) fn run_on_kubernetes(project: &Project, cluster: &Cluster, log: &Path) -> Result<()> {
     let kubectl = cluster.tool("kubectl");

@@ -346,7 +346,7 @@ impl Session<'_> {
         // This installs Python's module venv, which the commands of the examples use.
         python::create_environment(self.project, self.progress)?;
         let jars = java::curator_jars(self.project, self.progress)?;
-        let target = pages::build_directory(self.project);
+        let target = pages::examples_build_directory(self.project);
         let mut examples = self.cargo(&["build", "--package", "examples", "--locked"]);
         command::run_logged(examples.env("CARGO_TARGET_DIR", &target), log)?;
         let commands = pages::commands(self.project, pages::EXAMPLES)?;
@@ -367,7 +367,7 @@ impl Session<'_> {
     fn example_logins(&self, log: &Path) -> Result<Command> {
         self.ensure_installed(&[GO])?;
         let sources = self.project.root.join("examples/logins");
-        let target = pages::build_directory(self.project);
+        let target = pages::examples_build_directory(self.project);
         let mut go = command::go(&sources.join("go"), &["build", "-o"]);
         command::run_logged(go.arg(target.join("go-login")), log)?;
         let mut rust = self.cargo(&["build", "--locked", "--manifest-path"]);
