@@ -330,6 +330,8 @@ def run_curator_class(command, class_name, tests, ports, timeout, scratch):
     port = ports.get()
     try:
         options = [f"-Dsuite.firstPort={port}", f"-Dsuite.ports={CURATOR_PORTS_PER_JVM}"]
+        # A test that hangs then fails alone, and the rest of its class still runs.
+        options.append(f"-Djunit.jupiter.execution.timeout.default={timeout * 2 // 5}s")
         code = run_group(command("run", class_name, report, options=options), os.environ, log, timeout)
     finally:
         ports.put(port)
