@@ -16,7 +16,7 @@ section! {
         sync_limit_ticks: i32 =
             number("syncLimit", 0, 1_000_000, 0).default_text("none; required in an ensemble");
         /// Milliseconds without a heartbeat after which a learner leaves its leader. A leader steps down
-        /// if it misses the heartbeats of a quorum. Beside Apache's voters, only `syncLimit` applies.
+        /// if it misses the heartbeats of a quorum. Beside Apache's voters, learners wait for `syncLimit`.
         leader_timeout_ms: u32 = number("leaderTimeoutMs", 100, 3_600_000, 1_250).only_here();
         /// Ticks in which a learner must connect to the leader.
         connect_to_learner_master_limit_ticks: i32 =

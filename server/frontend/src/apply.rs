@@ -1,5 +1,6 @@
 //! Applies committed transactions to the tree, and answers and notifies this member's clients.
 
+use crate::admission::FinishedWrites;
 use crate::audit::Author;
 use crate::connection::{CloseReason, ConnState, Connection, EventPath, Phase, Queued, StateGuard};
 use crate::connections::Registry;
@@ -102,7 +103,7 @@ impl Frontend {
         let now = Instant::now();
         let mut answers = Answers {
             now,
-            writes: 0,
+            writes: FinishedWrites::default(),
             latency: Latency::default(),
             wake,
             finished,
@@ -161,7 +162,7 @@ impl Frontend {
         self.admission.shares.follow(&db);
         origin.unlock();
         self.stats.answered(&answers.latency);
-        self.admission.request_throttle.finish_writes(answers.writes);
+        self.admission.finish_writes(answers.writes);
         if let Some(sample) = piece_sample {
             METRICS.write_batch_time_in_commit_processor.add_sample(sample, ms(now.elapsed()));
             METRICS
@@ -227,8 +228,8 @@ impl Frontend {
         let header = &entry.header;
         let is_end = header.op == OpCode::CLOSE_SESSION;
         if entry.is_session_resumed() {
-            // The connection that resumes the session opens only afterwards.
-            if state.is_open() {
+            // The connection that resumes the session opens afterwards, or knows its marker.
+            if state.is_open() && header.zxid > state.session.marker {
                 state.close(CloseReason::SessionMoved);
                 add_to_wake_list(connection, state, answers.wake);
             }
@@ -256,7 +257,7 @@ impl Frontend {
             }
             return;
         };
-        answers.writes += self.admission.release(&write);
+        self.admission.release(&write, &mut answers.writes);
         if state.is_open() {
             Self::write_result(state, &write, entry, applied, answers);
         }
@@ -430,7 +431,7 @@ impl<'a> Origin<'a> {
 /// shared counters once, to avoid contention.
 struct Answers<'a, 'txn> {
     now: Instant,
-    writes: i64,
+    writes: FinishedWrites,
     latency: Latency,
     wake: &'a mut Vec<Arc<Connection>>,
     finished: &'a mut Vec<FinishedWrite<'txn>>,

@@ -5,15 +5,15 @@ use crate::consensus::Activity;
 use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use zk_metrics::METRICS;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_tree::hash::HashMap;
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 
 impl Activity {
-    pub(crate) fn of(conn: ConnId, state: &ConnState) -> Self {
-        Activity { conn, session: state.session.id, timeout_ms: state.session.timeout_ms }
+    pub(crate) fn of(connection: &Connection, state: &ConnState) -> Self {
+        let (session, timeout_ms) = (state.session.id, state.session.timeout_ms);
+        Activity { conn: connection.id, session, timeout_ms, at: connection.active_at() }
     }
 }
 
@@ -53,6 +53,15 @@ impl Connections {
         self.lock().by_session(session).is_some()
     }
 
+    /// The sessions whose connections are open.
+    pub fn open_sessions(&self) -> Vec<SessionId> {
+        let open_session = |connection: &Arc<Connection>| {
+            let state = connection.lock();
+            state.is_open().then_some(state.session.id)
+        };
+        self.all().iter().filter_map(open_session).collect()
+    }
+
     /// Describes all connections, in the order of their ids. Holds no lock between two of them.
     pub fn summaries(&self) -> impl Iterator<Item = ConnectionSummary> + use<> {
         self.all().into_iter().map(|connection| connection.summary())
@@ -89,7 +98,7 @@ impl Connections {
     }
 
     /// Returns the sessions that were active since the last call, including those whose connections
-    /// have closed. A learner reports them in its PING, a leader to its own tracker.
+    /// have closed. A learner reports them to its leader, a leader to its own tracker.
     pub fn drain_touched(&self) -> Vec<Activity> {
         self.lock().drain_touched()
     }
@@ -138,7 +147,6 @@ impl Registry {
         session: SessionId,
         connection: &Arc<Connection>,
     ) -> Option<Arc<Connection>> {
-        connection.is_of_present_role.store(true, Ordering::Relaxed);
         self.sessions.insert(session, Arc::clone(connection))
     }
 
@@ -150,8 +158,9 @@ impl Registry {
         session: SessionId,
         timeout_ms: i32,
     ) {
-        if connection.is_of_present_role.load(Ordering::Relaxed) && connection.take_activity() {
-            let activity = Activity { conn: connection.id, session, timeout_ms };
+        if connection.take_activity() {
+            let activity =
+                Activity { conn: connection.id, session, timeout_ms, at: connection.active_at() };
             self.touched_before_close.insert(session, activity);
         }
         if self.connections.remove(&connection.id).is_some() {
@@ -183,7 +192,7 @@ impl Registry {
         for connection in self.sessions.values() {
             if connection.take_activity() {
                 let state = connection.lock();
-                touched.push(Activity::of(connection.id, &state));
+                touched.push(Activity::of(connection, &state));
                 waiting_sessions += u32::from(!state.queue.is_empty());
                 waiting_reads += state.queue.count_reads();
             }
@@ -198,11 +207,12 @@ impl Registry {
     }
 
     /// Takes the sessions away from all connections and returns the connections, which stay
-    /// registered until their tasks end.
+    /// registered until their tasks end. Keeps their activity, because the next report to the same leader
+    /// must be complete.
     pub(crate) fn unbind_all(&mut self) -> Vec<Arc<Connection>> {
+        let touched = self.drain_touched().into_iter();
+        self.touched_before_close = touched.map(|activity| (activity.session, activity)).collect();
         self.sessions.clear();
-        self.touched_before_close.clear();
-        self.all().for_each(|it| it.is_of_present_role.store(false, Ordering::Relaxed));
         self.connections.values().cloned().collect()
     }
 }

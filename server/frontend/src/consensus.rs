@@ -1,5 +1,6 @@
 //! The link to the ensemble.
 
+use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::txn::Request;
@@ -29,14 +30,8 @@ pub struct Activity {
     pub session: SessionId,
     /// The session's timeout on that connection.
     pub timeout_ms: i32,
-}
-
-impl Activity {
-    /// The session and its timeout, as reports list them.
-    #[must_use]
-    pub fn touched(&self) -> (SessionId, i32) {
-        (self.session, self.timeout_ms)
-    }
+    /// When the member last read from the client. A lease counts from then.
+    pub at: Instant,
 }
 
 /// Where the frontend sends what only the ensemble can decide. Implementations must neither block

@@ -175,7 +175,7 @@ impl Frontend {
         self.replica.clear_watches(&self.client_config.read());
     }
 
-    /// Sets the end of this member's lease. Afterwards it refuses clients, so that they move to a
+    /// Sets the end of this member's lease. Afterwards it opens no sessions, so that new clients go to a
     /// member with contact to the ensemble. From the first call on, each connection needs a lease too.
     pub fn answer_until(&self, until: Instant) {
         let until_ms = until.saturating_duration_since(self.started).as_millis();
@@ -184,7 +184,7 @@ impl Frontend {
     }
 
     /// The time that [`Frontend::answer_until`] has set.
-    pub(crate) fn answer_deadline(&self) -> Instant {
+    fn answer_deadline(&self) -> Instant {
         let until_ms = self.answer_deadline_ms.load(Ordering::Acquire);
         self.started + Duration::from_millis(until_ms)
     }

@@ -16,7 +16,7 @@ use zk_metrics::METRICS;
 use zk_protocol::client::OpCode;
 use zk_protocol::client::connect::{ConnectRequest, ConnectResponse};
 use zk_protocol::client::reply::Frame;
-use zk_protocol::ids::{ConnId, SessionId};
+use zk_protocol::ids::{ConnId, SessionId, Zxid};
 use zk_protocol::jute::{Reader, Record};
 use zk_protocol::tenant::Principal;
 use zk_protocol::txn::Request;
@@ -248,6 +248,17 @@ impl Frontend {
 
     /// Opens or refuses the session, as the leader has answered `Consensus::revalidate`.
     pub fn complete_revalidation(&self, conn: ConnId, session: SessionId, valid: bool) {
+        self.complete_revalidation_before(conn, session, valid, Zxid::ZERO);
+    }
+
+    /// The same, although the transaction `marker` that logs this move may not be applied yet.
+    pub fn complete_revalidation_before(
+        &self,
+        conn: ConnId,
+        session: SessionId,
+        valid: bool,
+        marker: Zxid,
+    ) {
         let (created_with_ms, password) = {
             let db = self.replica.read();
             let created_with_ms = db.sessions().get(&session).copied();
@@ -274,6 +285,7 @@ impl Frontend {
                     .map_or(state.session.timeout_ms, |created_with_ms| {
                         state.session.timeout_ms.min(created_with_ms)
                     });
+                state.session.marker = marker;
                 self.open_session(&connection, &mut state, password);
             } else {
                 self.refuse_session(&mut state);
@@ -308,7 +320,7 @@ impl Frontend {
                 ..connection.audit_event(state)
             });
         }
-        connection.mark_active();
+        connection.mark_active(state.session.opened_at);
         if self.needs_leases() {
             // Now, so that the lease arrives while the response is on its way.
             self.request_lease(connection, state);

@@ -9,7 +9,6 @@ use crate::frontend::Frontend;
 use crate::serve::answer_queued_pings;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Instant;
 use zk_protocol::ids::{ConnId, SessionId};
 
 /// The requests that the open connections wait for.
@@ -50,19 +49,12 @@ impl Frontend {
 
     /// Keeps the open connections until [`Frontend::continue_connections`]. Returns their number. The last
     /// leader must have logged each resumed session (`TxnEntry::session_resumed`).
-    ///
-    /// A connection is closed at `lease_end`. It is closed earlier if its client would give up on a server
-    /// that is silent since `last_contact`, so that the client has time to find another member.
-    pub fn hold_connections(&self, last_contact: Instant, lease_end: Instant) -> usize {
+    pub fn hold_connections(&self) -> usize {
         let connections = self.stop_accepting();
         for connection in &connections {
             let mut state = connection.lock();
-            // Source: `ClientCnxn.java` readTimeout.
-            let read_timeout = state.session.timeout() * 2 / 3;
-            state.session.held_until = Some(lease_end.min(last_contact + read_timeout));
-
             // A resumed connection waits for its `barrier_sync`, which the old leader may never answer. It
-            // needs none: it opened after its `session_resumed`, so no former connection's result follows.
+            // needs none: the leader has opened it when no former connection's result could follow.
             state.queue.has_passed_barrier = true;
             answer_queued_pings(self, connection, &mut state);
             drop(state);
@@ -87,7 +79,6 @@ impl Frontend {
                 connection.wake();
                 continue;
             }
-            state.session.held_until = None;
             if let Lease::Requested = state.session.lease {
                 self.request_lease(&connection, &mut state);
             }

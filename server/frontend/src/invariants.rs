@@ -11,23 +11,12 @@ const CHECKED_MAX: usize = 64;
 /// What the engine's state implies for the connections.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpectedConnections {
-    /// Which ones may be open.
-    pub open: OpenConnections,
+    /// Whether a connection may have an open session.
+    pub allows_open: bool,
     /// Whether the ensemble knows every session. It does not know local or read-only ones.
     pub are_sessions_global: bool,
-    /// The end of this member's lease. `None` for a standalone server.
-    pub lease_end: Option<Instant>,
-}
-
-/// The connections that may have an open session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OpenConnections {
-    /// There are none.
-    None,
-    /// All of them wait for the next leader.
-    Held,
-    /// None of them does.
-    Served,
+    /// No connection's lease may last longer. `None` for a standalone server.
+    pub lease_end_max: Option<Instant>,
 }
 
 impl Frontend {
@@ -49,9 +38,7 @@ impl Frontend {
 
 fn assert_open_connection(state: &ConnState, database: &Database, expected: ExpectedConnections) {
     let session = state.session.id;
-    let is_held = state.session.held_until.is_some();
-    let actual = if is_held { OpenConnections::Held } else { OpenConnections::Served };
-    assert_eq!(actual, expected.open, "the connection of session {session} is open");
+    assert!(expected.allows_open, "the connection of session {session} is open");
 
     if !expected.are_sessions_global {
         return;
@@ -59,13 +46,15 @@ fn assert_open_connection(state: &ConnState, database: &Database, expected: Expe
     let exists = database.sessions().contains_key(&session);
     assert!(exists, "session {session} has ended, but its connection is open");
 
-    match (state.session.lease, expected.lease_end) {
+    match (state.session.lease, expected.lease_end_max) {
         (Lease::Unlimited, Some(_)) => panic!("session {session} is answered without a lease"),
-        (Lease::Until(end), Some(lease_end)) => assert!(
-            end <= lease_end.max(Instant::now()),
-            "the lease of session {session} outlasts this member's by {:?}",
-            end - lease_end
-        ),
+        (Lease::Until(end), Some(end_max)) => {
+            assert!(
+                end <= end_max,
+                "the lease of session {session} is {:?} too long",
+                end - end_max
+            );
+        }
         _ => {}
     }
 }

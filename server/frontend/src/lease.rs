@@ -3,9 +3,10 @@
 //! After an answer, a client relies on its session for another timeout. So a member of an ensemble
 //! accepts a request only while the leader knows that it may. The engine reports active sessions,
 //! and passes each answer of the leader to [`Connections::grant_leases`]. The requests of a session
-//! that was silent for longer than its lease wait for one round trip to the leader.
+//! that was silent for longer than its lease wait for the leader and its quorum. An ended lease closes no
+//! connection.
 
-use crate::connection::{CloseReason, ConnState, Connection, Lease, Wait};
+use crate::connection::{ConnState, Connection, Lease, Wait};
 use crate::connections::Connections;
 use crate::consensus::Activity;
 use crate::frontend::Frontend;
@@ -17,7 +18,6 @@ impl Frontend {
     /// if it had none then.
     ///
     /// A client relies on an answer from when it sent the request, however long that has waited.
-    /// A new lease for such a request would extend the session without a new packet.
     #[inline]
     pub(crate) fn check_lease(
         &self,
@@ -28,7 +28,10 @@ impl Frontend {
         match state.session.lease {
             Lease::Unlimited => return Ok(()),
             Lease::Until(end) if read_at < end => return Ok(()),
-            Lease::Until(_) => self.request_lease(connection, state),
+            Lease::Until(_) => {
+                connection.mark_active(read_at);
+                self.request_lease(connection, state);
+            }
             Lease::Requested | Lease::Revoked => {}
         }
         Err(Wait::Lease)
@@ -37,30 +40,35 @@ impl Frontend {
     #[cold]
     pub(crate) fn request_lease(&self, connection: &Connection, state: &mut ConnState) {
         state.session.lease = Lease::Requested;
-        self.consensus.request_lease(Activity::of(connection.id, state));
+        self.consensus.request_lease(Activity::of(connection, state));
     }
 }
 
 impl Connections {
-    /// Lets these connections answer their clients until `end`.
-    pub fn grant_leases(&self, conns: impl IntoIterator<Item = ConnId>, end: Instant) {
-        let has_ended = end <= Instant::now();
-        for connection in conns.into_iter().filter_map(|conn| self.get(conn)) {
+    /// Lets each of these connections answer what it has read before its time.
+    pub fn grant_leases(&self, leases: impl IntoIterator<Item = (ConnId, Instant)>) {
+        for (conn, end) in leases {
+            let Some(connection) = self.get(conn) else {
+                continue;
+            };
             let mut state = connection.lock();
             match state.session.lease {
                 Lease::Unlimited | Lease::Revoked => {}
-                Lease::Until(_) => state.session.lease = Lease::Until(end),
+                Lease::Until(earlier) => state.session.lease = Lease::Until(end.max(earlier)),
                 Lease::Requested => {
+                    // If the lease is too short for its request, the connection asks again.
                     state.session.lease = Lease::Until(end);
-                    // Each further request for a lease would extend the session of a client that
-                    // may have failed. A client that has not can move to a member that does not lag.
-                    if has_ended {
-                        state.close(CloseReason::NotServing);
-                    }
                     drop(state);
                     connection.wake();
                 }
             }
+        }
+    }
+
+    /// Puts the connection's session into the next regular report, because it has got no lease.
+    pub fn report_again(&self, conn: ConnId) {
+        if let Some(connection) = self.get(conn) {
+            connection.report_again();
         }
     }
 
@@ -84,13 +92,25 @@ mod tests {
     use zk_protocol::ids::SessionId;
 
     #[test]
-    fn a_request_waits_for_a_lease_and_a_late_one_closes_the_connection() {
+    fn an_answered_packet_is_reported_although_the_member_has_closed_its_connections() {
+        let frontend = new_frontend(FrontendConfig::default());
+        open_connection(&frontend, SessionId(1)).mark_active(Instant::now());
+        frontend.stop_serving();
+        let reported = frontend.connections.drain_touched();
+        assert_eq!(
+            Vec::from_iter(reported.iter().map(|activity| activity.session)),
+            [SessionId(1)]
+        );
+    }
+
+    #[test]
+    fn a_request_waits_for_a_lease_and_asks_again_if_that_has_ended_before_it_was_read() {
         let frontend = new_frontend(FrontendConfig::default());
         let connection = open_connection(&frontend, SessionId(1));
         let ping = [8, -2, OpCode::PING.0].map(i32::to_be_bytes);
         let serve = || frontend.serve(&connection, ping.as_flattened(), &mut WaitState::default());
         let grant =
-            |length| frontend.connections.grant_leases([connection.id], Instant::now() + length);
+            |length| frontend.connections.grant_leases([(connection.id, Instant::now() + length)]);
         let waits = Served { consumed: 0, wait: Some(Wait::Lease) };
         connection.lock().session.lease = Lease::Until(Instant::now());
         assert_eq!(serve(), waits);
@@ -100,6 +120,8 @@ mod tests {
         frontend.connections.end_lease(connection.id);
         assert_eq!(serve(), waits);
         grant(Duration::ZERO);
-        assert_eq!(connection.lock().close_reason(), Some(CloseReason::NotServing));
+        assert_eq!(serve(), waits);
+        assert!(matches!(connection.lock().session.lease, Lease::Requested));
+        assert!(connection.lock().is_open());
     }
 }

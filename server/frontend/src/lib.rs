@@ -129,7 +129,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use admission::{Admission, MemoryLimit, WaitState};
+pub use admission::{Admission, MemoryLimit, WaitState, WriteWindow};
 pub use apply::OPERATIONS_PER_LOCK;
 pub use config::FrontendConfig;
 pub use connection::{CloseReason, Connection, ConnectionStats, ConnectionSummary, Wait};
@@ -138,7 +138,7 @@ pub use consensus::{Activity, Consensus, WriteRequest};
 pub use credentials::Credentials;
 pub use frontend::{Backends, Frontend};
 pub use hold::Unanswered;
-pub use invariants::{ExpectedConnections, OpenConnections};
+pub use invariants::ExpectedConnections;
 pub use journal::{Journal, JournalWriter};
 pub use login::{Logins, identities};
 pub use login_limit::LoginLimit;

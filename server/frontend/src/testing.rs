@@ -58,7 +58,7 @@ pub fn open_connection(frontend: &Frontend, session: SessionId) -> Arc<Connectio
     drop(state);
     if session.0 != 0 {
         frontend.connections.lock().bind(session, &connection);
-        connection.mark_active();
+        connection.mark_active(Instant::now());
     }
     connection
 }

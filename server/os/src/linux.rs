@@ -35,6 +35,12 @@ pub fn set_tcp_user_timeout(stream: &impl AsFd, timeout: Duration) -> io::Result
     SockRef::from(stream).set_tcp_user_timeout(Some(timeout))
 }
 
+/// Makes the kernel accept more data only while less than `bytes` wait to be sent. Data that is sent
+/// and not acknowledged does not count.
+pub fn limit_unsent_bytes(stream: &impl AsFd, bytes: u32) -> io::Result<()> {
+    SockRef::from(stream).set_tcp_notsent_lowat(bytes)
+}
+
 /// Reserves the blocks of a range, and extends the file to its end. Returns `false` and changes
 /// nothing if the file system does not support that.
 pub fn allocate(file: &File, at: u64, bytes: u64) -> io::Result<bool> {

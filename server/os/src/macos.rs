@@ -35,6 +35,11 @@ pub fn set_tcp_user_timeout(_: &impl AsFd, _: Duration) -> io::Result<()> {
     Ok(())
 }
 
+/// Does nothing, so the size of the socket's buffer is the limit.
+pub fn limit_unsent_bytes(_: &impl AsFd, _: u32) -> io::Result<()> {
+    Ok(())
+}
+
 /// Reserves nothing: APFS copies on write, so a write can need new blocks anyway.
 pub fn allocate(_: &File, _: u64, _: u64) -> io::Result<bool> {
     Ok(false)

@@ -7,9 +7,9 @@
 //! ```
 //! use zk_protocol::dialect::{Capability, Dialect};
 //!
-//! assert!(Dialect::OWN.has(Capability::Leases));
+//! assert!(Dialect::OWN.has(Capability::Heartbeats));
 //! let link = Dialect::OWN.common(Dialect::Apache35);
-//! assert!(link.has(Capability::Operations35) && !link.has(Capability::Leases));
+//! assert!(link.has(Capability::Operations35) && !link.has(Capability::Heartbeats));
 //! ```
 
 use crate::jute::{Reader, Writer};
@@ -33,12 +33,8 @@ pub enum Capability {
     SecureClientAddress,
     /// Accepts one ACK or COMMIT for several proposals.
     CumulativeAcks,
-    /// Knows CONFIRM and CONFIRMED.
-    Confirmations,
-    /// Knows HEARTBEAT.
+    /// Knows HEARTBEAT, FRAGMENT and `LEASE_TABLE`, and answers its clients only while it has a lease.
     Heartbeats,
-    /// Knows REPORT and LEASE, and answers its clients only while it has a lease.
-    Leases,
     /// Knows DIGEST, `DIGEST_REQUEST` and `DIGEST_RESULT`.
     DigestComparison,
     /// Logs a transaction for each resumed session while it leads, and knows `SESSION_MOVED`.
@@ -65,9 +61,7 @@ impl Capability {
             Capability::LongTransactions
             | Capability::SecureClientAddress
             | Capability::CumulativeAcks
-            | Capability::Confirmations
             | Capability::Heartbeats
-            | Capability::Leases
             | Capability::DigestComparison
             | Capability::SessionMoves
             | Capability::KeeperWrites => Requirement::Version(1),
@@ -215,7 +209,7 @@ mod tests {
 
     #[test]
     fn each_server_has_the_capabilities_of_those_before_it() {
-        let asked = [Capability::Operations35, Capability::Leases, Capability::KeyedPasswords];
+        let asked = [Capability::Operations35, Capability::Heartbeats, Capability::KeyedPasswords];
         for (dialect, answers) in [
             (Dialect::Apache34, [false, false, false]),
             (Dialect::Apache35, [true, false, false]),

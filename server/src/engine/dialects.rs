@@ -6,7 +6,7 @@
 //!   transactions later. A member that starts or loses its leader sends notifications to all voters,
 //!   and these announce its dialect. So a later leader also knows the members that are down by then.
 //! - **What can every voter do?** Any of them may be the next leader. The leader decides, and sends
-//!   the result with each lease. A feature that needs all voters follows that result: it starts once
+//!   the result with each heartbeat. A feature that needs all voters follows that result: it starts once
 //!   the last voter has it, and ends when an older one announces itself.
 
 use super::EngineError;
@@ -55,6 +55,11 @@ impl Dialects {
     /// `None` if the member has sent nothing since this server started.
     pub(super) fn of_member(&self, member: ServerId) -> Option<Dialect> {
         self.announced.get(&member).copied()
+    }
+
+    /// Whether any member has announced that it runs Apache's server.
+    pub(super) fn has_apache_member(&self) -> bool {
+        self.announced.values().any(|dialect| Dialect::OWN.common(*dialect).is_apache())
     }
 
     pub(super) fn of_voters(&self) -> Dialect {
@@ -115,7 +120,9 @@ impl Engine {
             }
             self.request_snapshot_if_wanted(link)?;
         }
-        self.step(info)
+        self.step(info)?;
+        self.sessions.send_lease_table(&self.mode);
+        Ok(())
     }
 
     /// Derives what this server may propose, and what all voters can do. Call it when a member has
@@ -141,9 +148,9 @@ impl Engine {
             self.set_dialect_of_voters(voters);
         } else if is_synchronised
             && matches!(member.role, MemberRole::Learner(_))
-            && !member.dialect_of_leader().has(Capability::Leases)
+            && !member.dialect_of_leader().has(Capability::Heartbeats)
         {
-            // No lease will tell. A role under Apache's leader begins without open connections, and
+            // No heartbeat will tell. A role under Apache's leader begins without open connections, and
             // this runs before the first one. So no write of Keeper's reaches that leader.
             self.set_dialect_of_voters(Dialect::Apache34);
         }

@@ -24,15 +24,15 @@
 //!
 //! Without the marker, one of those could answer the held write. So the hold is given up if Apache's server
 //! may have led. [`Engine::give_up_hold`] lists all reasons. The clients then lose their connections, and
-//! can't know the results of their writes, as with Apache's server. The frontend also closes each held
-//! connection when its client would give up on it.
+//! can't know the results of their writes, as with Apache's server. A client whose lease has ended gets no
+//! answers meanwhile, and leaves by its own timeout.
 
 use super::EngineError;
 use super::consensus::MemberRole;
 use super::run_loop::Engine;
 use super::syncs::SyncOrigin;
 use std::mem;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 use zk_protocol::dialect::{Capability, Dialect};
@@ -57,8 +57,8 @@ pub(super) struct Route {
 pub(super) struct Hold {
     /// The way that the unanswered requests have taken.
     lost: Route,
-    /// The hold is given up then.
-    pub(super) lease_end: Instant,
+    /// The last contact with a leader. The hold ends `syncLimit` after it.
+    since: Instant,
     /// The tree's last transaction when the last role ended. It stays the last one in `Holding`.
     pub(super) applied: Zxid,
     deferred_bytes: usize,
@@ -106,19 +106,21 @@ impl Engine {
         })
     }
 
-    /// Makes the frontend hold its connections. `None` if it has none, or may not answer them any more.
+    /// Makes the frontend hold its connections. `None` if it has none.
     pub(super) fn begin_hold(&self, lost: Route, applied: Zxid) -> Option<Hold> {
-        if self.sessions.is_lease_expired() {
-            return None;
-        }
-        let (last_contact, lease_end) = self.sessions.last_contact_and_lease_end();
-        let connections = self.frontend.hold_connections(last_contact, lease_end);
+        let connections = self.frontend.hold_connections();
         if connections == 0 {
             return None;
         }
 
         info!(connections, "keeping the clients' connections until there is a leader");
-        Some(Hold { lost, lease_end, applied, deferred_bytes: 0, permits: Vec::new() })
+        Some(Hold {
+            lost,
+            since: self.sessions.last_contact(),
+            applied,
+            deferred_bytes: 0,
+            permits: Vec::new(),
+        })
     }
 
     /// Runs after each batch of events, and before steps 2 and 4.
@@ -128,9 +130,25 @@ impl Engine {
         }
     }
 
+    /// When [`Engine::give_up_hold_if_necessary`] may next have a reason without any event.
+    pub(super) fn hold_deadline(&self, hold: &Hold) -> Instant {
+        let patience_ends = hold.since + self.leader_timeout();
+        let end = hold.since + self.sessions.sync_limit();
+        if Instant::now() < patience_ends { patience_ends.min(end) } else { end }
+    }
+
+    fn leader_timeout(&self) -> Duration {
+        Duration::from_millis(self.config.borrow().quorum.leader_timeout_ms.into())
+    }
+
     fn reason_to_give_up(&self, hold: &Hold) -> Option<&'static str> {
-        if hold.lease_end <= Instant::now() {
+        let waited = hold.since.elapsed();
+        if waited >= self.sessions.sync_limit() {
             return Some("no leader was found in time");
+        }
+        let is_shut_out = || self.mode.zab().is_some_and(|zab| zab.is_shut_out(self.clock.now()));
+        if waited >= self.leader_timeout() && is_shut_out() {
+            return Some("the other members or their leader refuse this member's connections");
         }
         if hold.deferred_bytes > DEFERRED_BYTES_MAX {
             return Some("this member has missed too many transactions");

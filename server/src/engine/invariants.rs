@@ -8,7 +8,7 @@ use super::consensus::{MemberRole, ZabMember};
 use super::lifecycle::State;
 use super::replace::TreeState;
 use super::run_loop::Engine;
-use zk_frontend::{ExpectedConnections, OpenConnections, Serving};
+use zk_frontend::{ExpectedConnections, Serving};
 use zk_protocol::ids::Zxid;
 use zk_zab::ZabState;
 
@@ -114,30 +114,20 @@ impl Engine {
         let role = Some(self.mode.serving_role());
         let fits = match self.state {
             State::ReadOnly => serving == Some(Serving::ReadOnly),
-            State::Serving(_) if self.mode.leads() => serving == role,
-            // A learner waits for its first lease.
             State::Serving(_) => {
-                serving == role || (serving.is_none() && self.sessions.is_lease_expired())
+                serving == role || (serving.is_none() && !self.may_open_sessions())
             }
             State::HandingOver(..) => serving == role || serving.is_none(),
             _ => serving.is_none(),
         };
         assert!(fits, "the frontend serves as {serving:?} while {state}");
 
-        let open = if self.state.hold().is_some() {
-            OpenConnections::Held
-        } else if self.state.allows_sessions() {
-            OpenConnections::Served
-        } else {
-            OpenConnections::None
-        };
         let are_sessions_global =
             !self.sessions.allows_local() && !matches!(self.state, State::ReadOnly);
-        let (_, lease_end) = self.sessions.last_contact_and_lease_end();
         self.frontend.assert_invariants(ExpectedConnections {
-            open,
+            allows_open: self.state.allows_sessions(),
             are_sessions_global,
-            lease_end: self.mode.member().map(|_| lease_end),
+            lease_end_max: self.mode.member().map(|_| self.sessions.lease_end_max()),
         });
     }
 }

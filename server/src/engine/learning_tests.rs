@@ -20,7 +20,7 @@ use zk_protocol::jute::Record;
 use zk_protocol::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
 use zk_storage::{SnapshotOptions, StorageError, inspect, save_snapshot};
 use zk_tree::{Database, Watches, open_unsafe};
-use zk_zab::wire::{FromLeader, Lease, PacketType};
+use zk_zab::wire::{FromLeader, Grant, LeaderHeartbeat, Leases, PacketType, Ping};
 use zk_zab::{Entry, LeaderMessage, Notification, PeerState, Vote};
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -82,7 +82,8 @@ fn receive(leader: &mut TcpStream) -> PacketType {
     let [kind, _epoch, _counter, data_bytes] = [(); 4].map(|()| read_int());
     let mut data_and_identities = vec![0; data_bytes.max(0) as usize + 4];
     leader.read_exact(&mut data_and_identities).unwrap();
-    PacketType(kind)
+    // Only a member that has had a leader sends that.
+    if PacketType(kind) == PacketType::LEASE_TABLE { receive(leader) } else { PacketType(kind) }
 }
 
 /// A member whose leader, member 2, is the test. It has a client that wants to resume its session.
@@ -111,11 +112,12 @@ impl Learner {
                     vote,
                     config_text: String::new(),
                     proposed_text: String::new(),
+                    reach: None,
                 };
                 let from = ServerId(from);
                 let event = PeerEvent::Notification {
                     from,
-                    dialect: Dialect::OWN,
+                    dialect: Dialect::Apache35,
                     notification,
                     permit: None,
                 };
@@ -264,13 +266,19 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
             let config_text = String::new();
             send(&mut leader, LeaderMessage::NewLeader { zxid, config_text });
             assert_eq!(receive(&mut leader), PacketType::ACK);
-            send(&mut leader, LeaderMessage::Ping { stamp: 0 });
-            let lease = FromLeader::Lease(Lease {
-                length_ms: i64::MAX,
+            let heartbeat = LeaderHeartbeat {
+                ping: Some(Ping { round: 1, wants_report: true }),
+                stamp: 0,
+                committed: end,
                 voters: Dialect::OWN,
-                refused: Vec::new(),
-            });
-            leader.write_all(&lease.into_vec()).unwrap();
+                leases: Leases::All(Vec::new()),
+                grants: Vec::new(),
+            };
+            let grants = vec![Grant { length_ms: i64::MAX, refused: Vec::new() }];
+            let answer = LeaderHeartbeat { ping: None, grants, ..heartbeat.clone() };
+            for heartbeat in [heartbeat, answer] {
+                leader.write_all(&FromLeader::Heartbeat(Box::new(heartbeat)).into_vec()).unwrap();
+            }
             send(&mut leader, LeaderMessage::UpToDate);
             // The member serves, or first closes the connection and reads its disk. It may
             // acknowledge UPTODATE before it serves, and then sends nothing more.

@@ -30,10 +30,11 @@ use super::EngineError;
 use super::consensus::{LearnerRole, MemberRole, Mode};
 use super::drain::Drain;
 use super::hold::{Hold, Route};
+use super::moves::Move;
 use super::replace::TreeState;
 use super::run_loop::Engine;
 use super::syncs::SyncOrigin;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
 use tokio::sync::OwnedSemaphorePermit;
@@ -41,7 +42,7 @@ use tracing::{debug, info, warn};
 use zk_admin_api::member::MemberState;
 use zk_frontend::Serving;
 use zk_protocol::dialect::Capability;
-use zk_protocol::ids::ServerId;
+use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 use zk_zab::Input;
 
@@ -83,6 +84,8 @@ pub(super) struct Service {
     route: Option<Route>,
     /// Syncs that the consensus or the leader has not completed, oldest first.
     pub(super) syncs: VecDeque<SyncOrigin>,
+    /// On a leader: the moves of sessions that are not answered, by their markers.
+    pub(super) moves: BTreeMap<Zxid, Move>,
 }
 
 /// Defines [`Transition`] together with its list, so that the list can't omit one.
@@ -235,7 +238,6 @@ impl Engine {
 
     pub(super) fn start_leading(&mut self) {
         self.end_read_only();
-        self.sessions.start_leader_lease();
         info!("elected; waiting for a quorum to synchronise");
         if let Some(member) = self.mode.member_mut() {
             member.role = MemberRole::Leader;
@@ -250,9 +252,9 @@ impl Engine {
         if let Some(member) = self.mode.member_mut() {
             member.last_link += 1;
             let announced = member.dialects.of_member(leader);
+            let dialect = announced.map(|announced| member.zab.dialect().common(announced));
             let observes = member.zab.role() == Role::Observer;
-            let link =
-                member.peers.connect_to_leader(leader, announced, observes, member.last_link);
+            let link = member.peers.connect_to_leader(leader, dialect, observes, member.last_link);
             member.role = MemberRole::Learner(LearnerRole { link, received_snapshot: None });
         }
     }
@@ -262,7 +264,8 @@ impl Engine {
         // Before the history answers any held request.
         self.give_up_hold_if_necessary();
 
-        let service = Service { route: self.current_route(), syncs: VecDeque::new() };
+        let service =
+            Service { route: self.current_route(), syncs: VecDeque::new(), moves: BTreeMap::new() };
         let is_holding = self.state.hold().is_some();
         let transition = if is_holding { Transition::Fence } else { Transition::Serve };
         self.change_state(transition, |state| match state {
@@ -303,9 +306,10 @@ impl Engine {
     fn prepare_for_writes(&mut self) -> Result<(), EngineError> {
         self.writes.preparer.reset();
         if self.mode.leads() {
-            self.sessions.track_all(&self.mode);
+            self.sessions.start_term(&self.mode);
             self.sessions.load_password_mode();
         }
+        self.sessions.report_held();
         // This depends on the mode of the passwords.
         self.update_dialects();
         self.update_write_refusal();
@@ -515,10 +519,11 @@ impl Engine {
 
         self.give_up_hold("this member stops");
         self.status.write().is_stopping = true;
-        let drain = Drain::begin(&self.frontend);
         if self.state.is_handing_over() {
+            self.frontend.stop_accepting();
             return self.hand_over_and_stop();
         }
+        let drain = Drain::begin(&self.frontend);
         self.change_state(Transition::Drain, |state| match state {
             State::Serving(service) => Some(State::Draining(service, drain)),
             _ => None,
@@ -585,7 +590,7 @@ impl Engine {
         }
     }
 
-    fn close_connections(&mut self) {
+    pub(super) fn close_connections(&mut self) {
         self.frontend.stop_serving();
         self.sessions.end_local_sessions();
         // Earlier writes of these connections may be lost, so later ones must not commit.
@@ -603,6 +608,7 @@ impl Engine {
         self.sessions.end_role();
         self.shortages.end_role();
         self.digests.end_role();
+        self.slow_disk.end_role();
         self.update_write_refusal();
     }
 }

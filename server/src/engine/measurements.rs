@@ -60,7 +60,7 @@ struct Learner {
 }
 
 struct Ping {
-    stamp: i64,
+    round: i64,
     after: Zxid,
     at: Instant,
 }
@@ -112,18 +112,23 @@ impl Measurements {
                     }
                 }
             }
-            FromLearner::Ping { stamp, .. } => self.record_answered_ping(conn, stamp),
-            FromLearner::Report(ref report) => self.record_answered_ping(conn, report.stamp),
+            FromLearner::Ping { round, .. } => {
+                self.keep_observers_pings(conn, |ping| ping.round > round)
+            }
+            // Heartbeats overtake transactions.
+            FromLearner::Heartbeat(ref heartbeat) => {
+                self.keep_observers_pings(conn, |ping| ping.after > heartbeat.committed);
+            }
             FromLearner::Revalidate { .. } => METRICS.revalidate_count.add(1),
             _ => {}
         }
     }
 
-    fn record_answered_ping(&mut self, conn: LearnerConn, stamp: i64) {
+    fn keep_observers_pings(&mut self, conn: LearnerConn, is_pending: impl Fn(&Ping) -> bool) {
         if let Some(learner) = self.learners.get_mut(&conn)
             && learner.role == Role::Observer
         {
-            learner.pings.retain(|ping| ping.stamp > stamp);
+            learner.pings.retain(is_pending);
         }
     }
 
@@ -227,7 +232,9 @@ impl Measurements {
                     // A short synchronisation has been queued completely by now.
                     METRICS.inflight_diff_count.add(running.max(1) as f64);
                 }
-                LeaderMessage::Ping { stamp } => self.follow_ping(mode, *conn, *stamp),
+                LeaderMessage::Ping { round, wants_report: true } => {
+                    self.follow_ping(mode, *conn, *round)
+                }
                 _ => {}
             },
             _ => {}
@@ -249,13 +256,13 @@ impl Measurements {
         proposals.push_back(Proposal { zxid, time, sample });
     }
 
-    fn follow_ping(&mut self, mode: &Mode, conn: LearnerConn, stamp: i64) {
+    fn follow_ping(&mut self, mode: &Mode, conn: LearnerConn, round: i64) {
         if let Mode::Member(member) = mode
             && let Some(learner) = self.learners.get_mut(&conn)
             && learner.pings.len() < KEPT_MAX
         {
             let (after, at) = (last_sent(member.zab.history(), learner.role), Instant::now());
-            learner.pings.push_back(Ping { stamp, after, at });
+            learner.pings.push_back(Ping { round, after, at });
         }
     }
 

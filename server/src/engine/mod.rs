@@ -56,6 +56,7 @@ mod maintenance;
 mod measurements;
 mod membership;
 mod memory_monitor;
+mod moves;
 mod outputs;
 #[cfg(test)]
 mod peer_tests;

@@ -7,10 +7,10 @@ use super::lifecycle::State;
 use super::membership::Peers;
 use crate::engine::run_loop::Engine;
 use crate::peers::{Transfer, write_snapshot};
-use tracing::info;
+use tracing::{info, warn};
 use zk_protocol::ids::Zxid;
 use zk_storage::LogRange;
-use zk_zab::wire::{FromLeader, FromLearner};
+use zk_zab::wire::{FromLeader, FromLearner, Ping};
 use zk_zab::{Config, LeaderMessage, LearnerConn, Output};
 
 impl Engine {
@@ -37,6 +37,9 @@ impl Engine {
             }
             Output::Deliver(batch) => self.deliver(batch),
             Output::SyncsComplete { count } => self.complete_syncs(count)?,
+            Output::ToLearner { conn, message: LeaderMessage::Ping { round, wants_report } } => {
+                self.sessions.send_ping(&self.mode, conn, Ping { round, wants_report });
+            }
             Output::ToLearner { conn, message } => {
                 if matches!(message, LeaderMessage::UpToDate) {
                     self.sessions.send_first_ping(&self.mode, conn);
@@ -44,8 +47,12 @@ impl Engine {
                 self.mode.send_to_learner(conn, FromLeader::Zab(message));
             }
             Output::ToLeader(message) => self.mode.send_to_leader(FromLearner::Zab(message)),
-            Output::AnswerPing { stamp } => {
-                self.sessions.answer_ping(&self.mode, stamp, self.shortages.own);
+            Output::AnswerPing { round, wants_report } => {
+                self.sessions.answer_ping(
+                    &self.mode,
+                    Ping { round, wants_report },
+                    self.shortages.own,
+                );
             }
             // A member that is shutting down must not vote: if its vote completed a quorum, the new
             // leader would wait for this member until initLimit.
@@ -78,10 +85,12 @@ impl Engine {
             }
             Output::WriteAcceptedEpoch(epoch) => {
                 self.delayed_messages.add_pending_file();
+                self.slow_disk.begin_epoch();
                 self.disk.write_accepted_epoch(epoch)?;
             }
             Output::WriteCurrentEpoch(epoch) => {
                 self.delayed_messages.add_pending_file();
+                self.slow_disk.record_quorum();
                 self.disk.write_current_epoch(epoch)?;
             }
             Output::Truncate { to, reload } => self.truncate(to, reload)?,
@@ -163,6 +172,7 @@ impl Engine {
     pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
         self.measurements.remove_learner(conn);
         self.shortages.remove_learner(conn);
+        self.sessions.remove_learner(conn);
     }
 
     /// Takes no part in the election until the disk has finished its writes. A member whose disk
@@ -176,19 +186,34 @@ impl Engine {
         Ok(self.disk.report_when_durable()?)
     }
 
-    /// Passes this member's lease to the frontend, and lets that open sessions. A learner's frontend does
-    /// so only with a lease, because it would refuse all clients until then.
+    /// Passes this member's lease to the frontend, and lets that open sessions if it may.
     pub(super) fn publish_lease(&mut self) {
         if !self.state.is_synchronised() {
             return;
         }
         self.sessions.publish_lease(&self.mode);
-
-        let has_lease = self.mode.leads() || !self.sessions.is_lease_expired();
-        if matches!(self.state, State::Serving(_)) && has_lease && self.frontend.serving().is_none()
-        {
-            self.frontend.start_serving(self.mode.serving_role());
+        if !matches!(self.state, State::Serving(_)) {
+            return;
         }
+
+        match self.frontend.serving() {
+            None if self.may_open_sessions() => {
+                self.frontend.start_serving(self.mode.serving_role())
+            }
+            Some(_) if self.sessions.is_behind() => {
+                warn!(
+                    "closing the clients' connections: this member is more than syncLimit behind its leader; check its disk and the network"
+                );
+                self.close_connections();
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether a synchronised server has a lease, and recent data.
+    pub(super) fn may_open_sessions(&self) -> bool {
+        let has_lease = self.mode.member().is_none() || !self.sessions.is_lease_expired();
+        has_lease && !self.sessions.is_behind()
     }
 
     /// Writes the `proposed`, or else the active configuration to its node. The tree from a leader

@@ -15,7 +15,8 @@ use std::collections::VecDeque;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::sync::{Arc, mpsc};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle};
@@ -34,7 +35,9 @@ use zk_protocol::server_list::Role;
 use zk_protocol::txn::{Request, Txn, TxnEntry, TxnHeader};
 use zk_storage::{Directories, SnapshotDir, SnapshotOptions, StorageError};
 use zk_tree::prepare::ENDING_TIMEOUT_MS;
-use zk_zab::wire::{FromLeader, FromLearner, Hello, Lease};
+use zk_zab::wire::{
+    FromLeader, FromLearner, Grant, Hello, LeaderHeartbeat, LearnerHeartbeat, Leases, Ping,
+};
 use zk_zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
 use zk_zab::{Input, Notification, Output, PeerState, Vote};
 
@@ -111,6 +114,7 @@ fn elect(leader: ServerId, events: &EventSender) {
             vote: Vote { leader, zxid: Zxid::ZERO, peer_epoch: Epoch(0), round: 1 },
             config_text: String::new(),
             proposed_text: String::new(),
+            reach: None,
         };
         let event =
             PeerEvent::Notification { from, dialect: Dialect::OWN, notification, permit: None };
@@ -146,6 +150,7 @@ impl TestMember {
     async fn leading_with(settings: &[(&str, &str)]) -> (Self, [Learner; 2]) {
         let member = Self::start(ME, &free_ports(7), settings).await;
         let learners = [1, 2].map(|id| Learner::join(&member, ServerId(id), Role::Participant));
+        member.wait_for("the lease", |frontend| frontend.serving().is_some());
         (member, learners)
     }
 
@@ -167,13 +172,13 @@ impl TestMember {
     async fn with_client() -> (Self, Leader, Client) {
         let (member, mut leader) = Self::connecting().await;
         leader.synchronise(Epoch(1), Dialect::OWN, &[session_creation(SESSION, 30_000)]);
-        leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp: 0 }));
+        leader.send_heartbeat(Some(Ping { round: 1, wants_report: true }), Zxid::ZERO, Vec::new());
         leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
         leader.grant_lease();
         member.wait_for("the frontend", |frontend| frontend.serving().is_some());
         let client = Client::connect(&member.frontend, SESSION);
         leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
-        leader.send(FromLeader::Revalidated { session: SESSION, valid: true });
+        leader.send(FromLeader::Revalidated { session: SESSION, valid: true, marker: Zxid::ZERO });
         leader.grant_lease();
         client.await_replies(1);
         (member, leader, client)
@@ -187,6 +192,10 @@ impl TestMember {
     }
 
     async fn connecting() -> (Self, Leader) {
+        Self::connecting_with(&[]).await
+    }
+
+    async fn connecting_with(member_settings: &[(&str, &str)]) -> (Self, Leader) {
         let ports = free_ports(7);
         let port = tokio::net::TcpListener::bind(("127.0.0.1", ports[0])).await;
         let (sink, events) = event_channel();
@@ -199,7 +208,7 @@ impl TestMember {
         };
         let net = LearnerNet::start(port.unwrap(), settings, PeerSecurity::plain(), sink);
         net.set_leading(true);
-        let member = Self::start(ServerId(1), &ports, &[]).await;
+        let member = Self::start(ServerId(1), &ports, member_settings).await;
         (member, Leader { net, events, unread: VecDeque::new(), conn: LearnerConn(0) })
     }
 
@@ -254,9 +263,21 @@ impl Leader {
     }
 
     fn grant_lease(&mut self) {
-        self.receive(|packet| matches!(packet, FromLearner::Report(_)).then_some(()));
-        let lease = Lease { length_ms: 600_000, voters: Dialect::OWN, refused: Vec::new() };
-        self.send(FromLeader::Lease(lease));
+        self.receive(|message| match message {
+            FromLearner::Heartbeat(heartbeat) => heartbeat.report.as_ref().map(drop),
+            _ => None,
+        });
+        self.send_heartbeat(
+            None,
+            Zxid::ZERO,
+            vec![Grant { length_ms: 600_000, refused: Vec::new() }],
+        );
+    }
+
+    fn send_heartbeat(&self, ping: Option<Ping>, committed: Zxid, grants: Vec<Grant>) {
+        let (voters, leases) = (Dialect::OWN, Leases::Renewed(Vec::new()));
+        let heartbeat = LeaderHeartbeat { ping, stamp: 0, committed, voters, leases, grants };
+        self.send(FromLeader::Heartbeat(Box::new(heartbeat)));
     }
 
     /// Waits for a forwarded request, and returns its xid.
@@ -293,13 +314,39 @@ impl Leader {
     }
 }
 
-/// A learner of the member under test.
+/// A learner of the member under test. It answers every ping, unless it is mute.
 struct Learner {
-    link: LeaderLink,
+    link: Arc<LeaderLink>,
+    is_mute: Arc<AtomicBool>,
     events: mpsc::Receiver<PeerEvent>,
     unread: RefCell<VecDeque<FromLeader>>,
     /// For a snapshot of the leader.
     _dir: tempfile::TempDir,
+}
+
+fn answering_pings(
+    sink: PeerSink,
+    link: Arc<OnceLock<Weak<LeaderLink>>>,
+    is_mute: Arc<AtomicBool>,
+) -> PeerSink {
+    Arc::new(move |event| {
+        if let (PeerEvent::FromLeader { messages, .. }, Some(link)) =
+            (&event, link.get().and_then(Weak::upgrade))
+            && !is_mute.load(Ordering::SeqCst)
+        {
+            for message in messages {
+                if let FromLeader::Heartbeat(heartbeat) = message
+                    && let Some(Ping { round, .. }) = heartbeat.ping
+                {
+                    let answer =
+                        LearnerHeartbeat { round, committed: heartbeat.committed, report: None };
+                    link.queue(FromLearner::Heartbeat(Box::new(answer)));
+                }
+            }
+            link.flush();
+        }
+        sink(event);
+    })
 }
 
 impl Learner {
@@ -309,6 +356,7 @@ impl Learner {
         let dir = tempfile::tempdir().unwrap();
         let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
         let settings = LinkSettings {
+            first_heartbeat_timeout: None,
             heartbeat_timeout: Duration::from_secs(60),
             security: PeerSecurity::plain(),
             dial_timeout: PATIENCE,
@@ -325,8 +373,11 @@ impl Learner {
             delay: Duration::ZERO,
         };
         let runtime = Handle::current();
-        let link = LeaderLink::start(&runtime, 1, vec![destination], settings, sink);
-        let learner = Learner { link, events, unread: RefCell::default(), _dir: dir };
+        let (own_link, is_mute) = (Arc::new(OnceLock::new()), Arc::new(AtomicBool::new(false)));
+        let sink = answering_pings(sink, Arc::clone(&own_link), Arc::clone(&is_mute));
+        let link = Arc::new(LeaderLink::start(&runtime, 1, vec![destination], settings, sink));
+        own_link.set(Arc::downgrade(&link)).unwrap();
+        let learner = Learner { link, is_mute, events, unread: RefCell::default(), _dir: dir };
         let connected = learner.events.recv_timeout(PATIENCE);
         assert!(matches!(connected, Ok(PeerEvent::LeaderConnected { .. })));
         let dialect = match id {
@@ -382,10 +433,13 @@ impl Learner {
         });
     }
 
-    /// Waits for the message of the next packet, skips pings and leases, and confirms the leader.
+    /// Waits for the message of the next packet, and skips pings.
     fn next(&self) -> FromLeader {
         let is_ping = |message: &FromLeader| {
-            matches!(message, FromLeader::Zab(LeaderMessage::Ping { .. }) | FromLeader::Lease(_))
+            matches!(
+                message,
+                FromLeader::Zab(LeaderMessage::Ping { .. }) | FromLeader::Heartbeat(_)
+            )
         };
         loop {
             if let Some(message) = self.unread.borrow_mut().pop_front() {
@@ -395,10 +449,6 @@ impl Learner {
                 PeerEvent::FromLeader { messages, .. } => {
                     let mut unread = self.unread.borrow_mut();
                     for message in messages.into_iter().filter(|message| !is_ping(message)) {
-                        if let FromLeader::Zab(LeaderMessage::Confirm { round }) = message {
-                            self.send_zab(LearnerMessage::Confirmed { round });
-                            continue;
-                        }
                         message
                             .encode(|packet| unread.push_back(FromLeader::decode(packet).unwrap()));
                     }
@@ -426,6 +476,12 @@ impl Learner {
     fn next_proposal(&self) -> (Zxid, i32) {
         let header = self.next_transaction().header;
         (header.zxid, header.cxid.0)
+    }
+
+    fn next_marker(&self) -> Zxid {
+        let entry = self.next_transaction();
+        assert!(entry.is_session_resumed());
+        entry.header.zxid
     }
 
     fn next_transaction(&self) -> TxnEntry<'static> {
@@ -582,22 +638,68 @@ async fn a_sync_is_answered_after_earlier_writes_and_before_later_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_moves_with_a_transaction_and_is_confirmed_before_the_next_one() {
+async fn a_session_moves_without_a_commit_if_its_former_member_has_closed_its_connection() {
     let (leader, learners) = TestMember::leading().await;
     let client = leader.client(&learners);
     let (session, [one, two]) = (client.session(), &learners);
+    let revalidate = FromLearner::Revalidate { session, timeout_ms: 30_000 };
+
+    one.send(revalidate.clone());
+    let marker = one.next_marker();
+    assert_eq!(one.next(), FromLeader::Revalidated { session, valid: true, marker });
+    assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
+
+    two.send(revalidate);
+    let FromLeader::SessionMoved { marker, .. } = one.next() else {
+        panic!("the former member was not asked");
+    };
+    one.send(FromLearner::SessionMoved { marker });
+    while two.next() != (FromLeader::Revalidated { session, valid: true, marker }) {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_moves_with_a_commit_if_its_former_connection_may_still_write() {
+    let (leader, learners) = TestMember::leading().await;
+    let client = leader.client(&learners);
+    let (session, [one, two]) = (client.session(), &learners);
+    client.send(&[create(1, "/in-flight")]);
+    let (created, _) = one.next_proposal();
+
+    // The second move follows one that is not complete.
     let [first, second] = [one, two].map(|learner| {
         learner.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
-        let entry = one.next_transaction();
-        assert!(entry.is_session_resumed() && entry.header.client_id == session);
-        entry.header.zxid
+        one.next_marker()
     });
     one.ack(second);
     let commit = |zxid| FromLeader::Zab(LeaderMessage::Commit { zxid });
-    let expected =
-        [commit(first), FromLeader::Revalidated { session, valid: true }, commit(second)];
-    assert_eq!([(); 3].map(|()| one.next()), expected);
+    let revalidated = FromLeader::Revalidated { session, valid: true, marker: Zxid::ZERO };
+    // The write gets its own commit if the leader's disk finishes it first.
+    let messages =
+        std::iter::repeat_with(|| one.next()).filter(|message| *message != commit(created));
+    assert_eq!(Vec::from_iter(messages.take(3)), [commit(first), revalidated, commit(second)]);
     assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connection_that_opens_before_its_marker_is_closed_only_by_a_later_one() {
+    let (follower, mut leader, client) = TestMember::with_client().await;
+    drop(client);
+    let [own, later] = [1, 2].map(|counter| {
+        TxnEntry::session_resumed(SESSION, Epoch(1).start().plus(counter), WallMs(1))
+    });
+    let client = Client::connect(&follower.frontend, SESSION);
+    leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
+    leader.send(FromLeader::Revalidated { session: SESSION, valid: true, marker: own.header.zxid });
+    client.await_replies(1);
+
+    leader.commit(&own);
+    follower.wait_for("its marker", |frontend| frontend.replica.applied() == own.header.zxid);
+    leader.send(FromLeader::DigestRequest);
+    leader.receive(|message| matches!(message, FromLearner::Digest { .. }).then_some(()));
+    assert_eq!(client.closed(), None);
+
+    leader.commit(&later);
+    follower.wait_for("the end of the connection", |_| client.closed().is_some());
 }
 
 /// The transaction of a request of [`SESSION`] in the first epoch. Its result is NodeExists.
@@ -690,9 +792,9 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
     two.send(revalidate.clone());
     leader.receive(|message| (*message == revalidate).then_some(()));
     let valid = true;
-    let revalidated = FromLeader::Revalidated { session, valid };
+    let revalidated = FromLeader::Revalidated { session, valid, marker: Zxid::ZERO };
     leader.send(revalidated.clone());
-    let moved = FromLeader::SessionMoved { session };
+    let moved = FromLeader::SessionMoved { session, marker: Zxid::ZERO };
     assert_eq!((one.next(), two.next()), (moved.clone(), revalidated.clone()));
     // The leader can't tell the observers apart, and would process requests sent before the move.
     let assert_dropped = |leader: &mut Leader, former: &Learner| {
@@ -725,7 +827,7 @@ async fn a_session_stays_with_its_newest_revalidation_and_a_local_one_does_not_m
         observer.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
         leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
     }
-    let revalidated = FromLeader::Revalidated { session, valid: true };
+    let revalidated = FromLeader::Revalidated { session, valid: true, marker: Zxid::ZERO };
     leader.send(revalidated.clone());
     while one.next() != revalidated {}
     one.forward(session, create(1, "/late"));
@@ -761,12 +863,12 @@ fn large_write(zxid: Zxid) -> TxnEntry<'static> {
 /// A later build treats this one as Apache's server if they have no version in common. Its syncs then
 /// wait for these answers.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_returns_each_stamp_on_a_link_without_leases() {
+async fn a_follower_returns_each_round_on_a_link_without_heartbeats() {
     let (_follower, mut leader) = TestMember::following().await;
-    for sent in [5, -1] {
-        leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp: sent }));
+    for sent in [5, 4] {
+        leader.send(FromLeader::Zab(LeaderMessage::Ping { round: sent, wants_report: true }));
         let returned = leader.receive(|message| match message {
-            FromLearner::Ping { stamp, .. } => Some(*stamp),
+            FromLearner::Ping { round, .. } => Some(*round),
             _ => None,
         });
         assert_eq!(returned, sent);
@@ -806,19 +908,51 @@ async fn a_follower_asks_its_leader_to_finish_closing_a_session() {
     assert_eq!(request, (session, OpCode::CLOSE_SESSION));
 }
 
-/// The leader can't know how long the acknowledgement has waited.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {
-    let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
-    let leader = TestMember::start(ME, &free_ports(7), &settings).await;
-    leader.wait_for("the election", |_| leader.status.read().state == MemberState::Leading);
-    thread::sleep(Duration::from_secs(2));
-    let learner = Learner::join(&leader, ServerId(1), Role::Participant);
+async fn a_leader_without_answers_to_its_pings_refuses_new_clients_and_keeps_the_others() {
+    let (leader, learners) = TestMember::leading().await;
+    let client = leader.client(&learners);
+    learners.iter().for_each(|learner| learner.is_mute.store(true, Ordering::SeqCst));
+    leader.wait_for("the end of the lease", |frontend| frontend.serving_with_lease().is_none());
     let refusal = || Client::connect(&leader.frontend, SessionId(0)).closed();
-    assert!(leader.frontend.serving().is_some());
     assert_eq!(refusal(), Some(CloseReason::NotServing));
-    learner.send(FromLearner::Ping { stamp: i64::MAX, sessions: Vec::new() });
+
+    learners[0].is_mute.store(false, Ordering::SeqCst);
     leader.wait_for("the lease", |_| refusal().is_none());
+    assert_eq!(client.closed(), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_is_sync_limit_behind_closes_its_connections_although_heartbeats_arrive() {
+    let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
+    let (follower, mut leader) = TestMember::connecting_with(&settings).await;
+    leader.synchronise(Epoch(1), Dialect::OWN, &[]);
+    leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
+    let missing = session_creation(SESSION, 30_000);
+    let missing = TxnEntry {
+        header: TxnHeader { zxid: Epoch(1).start().next(), ..missing.header },
+        ..missing
+    };
+    let mut renew_until = |is_serving: bool, committed: Zxid| {
+        let deadline = Instant::now() + PATIENCE;
+        while follower.frontend.serving().is_some() != is_serving {
+            assert!(Instant::now() < deadline, "serving is not {is_serving}");
+            leader.send_heartbeat(
+                Some(Ping { round: 1, wants_report: true }),
+                committed,
+                Vec::new(),
+            );
+            leader.grant_lease();
+        }
+    };
+    renew_until(true, Zxid::ZERO);
+    renew_until(false, missing.header.zxid);
+
+    leader.commit(&missing);
+    follower
+        .wait_for("the transaction", |frontend| frontend.replica.applied() == missing.header.zxid);
+    leader.send_heartbeat(None, missing.header.zxid, Vec::new());
+    follower.wait_for("the frontend", |frontend| frontend.serving().is_some());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -31,7 +31,7 @@ use zk_protocol::dialect::Capability;
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
 use zk_storage::{Disk, DiskEvent};
-use zk_zab::wire::{FromLeader, FromLearner, Lease};
+use zk_zab::wire::{FromLeader, FromLearner, Ping};
 use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Output};
 
 /// Events that are processed before their outputs are flushed: enough for large batches, and few
@@ -160,8 +160,10 @@ impl Engine {
         self.begin_read_only_if_due()?;
         self.reload_if_loss_accepted()?;
 
-        self.sessions.report_waiting(&self.mode, self.shortages.own);
-        let has_half_tick_passed = self.expire_sessions()?;
+        let has_half_tick_passed = self.sessions.pass_time(self.state.is_synchronised());
+        self.renew_leases()?;
+        self.complete_fenced_moves();
+        self.expire_sessions()?;
         if has_half_tick_passed {
             // For members that have left.
             self.update_dialects();
@@ -178,8 +180,30 @@ impl Engine {
         if self.state.is_synchronised() {
             self.disk.start_snapshot_if_due(|| self.frontend.replica.read().freeze())?;
         }
+        if self.mode.member().is_some() {
+            let disk_wait =
+                self.disk.writing_since().map_or(Duration::ZERO, |since| since.elapsed());
+            self.frontend.admission.write_window.adjust(Instant::now(), disk_wait);
+        }
         self.publish_status(has_half_tick_passed);
         Ok(())
+    }
+
+    /// Reports this server's sessions, and on a leader answers the reports that a quorum has confirmed.
+    fn renew_leases(&mut self) -> Result<(), EngineError> {
+        self.sessions.report_waiting(&self.mode, self.shortages.own);
+        if self.tracks_sessions() {
+            self.sessions.report_to_self_if_due(&self.mode);
+        }
+        if self.sessions.needs_round(&self.mode) {
+            self.step(Input::Confirm)?;
+        }
+        self.sessions.grant_confirmed(&self.mode);
+        Ok(())
+    }
+
+    fn tracks_sessions(&self) -> bool {
+        self.state.is_synchronised() && self.mode.leads()
     }
 
     pub(super) fn handle(&mut self, event: EngineEvent) -> Result<(), EngineError> {
@@ -277,6 +301,7 @@ impl Engine {
                 self.update_dialects();
                 Ok(())
             }
+            PeerEvent::ElectionRefused { by } => self.step(Input::ElectionRefused { by }),
             PeerEvent::FromLearner { conn, messages } => {
                 // The consensus sees only its own messages.
                 if !messages.iter().all(|it| matches!(it, FromLearner::Zab(_))) {
@@ -330,8 +355,20 @@ impl Engine {
                 self.step(Input::Snapshot { zxid, config })
             }
             PeerEvent::SnapshotWriteFailed { error, .. } => Err(error.into()),
+            PeerEvent::LeaderUnreachable { reason, is_refused, .. } => {
+                warn!(reason, "can't connect to the leader");
+                self.step(Input::LeaderUnreachable { is_refused })
+            }
             PeerEvent::LeaderDisconnected { reason, .. } => {
                 warn!(reason, "the connection to the leader ended");
+                // A proxy closes the connections that it can't pass on.
+                if self
+                    .mode
+                    .member()
+                    .is_some_and(|member| member.peers.unanswered_links.keep_failing())
+                {
+                    return self.step(Input::LeaderUnreachable { is_refused: true });
+                }
                 self.step(Input::LeaderDisconnected)
             }
         }
@@ -394,21 +431,27 @@ impl Engine {
     /// Processes a message of the leader that does not concern the consensus.
     fn process_leader_message(&mut self, message: FromLeader) -> Result<(), EngineError> {
         match message {
-            FromLeader::Revalidated { session, valid } => {
+            FromLeader::Revalidated { session, valid, marker } => {
                 // The transaction that created the session may be committed, but not applied yet.
                 self.flush()?;
-                self.sessions.finish_forwarded_revalidation(&self.mode, session, valid);
+                self.sessions.finish_forwarded_revalidation(&self.mode, session, valid, marker);
             }
             FromLeader::Sync => self.complete_syncs(1)?,
-            FromLeader::SessionMoved { session } => {
-                self.sessions.disconnect_moved_session(&self.mode, session)
+            FromLeader::SessionMoved { session, marker } => {
+                self.receive_session_moved(session, marker)
             }
-            FromLeader::Lease(Lease { length_ms, voters, refused }) => {
+            FromLeader::Heartbeat(heartbeat) => {
                 // A leader that does not serve yet has not decided.
-                if !voters.is_apache() || self.state.is_synchronised() {
-                    self.set_dialect_of_voters(voters);
+                if !heartbeat.voters.is_apache() || self.state.is_synchronised() {
+                    self.set_dialect_of_voters(heartbeat.voters);
                 }
-                self.sessions.receive_lease(&self.mode, length_ms, refused);
+                let ping = heartbeat.ping;
+                self.sessions.receive_heartbeat(&self.mode, *heartbeat);
+                if let Some(Ping { round, wants_report }) = ping {
+                    self.step(Input::FromLeader {
+                        message: LeaderMessage::Ping { round, wants_report },
+                    })?;
+                }
             }
             FromLeader::DigestRequest => {
                 self.flush()?;
@@ -447,7 +490,7 @@ impl Engine {
             Mode::Standalone(_) => Instant::now() + HEARTBEAT,
         };
         let state = match &self.state {
-            State::Holding(hold) | State::Fencing(_, hold) => Some(hold.lease_end),
+            State::Holding(hold) | State::Fencing(_, hold) => Some(self.hold_deadline(hold)),
             State::Fenced(..) => Some(Instant::now()),
             State::Draining(..) => Some(Drain::next_deadline()),
             State::HandingOverToStop(_, deadline) => Some(*deadline),
@@ -455,7 +498,7 @@ impl Engine {
         };
         let others = [
             state,
-            Some(self.sessions.next_deadline(self.may_propose())),
+            Some(self.sessions.next_deadline(self.tracks_sessions(), self.may_propose())),
             self.containers.next_deadline(),
             self.mode.read_only_at(),
             self.slow_disk_deadline(),
@@ -466,7 +509,7 @@ impl Engine {
     fn serves_under_apache(&self) -> bool {
         self.state.is_synchronised()
             && self.mode.is_learner()
-            && !self.mode.leader_link_has(Capability::Leases)
+            && !self.mode.leader_link_has(Capability::Heartbeats)
     }
 
     /// Under Apache's leader, every message renews the lease. Call this before processing events:

@@ -23,6 +23,7 @@ pub(super) fn zab_settings(config: &ServerConfig, me: ServerId) -> ZabSettings {
         tick_ms: u64::try_from(config.tick_time_ms).unwrap_or(1).max(1),
         init_limit: u64::try_from(config.quorum.init_limit_ticks).unwrap_or(1),
         sync_limit: u64::try_from(config.quorum.sync_limit_ticks).unwrap_or(1),
+        leader_timeout_ms: config.quorum.leader_timeout_ms.into(),
         recent_max: config.storage.commit_log_count,
         recent_bytes_max: config.storage.commit_log_bytes_max,
         sync: SyncSettings {

@@ -5,8 +5,8 @@
 //!
 //! | what waits | for at most | then this member |
 //! | --- | --- | --- |
-//! | held connections: the member can't vote or join | half a lease | closes them, because others may well serve |
-//! | an elected member's messages | a quarter of a tick, at first | steps down |
+//! | held connections: the member can't vote or join | half of `syncLimit` | closes them, because others may well serve |
+//! | an elected member's messages | three times what its followers' disks took, and at least a quarter of a tick | steps down |
 //! | a leader's commits, because too few followers acknowledge | `syncLimit` | steps down |
 //!
 //! A member that has stepped down votes again once its disk has finished: see [`super::delayed_messages`].
@@ -18,14 +18,29 @@ use zk_zab::{Input, Zab};
 
 /// The first limit of an elected member is at least this long.
 const ELECTED_LIMIT_MIN: Duration = Duration::from_millis(500);
-/// Each step-down multiplies that limit by this, until the member serves. So an ensemble elects a leader
-/// even if all of its disks are slow.
+/// Each step-down multiplies that limit by this, until the member serves. So a member with a slow
+/// disk leads if no other one can.
 const ELECTED_LIMIT_FACTOR: u32 = 4;
 
-/// How often this member was elected, and has stepped down for its disk, since it last served.
+/// How many times as long as its followers' disks an elected member's disk may take.
+const FOLLOWERS_FACTOR: u32 = 3;
+
+/// What an elected member knows about the speed of the disks.
 #[derive(Default)]
 pub(super) struct SlowDisk {
+    /// How often it has stepped down for its disk since it last served.
     step_downs: u32,
+    followers: Followers,
+}
+
+/// The followers' write of the new epoch, which runs at the same time as the leader's.
+#[derive(Clone, Copy, Default)]
+enum Followers {
+    #[default]
+    Unknown,
+    WritingSince(Instant),
+    /// Enough of them for a quorum have taken this long.
+    Took(Duration),
 }
 
 impl SlowDisk {
@@ -33,8 +48,28 @@ impl SlowDisk {
         self.step_downs = 0;
     }
 
-    fn elected_limit(&self, tick: Duration) -> Duration {
-        let first = ELECTED_LIMIT_MIN.max(tick / 4);
+    pub(super) fn end_role(&mut self) {
+        self.followers = Followers::Unknown;
+    }
+
+    /// The followers were sent the new epoch.
+    pub(super) fn begin_epoch(&mut self) {
+        self.followers = Followers::WritingSince(Instant::now());
+    }
+
+    /// A quorum has acknowledged it.
+    pub(super) fn record_quorum(&mut self) {
+        if let Followers::WritingSince(since) = self.followers {
+            self.followers = Followers::Took(since.elapsed());
+        }
+    }
+
+    /// Until the followers have answered, their disks may be just as slow.
+    fn elected_limit(&self, tick: Duration, sync_limit: Duration) -> Duration {
+        let first = match self.followers {
+            Followers::Took(took) => ELECTED_LIMIT_MIN.max(tick / 4).max(took * FOLLOWERS_FACTOR),
+            Followers::Unknown | Followers::WritingSince(_) => ELECTED_LIMIT_MIN.max(sync_limit),
+        };
         first.saturating_mul(ELECTED_LIMIT_FACTOR.saturating_pow(self.step_downs))
     }
 }
@@ -46,7 +81,7 @@ impl Engine {
             return Ok(());
         };
 
-        if age > self.sessions.lease_length() / 2 {
+        if age > self.sessions.sync_limit() / 2 {
             self.give_up_hold("this member's disk is slow or hangs");
         }
         if self.limit_of_elected_member().is_some_and(|limit| age >= limit) {
@@ -54,7 +89,7 @@ impl Engine {
             let reason = "this member was elected, but its disk is slow or hangs: it votes again when the disk has finished its writes";
             return self.step(Input::StepDown { reason });
         }
-        if age > self.sessions.lease_length() && self.commits_wait_for_own_disk() {
+        if age > self.sessions.sync_limit() && self.commits_wait_for_own_disk() {
             let reason = "commits have waited for this member's disk for syncLimit";
             return self.step(Input::StepDown { reason });
         }
@@ -72,7 +107,10 @@ impl Engine {
             return None;
         }
         let zab = self.replaceable_leader()?;
-        Some(self.slow_disk.elected_limit(Duration::from_millis(zab.tick_ms())))
+        Some(
+            self.slow_disk
+                .elected_limit(Duration::from_millis(zab.tick_ms()), self.sessions.sync_limit()),
+        )
     }
 
     /// With a successor, the followers are a quorum, and commit without this disk.
@@ -96,13 +134,25 @@ impl Engine {
 mod tests {
     use super::*;
 
+    fn limit_ms(step_downs: u32, followers: Followers, tick_ms: u64) -> u128 {
+        let tick = Duration::from_millis(tick_ms);
+        SlowDisk { step_downs, followers }.elected_limit(tick, tick * 5).as_millis()
+    }
+
     #[test]
     fn each_step_down_lengthens_the_limit_of_an_elected_member() {
-        let limit_ms = |step_downs, tick_ms| {
-            SlowDisk { step_downs }.elected_limit(Duration::from_millis(tick_ms)).as_millis()
-        };
-        assert_eq!([0, 1, 2].map(|step_downs| limit_ms(step_downs, 100)), [500, 2_000, 8_000]);
-        assert_eq!(limit_ms(0, 10_000), 2_500);
-        assert!(limit_ms(u32::MAX, 2_000) > limit_ms(10, 2_000));
+        let fast = Followers::Took(Duration::ZERO);
+        assert_eq!(
+            [0, 1, 2].map(|step_downs| limit_ms(step_downs, fast, 100)),
+            [500, 2_000, 8_000]
+        );
+        assert_eq!(limit_ms(0, fast, 10_000), 2_500);
+        assert!(limit_ms(u32::MAX, fast, 2_000) > limit_ms(10, fast, 2_000));
+    }
+
+    #[test]
+    fn an_elected_member_may_be_as_slow_as_its_followers() {
+        assert_eq!(limit_ms(0, Followers::Took(Duration::from_millis(600)), 2_000), 1_800);
+        assert_eq!(limit_ms(0, Followers::WritingSince(Instant::now()), 2_000), 10_000);
     }
 }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use std::sync::mpsc;
 use tokio::sync::OwnedSemaphorePermit;
 use zk_protocol::client::OpCode;
-use zk_protocol::ids::{ConnId, ServerId, SessionId};
-use zk_protocol::txn::{Request, TxnEntry};
+use zk_protocol::ids::{ConnId, SessionId, Zxid};
+use zk_protocol::txn::Request;
 use zk_tree::sessions::Password;
 use zk_zab::wire::FromLeader;
 use zk_zab::{Input, LearnerConn};
@@ -29,6 +29,8 @@ pub(super) enum SyncOrigin {
     LargeWrite(#[expect(dead_code, reason = "held, not read")] OwnedSemaphorePermit),
     /// This server has to know all sessions and passwords before it checks this one.
     Password(Revalidation, Password),
+    /// It follows this marker. See [`super::moves`].
+    Move(Zxid),
     /// A refusal waits too: a leader that was replaced may have expired the session in vain.
     Revalidation {
         origin: RevalidationOrigin,
@@ -82,8 +84,15 @@ impl Engine {
                     self.frontend.check_password(conn, session, &password);
                 }
                 SyncOrigin::Revalidation { origin, session, is_open } => {
-                    self.sessions.answer_revalidation(&self.mode, origin, session, is_open);
+                    self.sessions.answer_revalidation(
+                        &self.mode,
+                        origin,
+                        session,
+                        is_open,
+                        Zxid::ZERO,
+                    );
                 }
+                SyncOrigin::Move(marker) => self.complete_move(marker),
                 SyncOrigin::Fence => self.complete_fence(),
                 SyncOrigin::Archiver(done) => _ = done.send(()),
             }
@@ -129,27 +138,5 @@ impl Engine {
         } else {
             self.resume_session(origin, session, timeout_ms, self.me)
         }
-    }
-
-    /// Moves a session to `owner`, on a leader or a standalone server. The old connection ends with a
-    /// transaction, and the new one opens directly after it. So the history shows each member which
-    /// transactions can belong to its connection, even after a change of the leader.
-    pub(super) fn resume_session(
-        &mut self,
-        origin: RevalidationOrigin,
-        session: SessionId,
-        timeout_ms: i32,
-        owner: ServerId,
-    ) -> Result<(), EngineError> {
-        let is_open = self.sessions.set_owner(session, timeout_ms, owner);
-        if is_open && self.mode.member().is_some() {
-            let Some(zxid) = self.next_zxid()? else {
-                return Ok(());
-            };
-            let digest = self.writes.preparer.digest(&self.frontend.replica.read());
-            let entry = TxnEntry::session_resumed(session, zxid, zk_os::now());
-            self.writes.prepared.push(zxid, &TxnEntry { digest, ..entry });
-        }
-        self.sync_without_session(SyncOrigin::Revalidation { origin, session, is_open })
     }
 }

@@ -214,7 +214,8 @@ async fn activity_is_collected_every_half_tick_even_if_sessions_expire_more_ofte
     let engine = &mut server.engine;
     open_connection(&engine.frontend, SessionId(1));
     engine.sessions.set_next_activity_report(Instant::now() + PATIENCE);
-    engine.sessions.tracker_mut().add(SessionId(2), 0, -1);
+    engine.sessions.tracker_mut().add(SessionId(2), 0, -1_000);
+    engine.sessions.report_to_self_if_due(&engine.mode);
     engine.expire_sessions().unwrap();
     assert_eq!(uncommitted(engine), 1, "the second session is closed");
     assert_eq!(

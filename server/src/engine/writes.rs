@@ -35,8 +35,8 @@ use zk_protocol::txn::{Request, TxnEntry};
 use zk_tree::Database;
 use zk_tree::prepare::Preparer;
 use zk_tree::sessions::SessionPasswords;
-use zk_zab::wire::{BatchEncoder, FromLearner, Report};
-use zk_zab::{Batch, Input, LearnerConn, LearnerMessage};
+use zk_zab::wire::{BatchEncoder, FromLearner};
+use zk_zab::{Batch, Input, LearnerConn};
 
 /// Writes between the client's request and the tree.
 pub(super) struct Writes {
@@ -184,25 +184,25 @@ impl Engine {
             return Ok(());
         }
         match message {
-            FromLearner::Report(report) => {
-                let Report { stamp, observer, resources, sessions } = *report;
-                if observer.is_none() {
-                    if self.shortages.update_learner(conn, resources) {
+            FromLearner::Heartbeat(heartbeat) => {
+                self.step(Input::PingAnswered { conn, round: heartbeat.round })?;
+                if let Some(report) = heartbeat.report {
+                    if report.observer.is_none()
+                        && self.shortages.update_learner(conn, report.resources)
+                    {
                         self.update_write_refusal();
                     }
-                    self.sessions.record_answered_ping(&self.mode, owner, stamp);
-                }
-                self.sessions.apply_report(&self.mode, conn, observer, stamp, sessions);
-            }
-            FromLearner::Ping { stamp, sessions } => {
-                self.sessions.record_answered_ping(&self.mode, owner, stamp);
-                self.sessions.apply_report(&self.mode, conn, None, stamp, sessions);
-                // Apache's followers know no CONFIRM: see `LeaderMessage::Confirm`.
-                if let Some(round @ 1..) = stamp.checked_neg() {
-                    let message = LearnerMessage::Confirmed { round };
-                    self.step(Input::FromLearner { conn, message })?;
+                    self.sessions.apply_report(&self.mode, conn, owner, report);
                 }
             }
+            FromLearner::Ping { round, sessions } => {
+                self.sessions.apply_apache_report(conn, round, &sessions);
+                self.step(Input::PingAnswered { conn, round })?;
+            }
+            FromLearner::LeaseTable(table) => {
+                self.sessions.receive_lease_table(&self.mode, owner, *table)
+            }
+            FromLearner::SessionMoved { marker } => self.record_closed_connection(conn, marker),
             FromLearner::Digest { zxid, digest } => {
                 self.receive_digest(conn, owner, zxid, digest)?
             }
@@ -228,7 +228,7 @@ impl Engine {
         }
         if request.op == OpCode::CLOSE_SESSION {
             self.sessions.queue_close(request.clone(), owner);
-            return self.propose_session_closes(self.clock.now_ms());
+            return self.propose_session_closes();
         }
         if request.op == OpCode::RECONFIG
             && let Some(member) = self.mode.member()
@@ -258,7 +258,7 @@ impl Engine {
         }
         let sample = sample(Site::Prepare);
         let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
-        let check = self.sessions.check_or_add(request, owner);
+        let check = self.sessions.check_or_add(request, owner, zxid);
         let entry = self.writes.preparer.prepare(db, request, check, zxid, self.writes.batch_time);
         self.sessions.track_proposal(request, owner, &entry);
         count_exceeded_quota(request, &entry.txn);
@@ -370,21 +370,18 @@ impl Engine {
 
     // The server's own writes.
 
-    /// Collects the activity of sessions twice a tick, and closes expired sessions as soon as they
-    /// are due. Returns whether the collection was due.
-    pub(super) fn expire_sessions(&mut self) -> Result<bool, EngineError> {
-        let is_report_due = self.sessions.start_report_if_due(self.state.is_synchronised());
+    /// Closes expired sessions as soon as they are due.
+    pub(super) fn expire_sessions(&mut self) -> Result<(), EngineError> {
         if self.may_propose() {
-            let now_ms = self.clock.now_ms();
-            self.sessions.queue_expired(&self.mode, now_ms, is_report_due);
-            self.propose_session_closes(now_ms)?;
+            self.sessions.queue_expired();
+            self.propose_session_closes()?;
         }
-        Ok(is_report_due)
+        Ok(())
     }
 
-    fn propose_session_closes(&mut self, now_ms: i64) -> Result<(), EngineError> {
+    fn propose_session_closes(&mut self) -> Result<(), EngineError> {
         while self.mode.orders_transactions()
-            && let Some((request, owner)) = self.sessions.next_close(now_ms)
+            && let Some((request, owner)) = self.sessions.next_close()
         {
             self.prepare(&request, owner)?;
         }

@@ -11,31 +11,48 @@ use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::time::timeout;
 use zk_frontend::listen::{BACKLOG, listen_on};
 use zk_protocol::server_list::{HostPort, HostScope};
+use zk_tls::HandshakeError;
 
 /// Timeout for a peer's recent IP address, before its name is resolved.
 const RECENT_IP_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// How long the steps of an attempt to connect may take.
+#[derive(Clone, Copy)]
+pub(super) struct DialLimits {
+    /// TCP's handshake, which the other kernel answers even if the member is busy.
+    pub(super) connect: Duration,
+    /// Each of the others: resolving the name, and the handshake of TLS.
+    pub(super) other_steps: Duration,
+}
+
+/// Whether the other machine or a firewall has answered that there will be no connection.
+pub(super) fn is_refusal(error: &HandshakeError) -> bool {
+    use io::ErrorKind::{ConnectionRefused, ConnectionReset};
+    matches!(error, HandshakeError::Failed(error) if matches!(error.kind(), ConnectionRefused | ConnectionReset))
+}
 
 /// Connects to `to`: first at `seen`, the peer's recent IP address, then at those its name resolves
 /// to. So a DNS server that is stale or down does not delay the connection.
 pub(super) async fn connect(
     to: &HostPort,
     seen: Option<IpAddr>,
-    limit: Duration,
+    limits: DialLimits,
 ) -> io::Result<TcpStream> {
     // A configured IP address is never stale, while `seen` may be that of a NAT gateway.
     let is_fixed =
         to.host.parse::<IpAddr>().is_ok() && HostScope::of(&to.host) != HostScope::Wildcard;
     if let Some(address) = seen.filter(|_| !is_fixed)
         && let Ok(stream) =
-            connect_to_any(&[(address, to.port).into()], RECENT_IP_TIMEOUT.min(limit)).await
+            connect_to_any(&[(address, to.port).into()], RECENT_IP_TIMEOUT.min(limits.connect))
+                .await
     {
         return Ok(stream);
     }
     // Tokio panics if it can't start a thread for the lookup. That must not end the caller's retries.
     let lookup = AssertUnwindSafe(lookup_host((to.host.as_str(), to.port))).catch_unwind();
     let lookup = lookup.unwrap_or_else(|_| Err(io::Error::other("can't start a thread")));
-    let resolved = within(limit, "resolve the name", lookup).await?;
-    connect_to_any(&resolved.collect::<Vec<_>>(), limit).await
+    let resolved = within(limits.other_steps, "resolve the name", lookup).await?;
+    connect_to_any(&resolved.collect::<Vec<_>>(), limits.connect).await
 }
 
 /// Tries the addresses in order. Each gets a share of `limit`, because a firewall may drop the packets
@@ -116,7 +133,9 @@ mod tests {
         let listener = listen_on(([127, 0, 0, 2], 0).into(), BACKLOG).unwrap();
         let peer = listener.local_addr().unwrap();
         let listed = HostPort::new("0.0.0.0", peer.port());
-        let stream = connect(&listed, Some(peer.ip()), Duration::from_secs(4)).await;
+        let limits =
+            DialLimits { connect: Duration::from_secs(4), other_steps: Duration::from_secs(4) };
+        let stream = connect(&listed, Some(peer.ip()), limits).await;
         assert_eq!(stream.unwrap().peer_addr().unwrap(), peer);
     }
 

@@ -3,6 +3,7 @@
 
 use super::BoundedTasks;
 use super::acceptor::Acceptor;
+use super::address::{DialLimits, is_refusal};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
 use futures::future::join;
@@ -49,8 +50,15 @@ const STALE_DNS_MAX: Duration = Duration::from_secs(60);
 
 /// Idle time before a TCP keepalive probe, and time between probes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// The kernel ends a connection whose probes or messages stay unacknowledged for this long.
-const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// When an election connection counts as failed.
+#[derive(Clone, Copy, Debug)]
+pub struct ElectionTimeouts {
+    /// For each step of a new connection.
+    pub dial: Duration,
+    /// The kernel ends a connection whose probes or messages stay unacknowledged for this long.
+    pub unacknowledged: Duration,
+}
 
 struct Peer {
     id: ServerId,
@@ -96,7 +104,7 @@ struct Shared {
     me: ServerId,
     my_address: Mutex<String>,
     acceptor: Acceptor,
-    dial_timeout: Duration,
+    timeouts: ElectionTimeouts,
     security: PeerSecurity,
     peers: Mutex<BTreeMap<ServerId, Arc<Peer>>>,
     sink: PeerSink,
@@ -119,7 +127,7 @@ impl ElectionNet {
         my_address: String,
         bind: &BindAddress,
         peers: impl IntoIterator<Item = (ServerId, HostPort)>,
-        dial_timeout: Duration,
+        timeouts: ElectionTimeouts,
         security: PeerSecurity,
         sink: PeerSink,
     ) -> io::Result<Self> {
@@ -129,7 +137,7 @@ impl ElectionNet {
                 me,
                 my_address: Mutex::new(my_address),
                 acceptor: Acceptor::default(),
-                dial_timeout,
+                timeouts,
                 security,
                 peers: Mutex::default(),
                 sink,
@@ -271,6 +279,9 @@ impl ElectionNet {
                     dialled = Ok(());
                 }
             }
+            if dialled.as_ref().is_err_and(is_refusal) {
+                (self.shared.sink)(PeerEvent::ElectionRefused { by: peer.id });
+            }
             match dialled {
                 Ok(()) => {}
                 Err(error) if pause == RETRY_MAX && !is_reported => {
@@ -305,8 +316,10 @@ impl ElectionNet {
         address: &HostPort,
         seen: Option<IpAddr>,
     ) -> Result<(), HandshakeError> {
-        let Shared { security, dial_timeout, .. } = &*self.shared;
-        let mut stream = security.connect(address, seen, *dial_timeout, enable_keepalive).await?;
+        let Shared { security, timeouts, .. } = &*self.shared;
+        let limits = DialLimits { connect: timeouts.dial, other_steps: timeouts.dial };
+        let configure = |stream: &TcpStream| enable_keepalive(stream, timeouts.unacknowledged);
+        let mut stream = security.connect(address, seen, limits, configure).await?;
         if peer.state.lock().address.is_none() {
             // The peer was forgotten meanwhile, so it would get no answers.
             return Ok(());
@@ -314,7 +327,7 @@ impl ElectionNet {
         let hello = Hello { id: self.shared.me, addresses: self.shared.my_address.lock().clone() };
         stream.write.write_all(&hello.encode()).await?;
         stream.write.flush().await?;
-        security.log_in(&mut stream, *dial_timeout).await?;
+        security.log_in(&mut stream, timeouts.dial).await?;
         if self.shared.me > peer.id {
             self.replace_connection(peer, stream, seen.is_some());
         } else {
@@ -351,8 +364,8 @@ impl ElectionNet {
         stream: TcpStream,
         from: SocketAddr,
     ) -> Result<(), HandshakeError> {
-        let limit = self.shared.dial_timeout;
-        enable_keepalive(&stream);
+        let limit = self.shared.timeouts.dial;
+        enable_keepalive(&stream, self.shared.timeouts.unacknowledged);
         let own_ip = stream.local_addr()?.ip();
         let mut stream = self.shared.security.accept(stream, from, limit).await?;
         // A service mesh's proxy connects from such an address, which leads back to this member.
@@ -518,13 +531,13 @@ impl ElectionNet {
 /// Election connections are idle while there is a leader, so a firewall may expire them without a
 /// reset. The next election would then wait a quarter of an hour for TCP's retransmissions
 /// (ZOOKEEPER-1748).
-fn enable_keepalive(stream: &TcpStream) {
+fn enable_keepalive(stream: &TcpStream, unacknowledged_timeout: Duration) {
     let socket = SockRef::from(stream);
     let probes =
         TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
     let enabled = socket
         .set_tcp_keepalive(&probes)
-        .and_then(|()| zk_os::set_tcp_user_timeout(stream, UNACKNOWLEDGED_TIMEOUT));
+        .and_then(|()| zk_os::set_tcp_user_timeout(stream, unacknowledged_timeout));
     if let Err(error) = enabled {
         warn!(%error, "can't enable TCP keepalive on an election connection");
     }
@@ -639,7 +652,10 @@ mod tests {
             address.to_string(),
             &bind,
             [(ServerId(8), HostPort::new("127.0.0.1", 1))],
-            Duration::from_secs(60),
+            ElectionTimeouts {
+                dial: Duration::from_secs(60),
+                unacknowledged: Duration::from_secs(60),
+            },
             PeerSecurity::plain(),
             Arc::new(|_| ()),
         );

@@ -1,21 +1,24 @@
 //! The connection to the leader, or to the follower that an observer learns from.
 //! Source: `Learner.java` connectToLeader, readPacket.
 
+use super::address::{DialLimits, is_refusal};
 use super::leader_snapshot::{self, Input, ReceiveError};
-use super::liveness::{MonitoredReader, ProgressReporter, heartbeat, heartbeat_interval};
-use super::packets::read_packets;
-use super::send_queue::SendQueue;
+use super::liveness::{
+    MonitoredReader, ProgressReporter, empty_heartbeat, heartbeat_interval, with_timeout,
+};
+use super::packets::{Decoder, PacketReader};
+use super::send_queue::{SendQueue, limit_kernel_queue};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{PeerEvent, PeerSecurity, PeerSink};
 use parking_lot::Mutex;
 use std::convert::Infallible;
-use std::io;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::io::BufReader;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use std::{io, mem};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
@@ -25,7 +28,9 @@ use zk_protocol::server_list::HostPort;
 use zk_protocol::txn::Request;
 use zk_storage::SnapshotDir;
 use zk_tls::HandshakeError;
-use zk_zab::wire::{FromLeader, FromLearner, PacketType, QuorumPacket, read_proposals};
+use zk_zab::wire::{
+    FromLeader, FromLearner, PacketError, PacketType, QuorumPacket, read_proposals,
+};
 use zk_zab::{LeaderMessage, LearnerMessage};
 
 /// Delay between attempts to connect to the leader.
@@ -92,6 +97,9 @@ pub struct LinkSettings {
     pub init_limit: Duration,
     /// leaderTimeoutMs.
     pub heartbeat_timeout: Duration,
+    /// How long the leader may take for its first bytes, if it is known to run Zabra. Such a leader always
+    /// listens, so connecting may take only `heartbeat_timeout`. Apache's leader first loads its data.
+    pub first_heartbeat_timeout: Option<Duration>,
 }
 
 /// A member to learn from.
@@ -117,15 +125,34 @@ struct Outgoing {
     /// Set once the connection is established.
     queue: OnceLock<SendQueue<PeerWriteHalf>>,
     early_ack: Mutex<EarlyAck>,
-    sends_heartbeats: AtomicBool,
+    /// The first message is queued.
+    has_introduced: Notify,
+    heartbeat_timeout: Duration,
+    /// The leader has sent a heartbeat, so it knows them.
+    has_heartbeats: AtomicBool,
+    /// The engine has queued one since the last interval.
+    has_recent_heartbeat: AtomicBool,
 }
 
 impl Outgoing {
-    fn send_heartbeat(&self, timeout: Option<Duration>) {
+    fn send_empty_heartbeat(&self) {
         if let Some(queue) = self.queue.get() {
-            queue.push(&heartbeat(timeout));
+            queue.push_heartbeat(&empty_heartbeat(Some(self.heartbeat_timeout)));
             queue.flush();
         }
+    }
+}
+
+/// Why a link has ended.
+enum LinkError {
+    /// The leader has never answered.
+    Unreachable(HandshakeError),
+    Ended(io::Error),
+}
+
+impl From<io::Error> for LinkError {
+    fn from(error: io::Error) -> Self {
+        LinkError::Ended(error)
     }
 }
 
@@ -145,14 +172,22 @@ impl LeaderLink {
         settings: LinkSettings,
         sink: PeerSink,
     ) -> Self {
-        let outgoing = Arc::new(Outgoing::default());
+        let heartbeat_timeout = settings.heartbeat_timeout;
+        let outgoing = Arc::new(Outgoing { heartbeat_timeout, ..Outgoing::default() });
         let connected = Arc::clone(&outgoing);
         let task = runtime.spawn(async move {
-            let reason = match run(link, &destinations, &settings, &sink, &connected).await {
-                Ok(never) => match never {},
-                Err((address, error)) => format!("{address}: {error}"),
-            };
-            sink(PeerEvent::LeaderDisconnected { link, reason });
+            let Err((address, error)) =
+                run(link, &destinations, &settings, &sink, &connected).await;
+            sink(match error {
+                LinkError::Unreachable(error) => PeerEvent::LeaderUnreachable {
+                    link,
+                    reason: format!("{address}: {error}"),
+                    is_refused: is_refusal(&error),
+                },
+                LinkError::Ended(error) => {
+                    PeerEvent::LeaderDisconnected { link, reason: format!("{address}: {error}") }
+                }
+            });
         });
         LeaderLink { outgoing, task }
     }
@@ -172,14 +207,27 @@ impl LeaderLink {
     /// Queues a message for the leader, for the next [`LeaderLink::flush`]. Does nothing before
     /// [`PeerEvent::LeaderConnected`].
     pub fn queue(&self, message: FromLearner) {
-        if let Some(queue) = self.outgoing.queue.get() {
-            let packet = message.encode();
-            let mut early_ack = self.outgoing.early_ack.lock();
-            match early_ack.complete(&packet) {
-                Ok(None) => drop(queue.push(&packet)),
-                Ok(Some(rest)) => drop(queue.push_with(|out| out.raw(&rest))),
-                Err(error) => queue.fail(error),
+        let outgoing = &self.outgoing;
+        let Some(queue) = outgoing.queue.get() else {
+            return;
+        };
+        let packet = message.encode();
+        match packet.kind {
+            PacketType::HEARTBEAT => {
+                outgoing.has_recent_heartbeat.store(true, Ordering::Relaxed);
+                queue.push_heartbeat(&with_timeout(packet, Some(outgoing.heartbeat_timeout)));
+                return;
             }
+            PacketType::FOLLOWER_INFO | PacketType::OBSERVER_INFO => {
+                outgoing.has_introduced.notify_one()
+            }
+            _ => {}
+        }
+
+        match outgoing.early_ack.lock().complete(&packet) {
+            Ok(None) => drop(queue.push(&packet)),
+            Ok(Some(rest)) => drop(queue.push_with(|out| out.raw(&rest))),
+            Err(error) => queue.fail(error),
         }
     }
 
@@ -206,8 +254,10 @@ async fn run(
     settings: &LinkSettings,
     sink: &PeerSink,
     outgoing: &Outgoing,
-) -> Result<Infallible, (HostPort, io::Error)> {
-    let (address, stream) = dial(destinations, settings).await?;
+) -> Result<Infallible, (HostPort, LinkError)> {
+    let dialled = dial(destinations, settings).await;
+    let (address, stream) =
+        dialled.map_err(|(address, error)| (address, LinkError::Unreachable(error)))?;
     if destinations.len() > 1 {
         info!(%address, "learning from this member");
     }
@@ -219,15 +269,25 @@ async fn run(
 async fn dial(
     destinations: &[Destination],
     settings: &LinkSettings,
-) -> Result<(HostPort, PeerStream), (HostPort, io::Error)> {
+) -> Result<(HostPort, PeerStream), (HostPort, HandshakeError)> {
+    let (security, limit) = (&settings.security, settings.dial_timeout);
+    let mut limits = DialLimits { connect: limit, other_steps: limit };
+    let (mut total_limit, mut refusal_limit) =
+        (settings.total_dial_timeout, settings.total_dial_timeout);
+    if settings.first_heartbeat_timeout.is_some() {
+        limits.connect = limit.min(settings.heartbeat_timeout);
+        total_limit = total_limit.min(settings.heartbeat_timeout);
+        // Only so that the leader can move its port after a reconfiguration.
+        refusal_limit = heartbeat_interval(settings.heartbeat_timeout);
+    }
+
     let begun = Instant::now();
-    let deadline = begun + settings.total_dial_timeout;
     loop {
         let due = destinations.iter();
         for Destination { address, recent_ip, .. } in due.filter(|to| begun.elapsed() >= to.delay) {
-            let (security, limit) = (&settings.security, settings.dial_timeout);
             let connected = async {
-                let mut stream = security.connect(address, *recent_ip, limit, |_| ()).await?;
+                let mut stream =
+                    security.connect(address, *recent_ip, limits, limit_kernel_queue).await?;
                 security.log_in(&mut stream, limit).await?;
                 Ok::<_, HandshakeError>(stream)
             };
@@ -240,10 +300,13 @@ async fn dial(
                         && destinations.len() == 1
                         && begun.elapsed() >= limit =>
                 {
+                    return Err((address.clone(), error.into()));
+                }
+                Err(error) if begun.elapsed() >= total_limit => {
                     return Err((address.clone(), error));
                 }
-                Err(error) if Instant::now() >= deadline => {
-                    return Err((address.clone(), io::Error::other(error)));
+                Err(error) if is_refusal(&error) && begun.elapsed() >= refusal_limit => {
+                    return Err((address.clone(), error));
                 }
                 Err(error) => debug!(%address, %error, "can't connect; retrying"),
             }
@@ -258,19 +321,50 @@ async fn run_connection(
     settings: &LinkSettings,
     sink: &PeerSink,
     outgoing: &Outgoing,
-) -> io::Result<Infallible> {
+) -> Result<Infallible, LinkError> {
     let PeerStream { read, write, remote: ip } = stream;
     let queue = outgoing.queue.get_or_init(|| SendQueue::new(write));
     sink(PeerEvent::LeaderConnected { link, ip });
     tokio::select! {
         ended = read_all(link, read, settings, sink, outgoing) => ended,
-        ended = send_all(queue) => ended,
+        ended = send_all(queue) => Ok(ended?),
         never = keep_alive(queue, &outgoing.early_ack, settings.init_limit / 2) => match never {},
-        never = send_heartbeats(outgoing, settings.heartbeat_timeout) => match never {},
+        never = send_heartbeats(outgoing) => match never {},
     }
 }
 
-/// Reads packets and snapshots. Sets the [`EarlyAck`] once the next packet that the leader expects is
+/// Decodes the leader's packets, and keeps what the link must know of them.
+#[derive(Default)]
+struct LeaderDecoder {
+    /// From LEADERINFO.
+    epoch_start: Option<Zxid>,
+    /// DIFF or TRUNC has arrived since this was last reset.
+    has_begun_sync: bool,
+    /// The share of [`READ_AHEAD_KB`] since this was last reset.
+    kilobytes: usize,
+}
+
+impl Decoder for LeaderDecoder {
+    type Message = FromLeader;
+
+    fn decode(&mut self, packet: QuorumPacket) -> Result<FromLeader, PacketError> {
+        self.kilobytes += read_ahead_kb(&packet);
+        match packet.kind {
+            PacketType::LEADER_INFO => self.epoch_start = Some(Zxid(packet.zxid).epoch().start()),
+            PacketType::DIFF | PacketType::TRUNC => self.has_begun_sync = true,
+            _ => {}
+        }
+        FromLeader::decode(packet)
+    }
+
+    fn read_batch(&mut self, packets: &mut Reader<'_>) -> Option<FromLeader> {
+        let batch = read_proposals(packets)?;
+        self.kilobytes += batch.payload_bytes() / 1024 + batch.count();
+        Some(FromLeader::Zab(LeaderMessage::Proposals(batch)))
+    }
+}
+
+/// Reads packets and snapshots. Sets the [`EarlyAck`] once the next packet that Apache's leader expects is
 /// the acknowledgement of NEWLEADER.
 async fn read_all(
     link: u64,
@@ -278,7 +372,7 @@ async fn read_all(
     settings: &LinkSettings,
     sink: &PeerSink,
     outgoing: &Outgoing,
-) -> io::Result<Infallible> {
+) -> Result<Infallible, LinkError> {
     let progress_sink = Arc::clone(sink);
     let report = move || progress_sink(PeerEvent::LeaderActive { link });
     let silence_sink = Arc::clone(sink);
@@ -286,35 +380,30 @@ async fn read_all(
         let reason = format!("no heartbeat for {} ms (leaderTimeoutMs)", timeout.as_millis());
         silence_sink(PeerEvent::LeaderDisconnected { link, reason });
     });
-    let mut is_up_to_date = false;
     let mut input: Input = BufReader::with_capacity(256 * 1024, read);
-    let mut epoch_start = None;
-    let expect_ack = |epoch_start| *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
-    loop {
-        let mut kilobytes = 0;
-        let decode = |packet: QuorumPacket| {
-            kilobytes += read_ahead_kb(&packet);
-            match packet.kind {
-                PacketType::LEADER_INFO => epoch_start = Some(Zxid(packet.zxid).epoch().start()),
-                PacketType::DIFF | PacketType::TRUNC => expect_ack(epoch_start),
-                PacketType::UP_TO_DATE => is_up_to_date = true,
-                _ => {}
-            }
-            FromLeader::decode(packet)
-        };
-        let mut batch_kilobytes = 0;
-        let read_batch = |rest: &mut Reader<'_>| {
-            let batch = read_proposals(rest)?;
-            batch_kilobytes += batch.payload_bytes() / 1024 + batch.count();
-            Some(FromLeader::Zab(LeaderMessage::Proposals(batch)))
-        };
-        let mut messages = read_packets(&mut input, settings.data_max, decode, read_batch).await?;
-        kilobytes += batch_kilobytes;
-        // Earlier, a heartbeat could land between the bytes of the `EarlyAck`.
-        let is_due = is_up_to_date && input.get_ref().has_timeout();
-        if outgoing.sends_heartbeats.swap(is_due, Ordering::Relaxed) != is_due {
-            outgoing.send_heartbeat(is_due.then_some(settings.heartbeat_timeout));
+    if let Some(timeout) = settings.first_heartbeat_timeout {
+        wait_for_first_bytes(&mut input, outgoing, timeout).await?;
+    }
+
+    let (mut packets, mut decoder) =
+        (PacketReader::new(settings.data_max), LeaderDecoder::default());
+    let expect_ack = |epoch_start| {
+        if !outgoing.has_heartbeats.load(Ordering::Relaxed) {
+            *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
         }
+    };
+    loop {
+        let mut messages = packets.read(&mut input, &mut decoder).await?;
+        if input.get_ref().has_heartbeats()
+            && !outgoing.has_heartbeats.swap(true, Ordering::Relaxed)
+        {
+            outgoing.send_empty_heartbeat();
+        }
+        if mem::take(&mut decoder.has_begun_sync) {
+            expect_ack(decoder.epoch_start);
+        }
+
+        let kilobytes = mem::take(&mut decoder.kilobytes);
         let snapshot_zxid = match messages.last() {
             Some(&FromLeader::Zab(LeaderMessage::Snap { zxid })) => messages.pop().map(|_| zxid),
             _ => None,
@@ -325,17 +414,39 @@ async fn read_all(
         }
         if let Some(zxid) = snapshot_zxid {
             input = receive_snapshot(link, input, zxid, settings, sink).await?;
-            expect_ack(epoch_start);
+            expect_ack(decoder.epoch_start);
         }
     }
 }
 
-/// A packet's share of [`READ_AHEAD_KB`]. Short extensions, such as a lease, take none. So they don't wait
-/// for this member's log.
+/// The kernel of a frozen leader accepts the connection.
+async fn wait_for_first_bytes(
+    input: &mut Input,
+    outgoing: &Outgoing,
+    timeout: Duration,
+) -> Result<(), LinkError> {
+    let silence = async {
+        // This member's first message may wait for its disk.
+        outgoing.has_introduced.notified().await;
+        sleep(timeout).await;
+    };
+    tokio::select! {
+        biased;
+        read = input.fill_buf() => Ok(read.map(drop)?),
+        () = silence => {
+            let reason = format!("no first heartbeat within {} ms", timeout.as_millis());
+            let error = io::Error::new(io::ErrorKind::TimedOut, reason);
+            Err(LinkError::Unreachable(error.into()))
+        }
+    }
+}
+
+/// A packet's share of [`READ_AHEAD_KB`]. Extensions take none, so a heartbeat does not wait for this
+/// member's log.
 fn read_ahead_kb(packet: &QuorumPacket) -> usize {
     match &packet.data {
         None => 0,
-        Some(data) if packet.kind.is_extension() => data.len() / 1024,
+        Some(_) if packet.kind.is_extension() => 0,
         Some(data) => data.len() / 1024 + 1,
     }
 }
@@ -374,12 +485,13 @@ async fn send_all(queue: &SendQueue<PeerWriteHalf>) -> io::Result<Infallible> {
     Err(io::Error::new(io::ErrorKind::NotConnected, reason))
 }
 
-/// Sends heartbeats for as long as the leader does.
-async fn send_heartbeats(outgoing: &Outgoing, timeout: Duration) -> Infallible {
+/// Sends an empty heartbeat in each interval in which the engine has sent none.
+async fn send_heartbeats(outgoing: &Outgoing) -> Infallible {
     loop {
-        sleep(heartbeat_interval(timeout)).await;
-        if outgoing.sends_heartbeats.load(Ordering::Relaxed) {
-            outgoing.send_heartbeat(Some(timeout));
+        sleep(heartbeat_interval(outgoing.heartbeat_timeout)).await;
+        let is_due = !outgoing.has_recent_heartbeat.swap(false, Ordering::Relaxed);
+        if is_due && outgoing.has_heartbeats.load(Ordering::Relaxed) {
+            outgoing.send_empty_heartbeat();
         }
     }
 }
@@ -399,7 +511,7 @@ async fn keep_alive(
     }
 }
 
-/// The acknowledgement of NEWLEADER, sent byte by byte before it is due. A Java leader accepts no
+/// For Apache's leader: the acknowledgement of NEWLEADER, sent byte by byte before it is due. A Java leader accepts no
 /// other packet before it, and times out after initLimit without a byte (`LearnerHandler.java` run,
 /// its socket's timeout). So every byte but the last is a keepalive; the last one is sent once all
 /// is durable.

@@ -4,9 +4,11 @@
 
 use super::BoundedTasks;
 use super::acceptor::Acceptor;
-use super::liveness::{MonitoredReader, ProgressReporter, heartbeat, heartbeat_interval};
-use super::packets::{read_packet, read_packets};
-use super::send_queue::{COPIED_BYTES_MAX, SendQueue};
+use super::liveness::{
+    MonitoredReader, ProgressReporter, empty_heartbeat, heartbeat_interval, with_timeout,
+};
+use super::packets::{Decoder, PacketReader, read_packet};
+use super::send_queue::{COPIED_BYTES_MAX, SendQueue, limit_kernel_queue};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink, Refusals};
 use parking_lot::Mutex;
@@ -25,10 +27,13 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::jute::Record as _;
 use zk_protocol::server_list::Role;
 use zk_tls::HandshakeError;
 use zk_tree::hash::HashMap;
-use zk_zab::wire::{FromLeader, FromLearner, PacketType, write_proposal};
+use zk_zab::wire::{
+    FromLeader, FromLearner, PacketError, PacketType, QuorumPacket, write_proposal,
+};
 use zk_zab::{LeaderMessage, LearnerConn, LearnerMessage};
 
 /// A transfer is produced in chunks of this many bytes, a few of them ahead of the connection.
@@ -73,8 +78,10 @@ struct Conn {
     /// Whether the link's dialect has heartbeats.
     has_heartbeats: bool,
     role: Role,
-    /// Whether the last heartbeat has announced another one.
-    expects_heartbeat: bool,
+    /// What its heartbeats announce.
+    heartbeat_timeout: Option<Duration>,
+    /// The engine has queued one since the last interval.
+    has_recent_heartbeat: bool,
     queue: Arc<SendQueue<PeerWriteHalf>>,
     reader: AbortHandle,
     writer: AbortHandle,
@@ -88,11 +95,11 @@ struct Conn {
 }
 
 impl Conn {
-    /// Without a timeout, only withdraws the last announcement.
-    fn send_heartbeat(&mut self, timeout: Option<Duration>) {
-        let announces = self.has_heartbeats && timeout.is_some();
-        if std::mem::replace(&mut self.expects_heartbeat, announces) || announces {
-            self.queue.push(&heartbeat(timeout));
+    /// Sends an empty heartbeat, unless the engine has sent one since the last call.
+    fn keep_alive(&mut self, timeout: Option<Duration>) {
+        self.heartbeat_timeout = timeout;
+        if self.has_heartbeats && !std::mem::take(&mut self.has_recent_heartbeat) {
+            self.queue.push_heartbeat(&empty_heartbeat(timeout));
             self.queue.flush();
         }
     }
@@ -109,6 +116,12 @@ impl Conn {
         let mut queued_bytes = 0;
         message.encode(|packet| {
             self.packets_sent += 1;
+            if packet.kind == PacketType::HEARTBEAT {
+                self.has_recent_heartbeat = true;
+                queued_bytes =
+                    self.queue.push_heartbeat(&with_timeout(packet, self.heartbeat_timeout));
+                return;
+            }
             if packet.kind == PacketType::INFORM {
                 self.last_zxid_sent = packet.zxid;
             }
@@ -216,7 +229,7 @@ impl LearnerNet {
             sleep(heartbeat_interval(self.shared.settings.heartbeat_timeout)).await;
             let mut conns = self.shared.conns.lock();
             let timeout = self.heartbeat_timeout(&conns);
-            conns.values_mut().for_each(|conn| conn.send_heartbeat(timeout));
+            conns.values_mut().for_each(|conn| conn.keep_alive(timeout));
         }
     }
 
@@ -272,11 +285,6 @@ impl LearnerNet {
     /// Queues a transfer like a message. [`PeerEvent::TransferSent`] reports its end.
     pub fn queue_transfer(&self, conn: LearnerConn, transfer: Transfer) {
         if let Some(conn) = self.shared.conns.lock().get(&conn) {
-            if conn.expects_heartbeat {
-                // The next ones wait behind the transfer, which may wait for the disk.
-                let timeout = CHUNK_TIMEOUT + self.shared.settings.heartbeat_timeout;
-                conn.queue.push(&heartbeat(Some(timeout)));
-            }
             conn.queue.push_transfer(transfer);
         }
     }
@@ -363,6 +371,7 @@ impl LearnerNet {
         let limit = self.shared.settings.handshake_timeout;
         let security = &self.shared.security;
         let refusals = &security.refusals;
+        limit_kernel_queue(&stream);
         let accepted = async {
             let mut stream = security.accept(stream, address, limit).await?;
             security.check_login(&mut stream, limit).await?;
@@ -407,7 +416,8 @@ impl LearnerNet {
         let mut conn_ends = Conn {
             has_heartbeats: dialect.has(Capability::Heartbeats),
             role,
-            expects_heartbeat: false,
+            heartbeat_timeout: None,
+            has_recent_heartbeat: false,
             member,
             address,
             queue,
@@ -419,7 +429,7 @@ impl LearnerNet {
             last_zxid_sent: -1,
             received,
         };
-        conn_ends.send_heartbeat(self.heartbeat_timeout(&conns));
+        conn_ends.keep_alive(self.heartbeat_timeout(&conns));
         conns.insert(conn, conn_ends);
     }
 
@@ -428,10 +438,9 @@ impl LearnerNet {
         let report_silence = move |_| sink(PeerEvent::LearnerSilent { conn });
         let read = MonitoredReader::new(read, self.progress_reporter(conn), report_silence);
         let mut input = BufReader::with_capacity(64 * 1024, read);
+        let mut packets = PacketReader::new(self.shared.settings.data_max);
         let reason = loop {
-            let data_max = self.shared.settings.data_max;
-            let read = read_packets(&mut input, data_max, FromLearner::decode, |_| None);
-            let messages = match read.await {
+            let messages = match packets.read(&mut input, &mut LearnerDecoder).await {
                 Ok(messages) if messages.is_empty() => continue,
                 Ok(messages) => messages,
                 Err(error) => break Disconnect::Io(error),
@@ -500,6 +509,18 @@ impl LearnerNet {
         write: &mut PeerWriteHalf,
         transfer: Transfer,
     ) -> io::Result<Zxid> {
+        // The next heartbeats wait behind the transfer, which may wait for the disk.
+        let announced = self
+            .shared
+            .conns
+            .lock()
+            .get(&conn)
+            .and_then(|conn| if conn.has_heartbeats { conn.heartbeat_timeout } else { None });
+        if let Some(announced) = announced {
+            write.write_all(&empty_heartbeat(Some(CHUNK_TIMEOUT + announced)).to_vec()).await?;
+            write.flush().await?;
+        }
+
         let (chunks, mut received) = mpsc::channel::<Vec<u8>>(CHUNKS_MAX);
         let making = tokio::task::spawn_blocking(move || {
             let mut out = io::BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(chunks));
@@ -541,6 +562,16 @@ impl LearnerNet {
 impl Conn {
     fn log_end(&self, reason: &str) {
         warn!(member = %self.member, address = %self.address, reason, "a learner was disconnected");
+    }
+}
+
+struct LearnerDecoder;
+
+impl Decoder for LearnerDecoder {
+    type Message = FromLearner;
+
+    fn decode(&mut self, packet: QuorumPacket) -> Result<FromLearner, PacketError> {
+        FromLearner::decode(packet)
     }
 }
 
@@ -594,7 +625,6 @@ mod tests {
     use super::*;
     use std::net::SocketAddr;
     use zk_protocol::ids::{Epoch, ServerId};
-    use zk_protocol::jute::Record as _;
     use zk_protocol::server_list::Role;
 
     const TIMEOUT: Duration = Duration::from_secs(60);

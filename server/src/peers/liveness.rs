@@ -2,8 +2,8 @@
 //!
 //! The consensus has Apache's timeouts, `initLimit` and `syncLimit`. It learns here of the progress of
 //! large transfers. Members of Zabra also exchange heartbeats, and report a silence after
-//! `leaderTimeoutMs`. The connections' tasks do that alone, so neither a busy engine nor a slow disk
-//! looks like a failure. Only `syncLimit` detects an engine that hangs.
+//! `leaderTimeoutMs`. While an engine sends none, its connections' tasks send empty ones. So neither a busy
+//! engine nor a slow disk looks like a failure. Only `syncLimit` detects an engine that hangs.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{io, mem};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
-use zk_zab::wire::{Heartbeat, QuorumPacket};
+use zk_zab::wire::{PacketType, QuorumPacket};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -19,9 +19,17 @@ pub(super) fn heartbeat_interval(timeout: Duration) -> Duration {
     timeout / 5
 }
 
-/// Announces more bytes within `timeout`, if there is one.
-pub(super) fn heartbeat(timeout: Option<Duration>) -> QuorumPacket {
-    Heartbeat { timeout }.encode()
+/// Makes a HEARTBEAT announce more bytes within `timeout`, if there is one. So members may have
+/// different settings.
+pub(super) fn with_timeout(heartbeat: QuorumPacket, timeout: Option<Duration>) -> QuorumPacket {
+    let timeout_ms = timeout.map_or(0, |timeout| timeout.as_millis());
+    QuorumPacket { zxid: i64::try_from(timeout_ms).unwrap_or(i64::MAX), ..heartbeat }
+}
+
+/// A heartbeat that says nothing but its timeout.
+pub(super) fn empty_heartbeat(timeout: Option<Duration>) -> QuorumPacket {
+    let heartbeat = QuorumPacket { kind: PacketType::HEARTBEAT, zxid: 0, data: None, auth: None };
+    with_timeout(heartbeat, timeout)
 }
 
 /// Calls `report` on activity, at most once per `REPORT_INTERVAL`.
@@ -52,6 +60,7 @@ pub(super) struct MonitoredReader<R> {
     report_silence: Box<dyn Fn(Duration) + Send + Sync>,
     /// The next bytes may be a heartbeat, which is no progress.
     expects_heartbeat: bool,
+    has_heartbeats: bool,
     /// From the last heartbeat.
     timeout: Option<Duration>,
     /// Only the time in which this member tries to read counts.
@@ -81,17 +90,22 @@ impl<R> MonitoredReader<R> {
             progress,
             report_silence: Box::new(report_silence),
             expects_heartbeat: false,
+            has_heartbeats: false,
             timeout: None,
             silence,
             timer,
         }
     }
 
-    pub(super) fn has_timeout(&self) -> bool {
-        self.timeout.is_some()
+    /// Whether a heartbeat has arrived.
+    pub(super) fn has_heartbeats(&self) -> bool {
+        self.has_heartbeats
     }
 
-    pub(super) fn record_heartbeat(&mut self, Heartbeat { timeout }: Heartbeat) {
+    pub(super) fn record_heartbeat(&mut self, heartbeat: &QuorumPacket) {
+        self.has_heartbeats = true;
+        let timeout_ms = u32::try_from(heartbeat.zxid).ok().filter(|ms| *ms > 0);
+        let timeout = timeout_ms.map(|ms| Duration::from_millis(ms.into()));
         if mem::replace(&mut self.timeout, timeout) != timeout {
             self.timer.as_mut().reset(Instant::now());
         }
@@ -99,7 +113,7 @@ impl<R> MonitoredReader<R> {
 
     /// To be called before the first read of a packet.
     pub(super) fn begin_packet(&mut self) {
-        self.expects_heartbeat = self.has_timeout();
+        self.expects_heartbeat = self.has_heartbeats;
     }
 
     fn measure_silence(&mut self, context: &mut Context<'_>) {

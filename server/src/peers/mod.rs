@@ -23,7 +23,7 @@ mod transfer_tests;
 
 pub use address::{BindAddress, listen};
 pub(crate) use bounded_tasks::BoundedTasks;
-pub use election::ElectionNet;
+pub use election::{ElectionNet, ElectionTimeouts};
 pub use leader_link::{Destination, LeaderLink, LinkSettings, ReadAhead, ReadAheadPermit};
 pub use leader_snapshot::LeaderSnapshot;
 pub(crate) use leader_snapshot::write_snapshot;
@@ -53,6 +53,11 @@ pub enum PeerEvent {
         notification: Notification,
         /// To be dropped once the notification is processed, so that more is read from the peer.
         permit: Option<OwnedSemaphorePermit>,
+    },
+    /// A member's election port has refused or reset a new connection.
+    ElectionRefused {
+        /// That member.
+        by: ServerId,
     },
     /// A learner sent messages, which arrived together.
     FromLearner {
@@ -123,7 +128,16 @@ pub enum PeerEvent {
         /// The disk's error.
         error: StorageError,
     },
-    /// The connection to the leader ended, fell silent, or could not be established.
+    /// No connection to the leader could be established, or the leader has sent nothing on it.
+    LeaderUnreachable {
+        /// The link's number.
+        link: u64,
+        /// The reason, for the log.
+        reason: String,
+        /// The leader has refused or reset the connection.
+        is_refused: bool,
+    },
+    /// The connection to the leader ended or fell silent.
     LeaderDisconnected {
         /// The link's number.
         link: u64,
@@ -142,8 +156,10 @@ impl PeerEvent {
             | PeerEvent::SnapshotStarted { link }
             | PeerEvent::SnapshotReceived { link, .. }
             | PeerEvent::SnapshotWriteFailed { link, .. }
+            | PeerEvent::LeaderUnreachable { link, .. }
             | PeerEvent::LeaderDisconnected { link, .. } => Some(link),
             PeerEvent::Notification { .. }
+            | PeerEvent::ElectionRefused { .. }
             | PeerEvent::FromLearner { .. }
             | PeerEvent::LearnerActive { .. }
             | PeerEvent::LearnerSilent { .. }

@@ -3,11 +3,11 @@
 
 use super::liveness::MonitoredReader;
 use bytes::Bytes;
-use std::io;
+use std::{io, mem};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use zk_protocol::client::Id;
 use zk_protocol::jute::Reader;
-use zk_zab::wire::{Heartbeat, PacketError, PacketType, QuorumPacket, USUAL_PACKET_BYTES};
+use zk_zab::wire::{PacketError, PacketType, QuorumPacket, USUAL_PACKET_BYTES};
 
 /// Memory for the identities of a forwarded request; the rest is skipped. Our members send far less
 /// (`identityMaxBytes`), but Apache's followers have no limit.
@@ -82,57 +82,141 @@ async fn read_string<R: AsyncRead + Unpin>(
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-/// Waits for a packet, and reads all others that have arrived with it, so that they are processed
-/// together. Returns the decoded messages, without heartbeats. After SNAP, the stream
-/// continues with the snapshot.
-///
-/// `read_batch` may read the next packets as one message. Otherwise `decode` gets the next one.
-pub(super) async fn read_packets<R: AsyncRead + Unpin, M>(
-    input: &mut BufReader<MonitoredReader<R>>,
+/// Turns the bytes of a connection into messages.
+pub(super) struct PacketReader {
+    /// The longest data of a packet, in bytes.
     data_max: usize,
-    mut decode: impl FnMut(QuorumPacket) -> Result<M, PacketError>,
-    mut read_batch: impl FnMut(&mut Reader<'_>) -> Option<M>,
-) -> io::Result<Vec<M>> {
-    let mut messages = Vec::new();
-    let mut add = |packet: QuorumPacket, reader: &mut MonitoredReader<R>, messages: &mut Vec<M>| {
-        match packet.kind {
-            PacketType::HEARTBEAT => {
-                reader.record_heartbeat(Heartbeat::decode(&packet).map_err(invalid_data)?)
+    /// The data of the FRAGMENTs so far. With the last one, it is a row of whole packets.
+    fragments: Vec<u8>,
+}
+
+/// How one direction of a connection is decoded.
+pub(super) trait Decoder {
+    type Message;
+
+    fn decode(&mut self, packet: QuorumPacket) -> Result<Self::Message, PacketError>;
+
+    /// May read the next packets as one message.
+    fn read_batch(&mut self, _packets: &mut Reader<'_>) -> Option<Self::Message> {
+        None
+    }
+}
+
+/// The messages of one call of [`PacketReader::read`].
+struct Messages<'a, R, D: Decoder> {
+    monitor: &'a mut MonitoredReader<R>,
+    decoder: &'a mut D,
+    decoded: Vec<D::Message>,
+}
+
+impl PacketReader {
+    pub(super) fn new(data_max: usize) -> Self {
+        PacketReader { data_max, fragments: Vec::new() }
+    }
+
+    /// Waits for a packet, and reads all others that have arrived with it, so that they are processed
+    /// together. There may be no message among them. After SNAP, the stream continues with the snapshot.
+    pub(super) async fn read<R: AsyncRead + Unpin, D: Decoder>(
+        &mut self,
+        input: &mut BufReader<MonitoredReader<R>>,
+        decoder: &mut D,
+    ) -> io::Result<Vec<D::Message>> {
+        input.get_mut().begin_packet();
+        let mut len = QuorumPacket::complete_len(input.fill_buf().await?, self.data_max);
+        let mut first = None;
+        if len == 0 {
+            // This waits for the rest of the packet, or reports why it is invalid.
+            let packet = first.insert(read_packet(input, self.data_max).await?);
+            if packet.kind != PacketType::SNAP {
+                len = QuorumPacket::complete_len(input.buffer(), self.data_max);
             }
-            _ => messages.push(decode(packet).map_err(invalid_data)?),
         }
-        io::Result::Ok(())
-    };
-    input.get_mut().begin_packet();
-    let mut len = QuorumPacket::complete_len(input.fill_buf().await?, data_max);
-    if len == 0 {
-        // This waits for the rest of the packet, or reports why it is invalid.
-        let packet = read_packet(input, data_max).await?;
-        if packet.kind != PacketType::SNAP {
-            len = QuorumPacket::complete_len(input.buffer(), data_max);
+        // The packets, and later the log's queue and the transactions, all use slices of this copy.
+        let packets = Bytes::copy_from_slice(&input.buffer()[..len]);
+        input.consume(len);
+
+        let mut messages = Messages { monitor: input.get_mut(), decoder, decoded: Vec::new() };
+        if let Some(packet) = first {
+            self.add(packet, &mut messages)?;
         }
-        add(packet, input.get_mut(), &mut messages)?;
+        messages.add_all(&packets, |packet, messages| self.add(packet, messages))?;
+        Ok(messages.decoded)
     }
-    // The packets, and later the log's queue and the transactions, all use slices of this copy.
-    let packets = Bytes::copy_from_slice(&input.buffer()[..len]);
-    input.consume(len);
-    let (mut rest, mut auth) = (Reader::sharing(&packets), None);
-    while !rest.is_empty() {
-        if let Some(batch) = read_batch(&mut rest) {
-            messages.push(batch);
-            continue;
+
+    fn add<R, D: Decoder>(
+        &mut self,
+        packet: QuorumPacket,
+        messages: &mut Messages<'_, R, D>,
+    ) -> io::Result<()> {
+        if packet.kind != PacketType::FRAGMENT {
+            return messages.add(packet);
         }
-        let packet = QuorumPacket::read_after(auth.as_ref(), &mut rest).map_err(invalid_data)?;
-        if packet.kind == PacketType::REQUEST && auth.is_none() {
-            // The other packets are probably requests, too.
-            messages.reserve(1 + rest.rest().len() / USUAL_PACKET_BYTES);
+
+        let data = packet.data.unwrap_or_default();
+        let following_bytes = usize::try_from(packet.zxid).unwrap_or(usize::MAX);
+        let missing_bytes = following_bytes.saturating_add(data.len());
+        // Small packets may precede the largest one, and identities follow it.
+        if self.fragments.len().saturating_add(missing_bytes)
+            > self.data_max + 2 * IDENTITY_BYTES_MAX
+        {
+            return Err(invalid_data("invalid quorum packet: its fragments are too long"));
         }
-        if packet.auth.is_some() {
-            auth.clone_from(&packet.auth);
+        self.fragments.reserve_exact(missing_bytes);
+        self.fragments.extend_from_slice(&data);
+        if following_bytes > 0 {
+            return Ok(());
         }
-        add(packet, input.get_mut(), &mut messages)?;
+
+        let packets = Bytes::from(mem::take(&mut self.fragments));
+        if QuorumPacket::complete_len(&packets, self.data_max) < packets.len() {
+            return Err(invalid_data("invalid quorum packet: its fragments are no whole packets"));
+        }
+        // Decoded identities take many times their bytes.
+        if packets.len() - QuorumPacket::data_len(&packets) > 2 * IDENTITY_BYTES_MAX {
+            return Err(invalid_data("invalid quorum packet: its identities are too long"));
+        }
+        // The decoder refuses a FRAGMENT among them.
+        messages.add_all(&packets, |packet, messages| messages.add(packet))
     }
-    Ok(messages)
+}
+
+impl<R, D: Decoder> Messages<'_, R, D> {
+    fn add(&mut self, packet: QuorumPacket) -> io::Result<()> {
+        if packet.kind == PacketType::HEARTBEAT {
+            self.monitor.record_heartbeat(&packet);
+            if packet.data.is_none() {
+                return Ok(());
+            }
+        }
+        self.decoded.push(self.decoder.decode(packet).map_err(invalid_data)?);
+        Ok(())
+    }
+
+    /// `add` gets the packets that are part of no batch.
+    fn add_all(
+        &mut self,
+        packets: &Bytes,
+        mut add: impl FnMut(QuorumPacket, &mut Self) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (mut rest, mut auth) = (Reader::sharing(packets), None);
+        while !rest.is_empty() {
+            if let Some(batch) = self.decoder.read_batch(&mut rest) {
+                self.decoded.push(batch);
+                continue;
+            }
+            let packet =
+                QuorumPacket::read_after(auth.as_ref(), &mut rest).map_err(invalid_data)?;
+            if packet.kind == PacketType::REQUEST && auth.is_none() {
+                // The other packets are probably requests, too.
+                self.decoded.reserve(1 + rest.rest().len() / USUAL_PACKET_BYTES);
+            }
+            if packet.auth.is_some() {
+                auth.clone_from(&packet.auth);
+            }
+            add(packet, self)?;
+        }
+        Ok(())
+    }
 }
 
 /// Reads a packet. More than `data_max` bytes of data are an error.
@@ -155,7 +239,8 @@ pub(super) async fn read_packet<R: AsyncRead + Unpin>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peers::liveness::{ProgressReporter, heartbeat};
+    use crate::peers::liveness::{ProgressReporter, empty_heartbeat};
+    use crate::peers::send_queue::SendQueue;
     use bytes::BufMut as _;
     use tokio::io::AsyncWriteExt;
     use tokio::time::{Duration, Instant, sleep, timeout};
@@ -163,6 +248,109 @@ mod tests {
 
     fn monitored<R>(inner: R) -> MonitoredReader<R> {
         MonitoredReader::new(inner, ProgressReporter::new(|| {}), drop)
+    }
+
+    /// Returns the packets as they are, and notes where a batch could begin.
+    #[derive(Default)]
+    struct Undecoded {
+        batch_starts: Vec<PacketType>,
+    }
+
+    impl Decoder for Undecoded {
+        type Message = QuorumPacket;
+
+        fn decode(&mut self, packet: QuorumPacket) -> Result<QuorumPacket, PacketError> {
+            Ok(packet)
+        }
+
+        fn read_batch(&mut self, packets: &mut Reader<'_>) -> Option<QuorumPacket> {
+            self.batch_starts.push(PacketType(packets.clone().int().unwrap()));
+            None
+        }
+    }
+
+    async fn read_packets<R: AsyncRead + Unpin>(
+        input: &mut BufReader<MonitoredReader<R>>,
+        data_max: usize,
+    ) -> io::Result<Vec<QuorumPacket>> {
+        PacketReader::new(data_max).read(input, &mut Undecoded::default()).await
+    }
+
+    fn with_data(kind: PacketType, zxid: i64, bytes: usize) -> QuorumPacket {
+        let data = Bytes::from_iter((0..bytes).map(|at| at as u8));
+        QuorumPacket { kind, zxid, data: Some(data), auth: None }
+    }
+
+    #[tokio::test]
+    async fn a_heartbeat_overtakes_a_large_packet_that_is_being_sent() {
+        const LARGE_BYTES: usize = 1 << 20;
+        let (socket, read) = tokio::io::duplex(1 << 10);
+        let queue = SendQueue::new(socket);
+        let heartbeat = with_data(PacketType::HEARTBEAT, 0, 1);
+        let large = with_data(PacketType::PROPOSAL, 1, LARGE_BYTES);
+        let small = (2..5_000).map(|zxid| with_data(PacketType::PROPOSAL, zxid, 100));
+        let sent: Vec<_> = [large].into_iter().chain(small).collect();
+        queue.push_heartbeat(&empty_heartbeat(None));
+        for packet in &sent {
+            queue.push(packet);
+        }
+        queue.close();
+
+        let sending = async {
+            let mut parts = 0;
+            while let Some((mut socket, part)) = queue.next().await.unwrap() {
+                part.send(&mut socket).await.unwrap();
+                queue.return_socket(socket);
+                parts += 1;
+                if parts == 3 {
+                    queue.push_heartbeat(&heartbeat);
+                }
+            }
+        };
+        let receiving = async {
+            let (mut input, mut packets) =
+                (BufReader::new(monitored(read)), PacketReader::new(LARGE_BYTES));
+            let mut received = Vec::new();
+            while received.len() <= sent.len() {
+                received.extend(packets.read(&mut input, &mut Undecoded::default()).await.unwrap());
+            }
+            received
+        };
+        let ((), received) = tokio::join!(sending, receiving);
+        assert!(received[0] == heartbeat && received[1..] == sent);
+        assert_eq!(queue.queued_bytes(), 0);
+    }
+
+    #[tokio::test]
+    async fn fragments_that_are_too_long_or_end_within_a_packet_are_refused() {
+        let whole = Bytes::from(with_data(PacketType::PROPOSAL, 1, 4).to_vec());
+        for (following_bytes, data) in
+            [(1 << 40, whole.clone()), (-1, whole.clone()), (0, whole.slice(..10))]
+        {
+            let fragment = QuorumPacket {
+                data: Some(data),
+                ..with_data(PacketType::FRAGMENT, following_bytes, 0)
+            };
+            let bytes = fragment.to_vec();
+            let read = read_packets(&mut BufReader::new(monitored(&bytes[..])), 100).await;
+            assert_eq!(read.unwrap_err().kind(), io::ErrorKind::InvalidData);
+        }
+    }
+
+    #[tokio::test]
+    async fn fragments_with_too_many_identities_are_refused() {
+        let empty = Id { scheme: String::new(), id: String::new() };
+        let packet = QuorumPacket {
+            auth: Some(vec![empty; IDENTITY_BYTES_MAX].into()),
+            ..with_data(PacketType::REQUEST, 1, 4)
+        };
+        let fragment = QuorumPacket {
+            data: Some(packet.to_vec().into()),
+            ..with_data(PacketType::FRAGMENT, 0, 0)
+        };
+        let bytes = fragment.to_vec();
+        let read = read_packets(&mut BufReader::new(monitored(&bytes[..])), 64 << 20).await;
+        assert_eq!(read.err().map(|error| error.kind()), Some(io::ErrorKind::InvalidData));
     }
 
     #[tokio::test(start_paused = true)]
@@ -176,11 +364,11 @@ mod tests {
         let read = MonitoredReader::new(read, progress, move |_| report("silent"));
         let mut input = BufReader::new(read);
         for announced in [Some(60 * second), Some(second), None] {
-            socket.write_all(&heartbeat(announced).to_vec()).await.unwrap();
-            assert_eq!(read_packets(&mut input, 4, Ok, |_| None).await.unwrap(), []);
+            socket.write_all(&empty_heartbeat(announced).to_vec()).await.unwrap();
+            assert_eq!(read_packets(&mut input, 4).await.unwrap(), []);
             // As if this member waited for its disk.
             sleep(5 * second).await;
-            timeout(5 * second, read_packets(&mut input, 4, Ok, |_| None)).await.unwrap_err();
+            timeout(5 * second, read_packets(&mut input, 4)).await.unwrap_err();
         }
         assert_eq!(Vec::from_iter(reports.try_iter()), [(16, "silent"), (20, "active")]);
     }
@@ -200,7 +388,7 @@ mod tests {
         });
         let bytes: Vec<u8> = sent.iter().flat_map(QuorumPacket::to_vec).collect();
         let mut input = BufReader::new(monitored(&bytes[..]));
-        assert_eq!(read_packets(&mut input, 100, Ok, |_| None).await.unwrap(), sent);
+        assert_eq!(read_packets(&mut input, 100).await.unwrap(), sent);
     }
 
     #[tokio::test]
@@ -216,15 +404,11 @@ mod tests {
         let all = [&proposal, &commit, &snap, &proposal].map(QuorumPacket::to_vec);
         let bytes = all.concat();
         let mut input = BufReader::new(monitored(&bytes[..bytes.len() - 1]));
-        let mut batch_starts = Vec::new();
-        let read_batch = |rest: &mut Reader<'_>| {
-            batch_starts.push(PacketType(rest.clone().int().unwrap()));
-            None
-        };
-        let read = read_packets(&mut input, 10, Ok, read_batch).await.unwrap();
-        assert_eq!(batch_starts, [proposal.kind, commit.kind, snap.kind]);
+        let mut decoder = Undecoded::default();
+        let read = PacketReader::new(10).read(&mut input, &mut decoder).await.unwrap();
+        assert_eq!(decoder.batch_starts, [proposal.kind, commit.kind, snap.kind]);
         assert_eq!(read, [proposal, commit, snap]);
-        assert!(read_packets(&mut input, 10, Ok, |_| None).await.is_err(), "it is incomplete");
+        assert!(read_packets(&mut input, 10).await.is_err(), "it is incomplete");
     }
 
     #[tokio::test]
@@ -252,13 +436,13 @@ mod tests {
             let mut input = BufReader::with_capacity(capacity, monitored(&bytes[..]));
             let (mut read, mut rest) = (Vec::new(), Vec::new());
             while read.len() < sent.len() {
-                read.extend(read_packets(&mut input, 4, Ok, |_| None).await.unwrap());
+                read.extend(read_packets(&mut input, 4).await.unwrap());
             }
             input.read_to_end(&mut rest).await.unwrap();
             assert_eq!((&read[..], &rest), (&sent[..], &snapshot));
 
             let mut input = BufReader::with_capacity(capacity, monitored(&bytes[..]));
-            let too_long = read_packets(&mut input, 3, Ok, |_| None).await;
+            let too_long = read_packets(&mut input, 3).await;
             assert_eq!(too_long.unwrap_err().kind(), io::ErrorKind::InvalidData);
         }
     }

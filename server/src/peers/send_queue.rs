@@ -2,10 +2,13 @@
 //!
 //! The engine writes a message itself, as long as the socket accepts it: waking a task
 //! takes several times as long as the write. A task sends the rest, and whatever is large.
+//!
+//! Heartbeats overtake everything that is queued. So that they need not wait for a large packet either,
+//! such a packet is sent in fragments, and the kernel keeps little data that it has not sent.
 
 use super::Transfer;
 use super::queue_meter::QueueMeter;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::io;
@@ -13,13 +16,16 @@ use std::mem;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
+use tracing::debug;
 use zk_protocol::ids::ServerId;
 use zk_protocol::jute::{Record, Writer};
-use zk_zab::wire::QuorumPacket;
+use zk_zab::wire::{PacketType, QuorumPacket};
 
-/// More bytes than these are left to the task, so that the calling thread is not held up.
-const DIRECT_BYTES_MAX: usize = BUFFER_BYTES;
+/// The most that is written to the socket before a heartbeat gets its turn. More bytes than these are
+/// also left to the task, so that the calling thread is not held up.
+const FRAGMENT_BYTES: usize = 64 << 10;
 /// A [`QuorumPacket`] with more data is not copied. It shares its data with the other queues and the
 /// commit log.
 pub(super) const COPIED_BYTES_MAX: usize = 16 << 10;
@@ -28,9 +34,15 @@ const PACKET_BYTES: usize = 20;
 /// Packets are collected into buffers of about this many bytes.
 const BUFFER_BYTES: usize = 256 << 10;
 
+/// Keeps the kernel from queueing megabytes ahead of a heartbeat.
+pub(super) fn limit_kernel_queue(stream: &TcpStream) {
+    if let Err(error) = zk_os::limit_unsent_bytes(stream, FRAGMENT_BYTES as u32 / 2) {
+        debug!(%error, "can't limit the unsent data of a connection between members");
+    }
+}
+
 /// Something that the task sends.
 pub(super) enum Part {
-    /// Empty if the socket accepted all packets, but has not sent them: it encrypts into a buffer.
     Packets(Vec<u8>),
     LargePacket(QuorumPacket),
     Transfer(Transfer),
@@ -70,11 +82,19 @@ pub(super) struct SendQueue<W> {
 struct State<W> {
     /// `None` while the task uses it.
     socket: Option<W>,
-    /// Everything before `packets`.
+    /// What the socket has not accepted of a direct write. It may begin within a packet, so it is sent
+    /// first. It is empty if the socket has accepted all, but not sent it: TLS encrypts into a buffer.
+    rest: Option<Vec<u8>>,
+    heartbeats: Writer,
+    /// Whether the other end knows FRAGMENT.
+    allows_fragments: bool,
+    /// The unsent bytes of a part that is sent in fragments.
+    fragmented: Option<Box<dyn Buf + Send>>,
+    /// Everything else before `packets`.
     parts: VecDeque<Part>,
-    /// Bytes in `parts` and in the part that the task is sending.
+    /// Bytes in `rest`, `fragmented` and `parts`, and those that the task is sending.
     parts_bytes: usize,
-    /// Bytes of the part that the task is sending.
+    /// The last of these.
     sending_bytes: usize,
     /// The packets after `parts`.
     packets: Writer,
@@ -88,6 +108,10 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
         SendQueue {
             state: Mutex::new(State {
                 socket: Some(socket),
+                rest: None,
+                heartbeats: Writer::new(),
+                allows_fragments: false,
+                fragmented: None,
                 parts: VecDeque::new(),
                 parts_bytes: 0,
                 sending_bytes: 0,
@@ -146,6 +170,15 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
         state.queued_bytes()
     }
 
+    /// Queues a heartbeat ahead of all other packets, and otherwise as [`SendQueue::push`] does.
+    pub(super) fn push_heartbeat(&self, heartbeat: &QuorumPacket) -> usize {
+        let mut state = self.state.lock();
+        // One capability has both.
+        state.allows_fragments = true;
+        heartbeat.write(&mut state.heartbeats);
+        state.queued_bytes() + state.heartbeats.len()
+    }
+
     pub(super) fn queued_bytes(&self) -> usize {
         self.state.lock().queued_bytes()
     }
@@ -158,26 +191,16 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
     pub(super) fn flush(&self) {
         let mut state = self.state.lock();
         // Without the socket, there is nothing to do: the task looks for more before it returns it.
-        if let Some(mut socket) = state.socket.take() {
-            let mut context = Context::from_waker(Waker::noop());
-            while state.parts.is_empty() && (1..=DIRECT_BYTES_MAX).contains(&state.packets.len()) {
-                let written =
-                    Pin::new(&mut socket).poll_write(&mut context, state.packets.as_slice());
-                let Poll::Ready(Ok(written @ 1..)) = written else {
-                    // The task waits for the socket, or gets the same error.
-                    break;
-                };
-                state.packets.remove_first(written);
-                state.measure(|meter| meter.count_sent(written));
-                let flushed = Pin::new(&mut socket).poll_flush(&mut context);
-                if !matches!(flushed, Poll::Ready(Ok(()))) {
-                    state.parts.push_back(Part::Packets(Vec::new()));
-                }
-            }
-            state.socket = Some(socket);
-            if !state.packets.is_empty() || !state.parts.is_empty() {
-                self.wake.notify_one();
-            }
+        let Some(mut socket) = state.socket.take() else {
+            return;
+        };
+        let bytes = state.heartbeats.len() + state.packets.len();
+        if !state.has_parts() && (1..=FRAGMENT_BYTES).contains(&bytes) {
+            state.write_directly(&mut socket);
+        }
+        state.socket = Some(socket);
+        if state.has_parts() || !state.heartbeats.is_empty() || !state.packets.is_empty() {
+            self.wake.notify_one();
         }
     }
 
@@ -208,11 +231,8 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
                 let sent_bytes = mem::take(&mut state.sending_bytes);
                 state.parts_bytes -= sent_bytes;
                 state.measure(|meter| meter.count_sent(sent_bytes));
-                if state.parts.is_empty() {
-                    state.end_buffer();
-                }
-                if let Some(part) = state.parts.pop_front() {
-                    state.sending_bytes = part.len_bytes();
+                if let Some((part, bytes)) = state.take_next() {
+                    state.sending_bytes = bytes;
                     return Ok(state.socket.take().map(|socket| (socket, part)));
                 }
                 if state.is_closed {
@@ -232,7 +252,83 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
     }
 }
 
+impl<W: AsyncWrite + Unpin> State<W> {
+    /// Writes `heartbeats` and `packets`. What the socket does not accept becomes the `rest`.
+    fn write_directly(&mut self, socket: &mut W) {
+        let queued_bytes = self.packets.len();
+        if !self.heartbeats.is_empty() {
+            self.heartbeats.raw(self.packets.as_slice());
+            self.packets = mem::take(&mut self.heartbeats);
+        }
+
+        let mut context = Context::from_waker(Waker::noop());
+        let mut is_flushed = true;
+        while is_flushed && !self.packets.is_empty() {
+            let written = Pin::new(&mut *socket).poll_write(&mut context, self.packets.as_slice());
+            let Poll::Ready(Ok(written @ 1..)) = written else {
+                // The task waits for the socket, or gets the same error.
+                break;
+            };
+            self.packets.remove_first(written);
+            let flushed = Pin::new(&mut *socket).poll_flush(&mut context);
+            is_flushed = matches!(flushed, Poll::Ready(Ok(())));
+        }
+
+        let sent_bytes = queued_bytes.saturating_sub(self.packets.len());
+        self.measure(|meter| meter.count_sent(sent_bytes));
+        if !is_flushed || !self.packets.is_empty() {
+            self.parts_bytes += self.packets.len();
+            self.rest = Some(mem::take(&mut self.packets).into_vec());
+        }
+    }
+}
+
 impl<W> State<W> {
+    fn has_parts(&self) -> bool {
+        self.rest.is_some() || self.fragmented.is_some() || !self.parts.is_empty()
+    }
+
+    /// What the task sends next, and how many of `parts_bytes` that is.
+    fn take_next(&mut self) -> Option<(Part, usize)> {
+        if let Some(rest) = self.rest.take() {
+            let bytes = rest.len();
+            return Some((Part::Packets(rest), bytes));
+        }
+        if !self.heartbeats.is_empty() {
+            return Some((Part::Packets(mem::take(&mut self.heartbeats).into_vec()), 0));
+        }
+        if let Some(unsent) = self.fragmented.take() {
+            return Some(self.take_fragment(unsent));
+        }
+
+        if self.parts.is_empty() {
+            self.end_buffer();
+        }
+        let part = self.parts.pop_front()?;
+        let bytes = part.len_bytes();
+        let is_fragmented = self.allows_fragments && bytes > FRAGMENT_BYTES;
+        let unsent: Box<dyn Buf + Send> = match part {
+            Part::Packets(packets) if is_fragmented => Box::new(Bytes::from(packets)),
+            Part::LargePacket(packet) if is_fragmented => Box::new(packet.into_buf()),
+            part => return Some((part, bytes)),
+        };
+        // A large packet was counted without its identities.
+        self.parts_bytes = self.parts_bytes - bytes + unsent.remaining();
+        Some(self.take_fragment(unsent))
+    }
+
+    fn take_fragment(&mut self, mut unsent: Box<dyn Buf + Send>) -> (Part, usize) {
+        let bytes = unsent.remaining().min(FRAGMENT_BYTES);
+        let data = Some(unsent.copy_to_bytes(bytes));
+        let following_bytes = unsent.remaining();
+        if following_bytes > 0 {
+            self.fragmented = Some(unsent);
+        }
+        let zxid = following_bytes as i64;
+        let fragment = QuorumPacket { kind: PacketType::FRAGMENT, zxid, data, auth: None };
+        (Part::LargePacket(fragment), bytes)
+    }
+
     fn measure(&mut self, record: impl FnOnce(&mut QueueMeter)) {
         if let Some(meter) = &mut self.meter {
             record(meter);

@@ -1,7 +1,7 @@
 //! Connections between members, with or without TLS and logins.
 
 use super::Refusals;
-use super::address;
+use super::address::{self, DialLimits};
 use super::login::Logins;
 use std::future::Future;
 use std::io;
@@ -123,10 +123,11 @@ impl PeerSecurity {
         &self,
         to: &HostPort,
         recent_ip: Option<IpAddr>,
-        limit: Duration,
-        configure: fn(&TcpStream),
+        limits: DialLimits,
+        configure: impl Fn(&TcpStream) + Copy,
     ) -> Result<PeerStream, HandshakeError> {
-        let stream = address::connect(to, recent_ip, limit).await.inspect(configure)?;
+        let limit = limits.other_steps;
+        let stream = address::connect(to, recent_ip, limits).await.inspect(configure)?;
         let Some(tls) = self.tls.as_ref().filter(|_| self.connects_with_tls) else {
             return Ok(PeerStream::plain(stream));
         };
@@ -134,7 +135,7 @@ impl PeerSecurity {
         let secured = match within(limit, tls.connect(buffered(stream), address)).await {
             // Another machine may have the address now.
             Err(_) if recent_ip == Some(address) => {
-                let stream = address::connect(to, None, limit).await.inspect(configure)?;
+                let stream = address::connect(to, None, limits).await.inspect(configure)?;
                 let address = stream.peer_addr()?.ip();
                 within(limit, tls.connect(buffered(stream), address)).await?
             }

@@ -169,6 +169,7 @@ async fn start_link(
     let port = listener.local_addr().unwrap().port();
     let directories = Directories::open(dir, dir, true).unwrap();
     let settings = LinkSettings {
+        first_heartbeat_timeout: None,
         heartbeat_timeout: Duration::from_secs(60),
         security: PeerSecurity::plain(),
         dial_timeout: TIMEOUT,

@@ -63,6 +63,7 @@ impl Simulation {
             tick_ms: self.params.tick_ms,
             init_limit: self.params.init_limit,
             sync_limit: self.params.sync_limit,
+            leader_timeout_ms: self.params.tick_ms * self.params.sync_limit,
             recent_max: self.params.recent_max,
             recent_bytes_max: usize::MAX,
             sync: SyncSettings::default(),
@@ -253,7 +254,9 @@ impl Simulation {
                 self.check_ack(id, &message);
                 self.send_to_leader(id, Packet::FromLearner(message));
             }
-            Output::AnswerPing { .. } => self.send_to_leader(id, Packet::PingAnswer),
+            Output::AnswerPing { round, .. } => {
+                self.send_to_leader(id, Packet::PingAnswer { round })
+            }
             // Each proposal is a packet of its own. The learner may group them differently.
             Output::ToLearner { conn, message: LeaderMessage::Proposals(batch) } => {
                 for entry in batch.entries() {

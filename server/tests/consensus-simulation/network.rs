@@ -14,7 +14,9 @@ pub(crate) enum Packet {
     FromLeader(LeaderMessage),
     /// SNAP, the tree, and the configuration in it.
     Snapshot(Zxid, Rc<Tree>, Option<Box<Config>>),
-    PingAnswer,
+    PingAnswer {
+        round: i64,
+    },
     /// The other end has closed the connection.
     Fin,
 }

@@ -141,7 +141,10 @@ impl Simulation {
             Packet::FromLearner(message) => {
                 self.input(receiver, Input::FromLearner { conn, message });
             }
-            Packet::PingAnswer => self.input(receiver, Input::LearnerActive { conn }),
+            Packet::PingAnswer { round } => {
+                self.input(receiver, Input::LearnerActive { conn });
+                self.input(receiver, Input::PingAnswered { conn, round });
+            }
             Packet::FromLeader(message) => {
                 if let LeaderMessage::Proposals(batch) = &message {
                     self.counters.received_batches += u64::from(batch.count() > 1);
@@ -225,7 +228,9 @@ impl Simulation {
             return;
         }
         if let Some(leader) = self.reachable_leader(id, leader, deadline) {
-            self.members[id].leader_conn = Some(self.network.open(id, leader));
+            let conn = self.network.open(id, leader);
+            self.members[id].leader_conn = Some(conn);
+            self.watch_heartbeats(conn, false);
             if self.random.chance(self.params.stale_connections) {
                 self.add_stale_connection(id);
             }
@@ -235,11 +240,29 @@ impl Simulation {
             }
             self.input(id, Input::LeaderConnected);
         } else if self.now >= deadline {
-            self.input(id, Input::LeaderDisconnected);
+            self.input(id, Input::LeaderUnreachable { is_refused: false });
         } else {
             let retry = self.now + self.random.between(10, 40);
             self.schedule(retry, id, move |sim| sim.connect(id, attempt, leader, deadline));
         }
+    }
+
+    /// Tells the leader's end if the learner's heartbeats have ended for good.
+    fn watch_heartbeats(&mut self, conn: LearnerConn, was_dead: bool) {
+        let Some(connection) = self.network.connections.get(&conn) else {
+            return;
+        };
+        let leader = connection[End::Leader].member;
+        if is_like_apache(conn) || !connection[End::Leader].is_open {
+            return;
+        }
+        if was_dead {
+            return self.input(leader, Input::LearnerSilent { conn });
+        }
+
+        let is_dead = connection.is_broken || !connection[End::Learner].is_open;
+        let at = self.now + self.params.tick_ms * self.params.sync_limit;
+        self.schedule(at, leader, move |sim| sim.watch_heartbeats(conn, is_dead));
     }
 
     /// The member that accepts the connection. In the first half of the time, an observer usually

@@ -157,7 +157,8 @@ impl Simulation {
         for _ in 0..self.random.pick(&[1, 1, 1, 1, 2, 3, 6]) {
             self.change_one_member(leader, &mut ensemble);
         }
-        self.propose_ensemble(leader, &ensemble)
+        let count = 1 + self.random.below(3);
+        self.propose_ensemble(leader, &ensemble, count)
     }
 
     /// Changes the role or the address of any member, including the leader.
@@ -172,13 +173,17 @@ impl Simulation {
         }
     }
 
-    /// Proposes a configuration if the leader may. Source: `PrepRequestProcessor.java`, reconfig.
-    pub(crate) fn propose_ensemble(&mut self, leader: usize, ensemble: &Ensemble) -> bool {
+    /// Proposes a configuration if the leader may, anywhere in a batch of `count` transactions. Source:
+    /// `PrepRequestProcessor.java`, reconfig.
+    pub(crate) fn propose_ensemble(
+        &mut self,
+        leader: usize,
+        ensemble: &Ensemble,
+        count: usize,
+    ) -> bool {
         let Some(zab) = &self.members[leader].zab else {
             return false;
         };
-        // A reconfiguration may be anywhere in its batch.
-        let count = 1 + self.random.below(3);
         let zxids = self.next_zxids(leader, count);
         let position = self.random.below(zxids.len().max(1));
         let Some(&zxid) = zxids.get(position) else {

@@ -17,6 +17,7 @@
 //! | `consensus` | [`Zab`] and its invariants. Begin with `io`, which has [`Input`] and [`Output`] |
 //! | `consensus::{history, config}` | what is logged, durable and committed; the active and the proposed members |
 //! | `consensus::{election, leader, learner}` | the three phases of a member |
+//! | `consensus::reachability` | which members can win an election if some links are broken |
 //! | `consensus::{learners, sync, observer_master}` | how a leader or follower synchronises its learners |
 //! | [`wire`] | the messages as bytes: Apache's formats, and Zabra's extensions |
 //! | [`shutdown_permission`] | which members may stop without a loss of the quorum |
@@ -34,7 +35,7 @@
 //! #     me, config, proposed_configs: vec![], reconfig_enabled: false, codec: Codec::NONE,
 //! #     tick_ms: 2000, init_limit: 5, sync_limit: 2, recent_max: 500, recent_bytes_max: 1 << 20,
 //! #     sync: SyncSettings::default(), counter_max: Zxid::COUNTER_MAX,
-//! #     dialect: zk_protocol::dialect::Dialect::OWN,
+//! #     leader_timeout_ms: 1250, dialect: zk_protocol::dialect::Dialect::OWN,
 //! # };
 //! # let disk = DurableState {
 //! #     accepted_epoch: Epoch(0), current_epoch: Epoch(0), last_logged: Some(Zxid::ZERO),

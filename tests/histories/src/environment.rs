@@ -8,7 +8,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// Programs that networks and members need, with their Debian packages.
-const TOOLS: [(&str, &str); 4] = [
+const TOOLS: [(&str, &str); 5] = [
+    ("tc", "iproute2"),
     ("ip", "iproute2"),
     ("iptables-restore", "iptables"),
     ("nsenter", "util-linux"),
@@ -17,6 +18,9 @@ const TOOLS: [(&str, &str); 4] = [
 
 /// The variable of [`Environment::election_count_length`].
 pub const ELECTION_SECONDS: &str = "HISTORIES_ELECTION_SECONDS";
+
+/// The variable of [`Environment::bad_day_runs`].
+pub const BAD_DAYS: &str = "HISTORIES_BAD_DAYS";
 
 /// The settings.
 #[derive(Clone, Debug)]
@@ -31,6 +35,8 @@ pub struct Environment {
     pub length: Duration,
     /// How long each count of elections lasts. If set, these counts replace the tests.
     pub election_count_length: Option<Duration>,
+    /// How often each bad day is measured. If set, these measurements replace the tests.
+    pub bad_day_runs: Option<u64>,
     /// The seed of the random runs; `None` for a new one.
     pub seed: Option<u64>,
     /// The `--log-level` of this project's servers.
@@ -64,6 +70,7 @@ impl Environment {
             slow_disk: file("HISTORIES_SLOW_DISK", "the library of package slow-disk")?,
             length: Duration::from_secs(number("HISTORIES_SECONDS")?.unwrap_or(12)),
             election_count_length: number(ELECTION_SECONDS)?.map(Duration::from_secs),
+            bad_day_runs: number(BAD_DAYS)?,
             seed: number("HISTORIES_SEED")?,
             log_level: variable("HISTORIES_LOG_LEVEL"),
             keep: variable("HISTORIES_KEEP").map(PathBuf::from),
@@ -73,7 +80,7 @@ impl Environment {
     /// The members' snapCount: small, so that faults hit many snapshots, but larger in long runs,
     /// whose snapshots would fill the memory. Measurements use the default.
     pub fn snap_count(&self) -> u32 {
-        if self.election_count_length.is_some() {
+        if self.election_count_length.is_some() || self.bad_day_runs.is_some() {
             100_000
         } else if self.length <= Duration::from_secs(60) {
             500

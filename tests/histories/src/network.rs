@@ -171,6 +171,23 @@ impl Network {
         Ok(())
     }
 
+    /// Drops the packets to one port of a member, until the next [`set_faults`](Self::set_faults).
+    pub fn block_port(&self, member: usize, port: u16) -> Outcome {
+        run(
+            self.command(member, "iptables-restore").args(["--wait", "--noflush"]),
+            &format!("*filter\n-A INPUT -p tcp --dport {port} -j DROP\nCOMMIT\n"),
+        )
+    }
+
+    /// Limits what each member sends, to all hosts together, for the rest of the run.
+    pub fn limit_bandwidth(&self, megabits_per_second: u32) -> Outcome {
+        let limit = format!(
+            "qdisc add dev eth0 root tbf rate {megabits_per_second}mbit burst 64kb latency 100ms\n"
+        );
+        (0..self.hosts.len())
+            .try_for_each(|member| run(self.command(member, "tc").args(["-batch", "-"]), &limit))
+    }
+
     /// Replaces this network's chain in the clients' namespace.
     fn filter_clients(&self, rules: &str) -> Outcome {
         run(

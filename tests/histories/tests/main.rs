@@ -8,13 +8,15 @@
 //! - `HISTORIES_KEEP`: a directory for the files of failed runs;
 //! - `HISTORIES_LOG_LEVEL`: the `--log-level` of the members;
 //! - `HISTORIES_ELECTION_SECONDS`: runs no tests, and counts elections for this long;
+//! - `HISTORIES_BAD_DAYS`: runs no tests, and measures each bad day this many times;
 //! - `ZOOKEEPER_CLASSPATH`: Apache ZooKeeper's jars, which adds ensembles of both servers.
 
 mod cases;
 
 use cases::Case;
-use harness::suite;
-use histories::environment::{ELECTION_SECONDS, Environment};
+use cases::bad_days::{self, BadDay};
+use harness::{Outcome, suite};
+use histories::environment::{BAD_DAYS, ELECTION_SECONDS, Environment};
 use histories::network;
 use libtest_mimic::{Arguments, Failed, Trial};
 use std::process::ExitCode;
@@ -36,26 +38,40 @@ fn main() -> ExitCode {
             }
         }
     };
-    let has_java = std::env::var_os("ZOOKEEPER_CLASSPATH").is_some();
-    let mixed = if has_java { cases::MIXED } else { &[] };
-    let (short, long) = match std::env::var_os(ELECTION_SECONDS) {
-        Some(_) => (&[][..], vec![cases::elections::ALL]),
-        None => (cases::SHORT, vec![cases::LONG, mixed]),
-    };
+    let trial = |name: String, run: Run| trial(name, run, environment.clone());
+    let of_case = |case: &'static Case| trial(suite::long_name(case.name), Box::new(case.run));
+    let of_day = |day: &BadDay, run| trial(suite::long_name(&format!("bad_day_{}", day.name)), run);
 
-    let short = short.iter().map(|case| (case.name.to_owned(), case));
-    let long = long.into_iter().flatten().map(|case| (suite::long_name(case.name), case));
-    let trials =
-        long.chain(short).map(|(name, case)| trial(name, case, environment.clone())).collect();
+    let mut trials = Vec::new();
+    if std::env::var_os(ELECTION_SECONDS).is_some() {
+        trials.extend(cases::elections::ALL.iter().map(of_case));
+    } else if std::env::var_os(BAD_DAYS).is_some() {
+        trials.extend(
+            bad_days::ALL.iter().map(|day| of_day(day, Box::new(|read| day.measure(read)))),
+        );
+    } else {
+        trials.extend(cases::LONG.iter().map(of_case));
+        let tested = bad_days::ALL.iter().filter(|day| day.is_test());
+        trials.extend(tested.map(|day| of_day(day, Box::new(|read| day.test(read)))));
+        if std::env::var_os("ZOOKEEPER_CLASSPATH").is_some() {
+            trials.extend(cases::MIXED.iter().map(of_case));
+        }
+        trials.extend(
+            cases::SHORT.iter().map(|case| trial(case.name.to_owned(), Box::new(case.run))),
+        );
+    }
     suite::run(&arguments, "root and Go", trials)
 }
 
-fn trial(name: String, case: &'static Case, environment: Option<Environment>) -> Trial {
-    Trial::test(name, move || {
+/// Returns a report of what happened.
+type Run = Box<dyn Fn(&Environment) -> Outcome<String> + Send>;
+
+fn trial(name: String, run: Run, environment: Option<Environment>) -> Trial {
+    Trial::test(name.clone(), move || {
         let environment = environment.ok_or("the test is ignored")?;
         let started = Instant::now();
-        let report = (case.run)(&environment).map_err(Failed::from)?;
-        println!("{}: {report}; {:.1?}", case.name, started.elapsed());
+        let report = run(&environment).map_err(Failed::from)?;
+        println!("{name}: {report}; {:.1?}", started.elapsed());
         Ok(())
     })
 }

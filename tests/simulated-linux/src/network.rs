@@ -15,6 +15,11 @@ const RETRANSMIT_MAX: Duration = Duration::from_mins(2);
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_mins(15);
 const FIRST_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 0);
 
+/// On a link with a bandwidth, connections take turns with packets of this length.
+const PACKET_BYTES_MAX: usize = 8 << 10;
+/// What TCP has sent without an acknowledgement. `TCP_NOTSENT_LOWAT` limits only the bytes behind these.
+const IN_FLIGHT_BYTES: usize = 32 << 10;
+
 /// The faults of the packets from one host to another.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Link {
@@ -22,12 +27,47 @@ pub struct Link {
     pub loss_percent: u8,
     /// The longest additional delay.
     pub delay: Duration,
+    /// All connections share this bandwidth. `None` for no limit.
+    pub bytes_per_second: Option<u32>,
+    /// A firewall answers each packet with a reset.
+    pub is_refused: bool,
+    /// If set, the faults hit only connections to this port, of either host.
+    pub port: Option<u16>,
+}
+
+impl Link {
+    /// A link without faults.
+    pub const HEALTHY: Link = Link {
+        loss_percent: 0,
+        delay: Duration::ZERO,
+        bytes_per_second: None,
+        is_refused: false,
+        port: None,
+    };
+    /// A link that loses every packet.
+    pub const CUT: Link = Link { loss_percent: 100, ..Link::HEALTHY };
 }
 
 #[derive(Default)]
 pub(crate) struct Network {
     pub(crate) sockets: BTreeMap<Fd, Socket>,
     pub(crate) links: BTreeMap<(HostId, HostId), Link>,
+    /// When each link with a bandwidth has carried the packets that wait for it.
+    busy_until: BTreeMap<(HostId, HostId), Duration>,
+}
+
+/// The way of a connection's packets in one direction.
+#[derive(Clone, Copy)]
+struct Path {
+    from: HostId,
+    to: HostId,
+    ports: [u16; 2],
+}
+
+impl Path {
+    fn reversed(self) -> Path {
+        Path { from: self.to, to: self.from, ..self }
+    }
 }
 
 pub(crate) struct Socket {
@@ -44,6 +84,8 @@ pub(crate) struct Socket {
     /// Each with the earliest time of its arrival.
     unsent: VecDeque<(Duration, Packet)>,
     unsent_bytes: usize,
+    /// The first of the unsent packets has had its turn on a link with a bandwidth.
+    has_had_turn: bool,
     has_sent_fin: bool,
     /// A write was refused or cut short, so free space is an event.
     wants_space: bool,
@@ -66,6 +108,7 @@ pub(crate) struct Options {
     pub(crate) write_timeout: Option<Duration>,
     pub(crate) user_timeout: Option<Duration>,
     pub(crate) keepalive_interval: Option<Duration>,
+    pub(crate) unsent_bytes_max: Option<usize>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -104,6 +147,7 @@ impl Socket {
             has_received_fin: false,
             unsent: VecDeque::new(),
             unsent_bytes: 0,
+            has_had_turn: false,
             has_sent_fin: false,
             wants_space: false,
             lost_since: None,
@@ -120,6 +164,11 @@ impl Socket {
         let ip = self.remote.ip();
         let index = ip.to_bits().wrapping_sub(ip_of(0).to_bits());
         if ip.is_loopback() { self.host } else { index as HostId }
+    }
+
+    fn path(&self) -> Path {
+        let ports = [self.local.port(), self.remote.port()];
+        Path { from: self.host, to: self.remote_host(), ports }
     }
 }
 
@@ -171,7 +220,11 @@ impl Kernel {
     fn free_bytes(&self, socket: &Socket) -> usize {
         let peer = socket.peer.and_then(|(peer, _)| self.network.sockets.get(&peer));
         let unread = socket.unsent_bytes + peer.map_or(0, |peer| peer.received.len());
-        self.hosts[socket.host].hardware.socket_bytes.saturating_sub(unread)
+        let free = self.hosts[socket.host].hardware.socket_bytes.saturating_sub(unread);
+        match socket.options.unsent_bytes_max {
+            Some(max) => free.min((IN_FLIGHT_BYTES + max).saturating_sub(socket.unsent_bytes)),
+            None => free,
+        }
     }
 
     pub(crate) fn send(&mut self, fd: Fd, bytes: &[u8]) -> Result<usize> {
@@ -268,23 +321,48 @@ impl Kernel {
         }
     }
 
-    fn link(&self, from: HostId, to: HostId) -> Link {
-        self.network.links.get(&(from, to)).copied().unwrap_or_default()
+    fn link(&self, path: Path) -> Link {
+        match self.network.links.get(&(path.from, path.to)) {
+            Some(link) if link.port.is_none_or(|port| path.ports.contains(&port)) => *link,
+            _ => Link::HEALTHY,
+        }
     }
 
-    fn arrival(&mut self, from: HostId, to: HostId) -> Duration {
-        self.now + self.delay(self.hosts[from].hardware.packet_delay + self.link(from, to).delay)
+    fn arrival(&mut self, path: Path) -> Duration {
+        self.now + self.delay(self.hosts[path.from].hardware.packet_delay + self.link(path).delay)
     }
 
-    fn is_lost(&mut self, from: HostId, to: HostId) -> bool {
-        let loss_percent = self.link(from, to).loss_percent;
-        let has_power = self.hosts.get(to).is_some_and(|host| host.has_power);
+    fn is_lost(&mut self, path: Path) -> bool {
+        let loss_percent = self.link(path).loss_percent;
+        let has_power = self.hosts.get(path.to).is_some_and(|host| host.has_power);
         !has_power || (loss_percent > 0 && self.random.u8(..100) < loss_percent)
     }
 
+    /// Reserves the link for the socket's first packet, if that has to wait for the bandwidth. Returns
+    /// when it has passed.
+    fn take_turn(&mut self, fd: Fd, path: Path) -> Option<Duration> {
+        let bytes_per_second = self.link(path).bytes_per_second?;
+        let socket = self.network.sockets.get_mut(&fd)?;
+        let (at, Packet::Data(bytes)) = socket.unsent.front_mut()? else {
+            return None;
+        };
+        if std::mem::replace(&mut socket.has_had_turn, true) {
+            return None;
+        }
+
+        let length = bytes.len().min(PACKET_BYTES_MAX);
+        if length < bytes.len() {
+            let rest = (*at, Packet::Data(bytes.split_off(length)));
+            socket.unsent.insert(1, rest);
+        }
+        let busy_until = self.network.busy_until.entry((path.from, path.to)).or_default();
+        *busy_until =
+            self.now.max(*busy_until) + Duration::from_secs(length as u64) / bytes_per_second;
+        Some(*busy_until)
+    }
+
     fn queue(&mut self, fd: Fd, packet: Packet) {
-        let socket = &self.network.sockets[&fd];
-        let at = self.arrival(socket.host, socket.remote_host());
+        let at = self.arrival(self.network.sockets[&fd].path());
         let Ok(socket) = self.socket(fd) else { return };
         socket.unsent.pop_front_if(|(_, packet)| matches!(packet, Packet::Keepalive));
         socket.unsent.push_back((at, packet));
@@ -305,33 +383,39 @@ impl Kernel {
             if *at > self.now {
                 return self.schedule(*at, Event::Transmit(fd));
             }
-            let (from, to, is_firewalled) =
-                (socket.host, socket.remote_host(), socket.is_firewalled);
+            let (path, is_firewalled) = (socket.path(), socket.is_firewalled);
+            if self.link(path).is_refused {
+                return self.break_connection(fd, libc::ECONNRESET);
+            }
             let is_open = |fd: &Fd| {
                 let peer = self.network.sockets.get(fd);
                 peer.is_some_and(|peer| peer.state != State::Broken && !peer.is_closed)
             };
             let receiver = match packet {
-                Packet::Syn => self.listener(to, socket.remote.port()),
+                Packet::Syn => self.listener(path.to, socket.remote.port()),
                 _ => socket.peer.map(|(peer, _)| peer).filter(is_open),
             };
             // Data arrives even if its acknowledgement is lost, but further data waits.
             let needs_answer = receiver.is_none()
                 || socket.lacks_acknowledgement
                 || matches!(packet, Packet::Syn | Packet::Keepalive);
-            let is_answer_lost = self.is_lost(to, from);
-            if is_firewalled || self.is_lost(from, to) || (needs_answer && is_answer_lost) {
+            if let Some(passed_at) = self.take_turn(fd, path) {
+                return self.schedule(passed_at, Event::Transmit(fd));
+            }
+            let is_answer_lost = self.is_lost(path.reversed());
+            if is_firewalled || self.is_lost(path) || (needs_answer && is_answer_lost) {
                 return self.retransmit_later(fd);
             }
             let Ok(socket) = self.socket(fd) else { return };
             socket.lost_since = None;
+            socket.has_had_turn = false;
             socket.lacks_acknowledgement = is_answer_lost && !socket.has_proxy;
             match (socket.unsent.pop_front(), receiver) {
                 (Some((_, packet)), Some(receiver)) => self.deliver(fd, packet, receiver),
                 // Both sides have closed the connection.
                 (Some((_, Packet::Fin)), None) if socket.has_received_fin => {}
                 _ => {
-                    let at = self.arrival(to, from);
+                    let at = self.arrival(path.reversed());
                     self.schedule(at, Event::Reset(fd));
                 }
             }
@@ -357,6 +441,9 @@ impl Kernel {
             && let Ok(sender) = self.socket(from)
         {
             sender.unsent_bytes -= bytes.len();
+            if sender.wants_space && sender.options.unsent_bytes_max.is_some() {
+                self.notify(from);
+            }
         }
         let sender = (from, self.network.sockets[&from].process);
         let Ok(socket) = self.socket(to) else { return };

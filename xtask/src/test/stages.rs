@@ -298,7 +298,7 @@ impl Session<'_> {
         ])?;
         let checker = simulate::build_checker(self.project, self.progress, "histories", log)?;
         // With a class path, it also runs ensembles with Apache's servers.
-        let mut tests = match env::var_os("HISTORIES_MIXED") {
+        let mut tests = match env::var_os("HISTORIES_MIXED").or(env::var_os("HISTORIES_BAD_DAYS")) {
             Some(_) => self.java_tests(HISTORIES)?,
             None => self.ignored_tests(HISTORIES)?,
         };

@@ -19,6 +19,7 @@
 //! | the connection's unsent replies | [`OUTPUT_HIGH_WATER`] | `admit` | [`Wait::Backlog`] |
 //! | the connection's unanswered requests | [`FrontendConfig`], [`ReadBudget::NODES`] | `admit` | [`Wait::Backlog`] |
 //! | outstanding writes, except one for each connection | `globalOutstandingLimit` | `admit` | [`Wait::Backlog`] |
+//! | their bytes, except one write for each connection | [`write_window`] | `admit` | [`Wait::Backlog`] |
 //! | all outstanding writes | `request_throttle_max_requests` | `admit` | [`Wait::Throttle`] |
 //! | the memory of all connections | `connectionMemoryMaxBytes` | `admit`, [`memory`] | [`Wait::Memory`] |
 //! | outstanding long writes | [`large_writes`] | `admit` | [`Wait::Semaphore`] |
@@ -69,6 +70,7 @@ mod request_throttle;
 mod shares;
 mod wait_state;
 pub(crate) mod watches;
+mod write_window;
 
 pub(crate) use long_reads::ReadBudget;
 pub use memory::MemoryLimit;
@@ -76,6 +78,7 @@ pub(crate) use memory::{
     SMALL_BYTES, has_long_reply, is_isolated, list_base_bytes, subtract_result,
 };
 pub use wait_state::WaitState;
+pub use write_window::WriteWindow;
 
 use crate::config::FrontendConfig;
 use crate::connection::{Budget, CloseReason, ConnState, Connection, LimitState, Queued, Wait};
@@ -83,6 +86,7 @@ use crate::connections::Connections;
 use crate::request::{Class, ClientRequest, class_of_op, is_limitable, is_set_watches};
 use connection_count::ConnectionCountLimit;
 use connection_throttle::ConnectionThrottle;
+use crossbeam_utils::CachePadded;
 use large_requests::LargeRequests;
 use large_writes::LargeWrites;
 use long_reads::LongReads;
@@ -113,6 +117,8 @@ pub(crate) const RESULTS_BYTES_MAX: usize = 64 << 20;
 pub struct Admission {
     /// The memory of all connections.
     pub memory: MemoryLimit,
+    /// The bytes of all outstanding writes.
+    pub write_window: CachePadded<WriteWindow>,
     pub(crate) shares: Shares,
     pub(crate) rates: Arc<RateLimits>,
     pub(crate) request_throttle: RequestThrottle,
@@ -140,6 +146,13 @@ pub(crate) struct Requester<'a> {
     pub(crate) now: Instant,
 }
 
+/// Writes that are no longer outstanding.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct FinishedWrites {
+    count: i64,
+    bytes: usize,
+}
+
 /// The right to process one request now.
 pub(crate) struct Permit<'a> {
     /// The request must be answered with `ThrottledOp` instead.
@@ -158,6 +171,7 @@ impl Admission {
             ConnectionThrottle::new(client.connection_throttle.clone(), 0, seed);
         Admission {
             memory: MemoryLimit::new(client.connection_bytes_max, config.output_bytes_max),
+            write_window: CachePadded::default(),
             shares: Shares::new(client),
             rates: Arc::new(RateLimits::new(&client.limits)),
             request_throttle: RequestThrottle::new(client),
@@ -245,7 +259,9 @@ impl Admission {
         }
         let throttle = if is_write { self.request_throttle.lock() } else { None };
         from.budget.check()?;
-        if self.has_backlog(from.state, op) {
+        if self.has_backlog(from.state, op)
+            || (is_write && self.write_window.is_full_for(&from.state.queue))
+        {
             return Err(Wait::Backlog);
         }
         // Closing a session only frees capacity.
@@ -302,18 +318,29 @@ impl Admission {
         !share.allows(Budget::Requests, state.uncounted_requests(), max.try_into().unwrap_or(0))
     }
 
-    /// Subtracts a request that has left its connection's queue. Returns the number of outstanding
-    /// writes that it counted as, which the caller passes to [`RequestThrottle::finish_writes`]:
-    /// once for a batch, to avoid contention.
-    #[must_use]
-    pub(crate) fn release(&self, done: &Queued) -> i64 {
+    /// Subtracts a request that has left its connection's queue. If it was an outstanding write, it is
+    /// added to `writes`, which the caller passes to [`Admission::finish_writes`]: once for a batch, to avoid
+    /// contention.
+    pub(crate) fn release(&self, done: &Queued, writes: &mut FinishedWrites) {
         self.large_requests.release(done.len_bytes());
-        i64::from(matches!(done, Queued::Write { number: 1.., .. }))
+        if let Queued::Write { number: 1.., .. } = done {
+            writes.count += 1;
+            writes.bytes += done.len_bytes();
+        }
+    }
+
+    pub(crate) fn finish_writes(&self, writes: FinishedWrites) {
+        if writes.count > 0 {
+            self.write_window.add_finished(writes.bytes);
+            self.request_throttle.finish_writes(writes.count);
+        }
     }
 
     /// Subtracts requests that are answered or dropped.
     pub(crate) fn finish(&self, done: &[Queued]) {
-        self.request_throttle.finish_writes(done.iter().map(|done| self.release(done)).sum());
+        let mut writes = FinishedWrites::default();
+        done.iter().for_each(|done| self.release(done, &mut writes));
+        self.finish_writes(writes);
     }
 
     /// Writes that are submitted and not answered. Reads that wait for them are not counted.

@@ -24,10 +24,10 @@ use crate::load::shorten;
 use atomic_waker::AtomicWaker;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Waker;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 use tokio::task::AbortHandle;
 use zk_admin_api::usage::Client;
 use zk_protocol::client::Id;
@@ -48,9 +48,9 @@ pub struct Connection {
     is_woken: AtomicBool,
     /// Whether the session was active since the last call of [`Connection::take_activity`].
     was_active: AtomicBool,
-    /// Whether it got its session in this member's present role. The leader must not take activity of
-    /// an earlier role for recent, and has allowed for it with that role's lease.
-    pub(crate) is_of_present_role: AtomicBool,
+    /// The session's last activity, in microseconds since `accepted_at`.
+    active_at_us: AtomicU64,
+    accepted_at: Instant,
     /// The connection waits for a long read or a permit. It is not read from meanwhile, so the
     /// client's silence does not count.
     waits_for_server: AtomicBool,
@@ -88,7 +88,8 @@ impl Connection {
             waker: AtomicWaker::new(),
             is_woken: AtomicBool::new(false),
             was_active: AtomicBool::new(false),
-            is_of_present_role: AtomicBool::new(false),
+            active_at_us: AtomicU64::new(0),
+            accepted_at: Instant::now(),
             waits_for_server: AtomicBool::new(false),
         }
     }
@@ -118,9 +119,24 @@ impl Connection {
         self.is_woken.swap(false, Ordering::AcqRel)
     }
 
-    /// Renews the session with the next report to the leader.
-    pub(crate) fn mark_active(&self) {
+    /// Renews the session from the time `at`, with the next report to the leader.
+    pub(crate) fn mark_active(&self, at: Instant) {
+        let at_us = at.saturating_duration_since(self.accepted_at).as_micros() as u64;
+        self.active_at_us.fetch_max(at_us, Ordering::Relaxed);
+        self.report_again();
+    }
+
+    /// Puts the session into the next report, with the time of its last activity.
+    pub(crate) fn report_again(&self) {
         self.was_active.store(true, Ordering::SeqCst);
+    }
+
+    /// The time of the session's last activity. That is now while its connection is not read from.
+    pub(crate) fn active_at(&self) -> Instant {
+        if self.waits_for_server() {
+            return Instant::now();
+        }
+        self.accepted_at + Duration::from_micros(self.active_at_us.load(Ordering::Relaxed))
     }
 
     /// Whether the session was active since the last call, or its connection was not read from.

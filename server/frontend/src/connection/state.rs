@@ -147,8 +147,8 @@ pub(crate) struct Session {
     /// Whether the client knows of read-only servers: the connect response then has the flag.
     pub supports_read_only: bool,
     pub lease: Lease,
-    /// Set while the connection waits for the next leader. Its task closes it at this time.
-    pub held_until: Option<Instant>,
+    /// The `session_resumed` of this connection, if it was opened before that was applied.
+    pub marker: Zxid,
 }
 
 /// Until when a connection may accept requests. See [`crate::lease`].
@@ -211,7 +211,7 @@ impl ConnState {
                 is_resumed: false,
                 supports_read_only: false,
                 lease: Lease::Unlimited,
-                held_until: None,
+                marker: Zxid::ZERO,
             },
             identities: Identities::new(ip),
             input: Input::default(),

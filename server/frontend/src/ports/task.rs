@@ -443,16 +443,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     }
 
     /// Starts the timeout of a session that has opened, and restarts it while the server is the
-    /// reason for the client's silence. Enforces the limit of a hold. Returns the connection's phase.
-    fn update_timeout(&mut self, has_sent: bool, mut timer: Pin<&mut Sleep>) -> Phase {
-        let mut state = self.connection.lock();
-        if let Some(end) = state.session.held_until.map(Instant::from_std) {
-            if end <= Instant::now() {
-                state.close(CloseReason::NotServing);
-            } else if end < timer.deadline() {
-                timer.as_mut().reset(end);
-            }
-        }
+    /// reason for the client's silence. Returns the connection's phase.
+    fn update_timeout(&mut self, has_sent: bool, timer: Pin<&mut Sleep>) -> Phase {
+        let state = self.connection.lock();
         if !state.is_open() {
             self.connection.set_waits_for_server(false);
             return state.phase;
@@ -505,7 +498,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         let is_in_every_report = self.connection.waits_for_server();
         let is_in_time = |now| is_in_every_report || now < silent_since + timeout;
         if is_in_time(self.last_activity) {
-            self.connection.mark_active();
+            self.connection.mark_active(self.last_activity.into_std());
             // If this thread has just stalled, the last report before the timeout lacks the session.
             if is_in_time(Instant::now()) {
                 return true;

@@ -59,34 +59,6 @@ async fn a_connect_request_waits_for_the_clients_last_zxid_and_for_the_next_lead
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_held_connection_is_closed_when_its_client_would_give_up_or_the_lease_ends() {
-    // In twelfths of the session's timeout.
-    for (lease, is_resumed, end) in [(24, false, Some(8)), (4, false, Some(4)), (4, true, None)] {
-        let frontend = new_frontend(FrontendConfig::default());
-        let connection = open_connection(&frontend, SessionId(1));
-        let twelfth = Duration::from_secs(1);
-        connection.lock().session.timeout_ms = 12_000;
-        connection.lock().session.opened_at = Instant::now().into_std();
-        let (_client, stream) = tokio::io::duplex(1000);
-        let guard =
-            ConnectionGuard::new(Arc::clone(&frontend), no_words(), Arc::clone(&connection));
-        tokio::spawn(Task::new(guard, stream).run());
-
-        let now = Instant::now().into_std();
-        assert_eq!(frontend.hold_connections(now, now + twelfth * lease), 1);
-        sleep(twelfth / 2).await;
-        if is_resumed {
-            frontend.continue_connections(|_| true);
-        }
-        for passed in 1..10 {
-            sleep(twelfth).await;
-            let expected = end.is_some_and(|end| end <= passed).then_some(CloseReason::NotServing);
-            assert_eq!(connection.lock().close_reason(), expected, "{passed} of {lease}");
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_session_that_is_being_opened_is_opened_under_the_next_leader() {
     let frontend = new_frontend(FrontendConfig::default());
     frontend.start_serving(Serving::Follower);

@@ -61,11 +61,6 @@ impl Frontend {
     ) -> Served {
         let is_read_only = self.serving() == Some(Serving::ReadOnly);
         let now = Instant::now();
-        if now >= self.answer_deadline() {
-            // This member would get no lease for the session, but another one may.
-            connection.close(CloseReason::NotServing);
-            return Served::default();
-        }
         let was_woken_by_throttle = self.admission.request_throttle.take_wake_up(connection);
         // The database's lock comes before the connection's, so the need for it is checked first.
         let has_ready_work = connection.lock().has_ready_work();
@@ -341,6 +336,7 @@ impl<'a> Dispatcher<'a> {
         };
         state.queue.push(queued);
         frontend.admission.request_throttle.add_write();
+        frontend.admission.write_window.add_submitted(request.body.len());
         self.writes.push(WriteRequest { conn: connection.id, number, request, permit });
     }
 

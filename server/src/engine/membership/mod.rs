@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tracing::{error, info};
 use unanswered_links::UnansweredLinks;
 use zk_protocol::client::OpCode;
-use zk_protocol::dialect::Dialect;
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::jute::Record;
 use zk_protocol::paths::CONFIG_NODE;
@@ -222,11 +222,11 @@ impl Peers {
     }
 
     /// Starts the connection with the number `link` to the leader, or to a follower that serves
-    /// observers. `announced` is the dialect of the leader, if that is known.
+    /// observers. `dialect` is that of a link to the leader, if the leader has announced its own.
     pub(super) fn connect_to_leader(
         &mut self,
         leader: ServerId,
-        announced: Option<Dialect>,
+        dialect: Option<Dialect>,
         observes: bool,
         link: u64,
     ) -> LeaderLink {
@@ -238,12 +238,18 @@ impl Peers {
             return LeaderLink::without_address(&self.runtime, link, sink);
         };
         info!(%leader, at = %first.address, "following");
-        let mut settings = self.link_settings.clone();
-        if announced.is_some_and(|dialect| !dialect.is_apache()) && !observes {
-            // Zabra always listens, so it has probably stopped. Apache's first loads its data.
-            settings.total_dial_timeout =
-                settings.total_dial_timeout.min(settings.heartbeat_timeout);
-        }
+        // An observer may try several members.
+        let expects_heartbeats =
+            dialect.is_some_and(|dialect| dialect.has(Capability::Heartbeats)) && !observes;
+        let LinkSettings { heartbeat_timeout, init_limit, .. } = self.link_settings;
+        let timeout = self
+            .unanswered_links
+            .lengthen(heartbeat_timeout)
+            .min(init_limit.max(heartbeat_timeout));
+        let settings = LinkSettings {
+            first_heartbeat_timeout: expects_heartbeats.then_some(timeout),
+            ..self.link_settings.clone()
+        };
         LeaderLink::start(&self.runtime, link, destinations, settings, sink)
     }
 

@@ -3,8 +3,8 @@
 use super::{ConfigStore, ObserverMasters, Peers, bind_address};
 use crate::engine::{EngineError, settings};
 use crate::peers::{
-    ElectionNet, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity, PeerSink, ReadAhead,
-    listen,
+    ElectionNet, ElectionTimeouts, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity,
+    PeerSink, ReadAhead, listen,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,13 +40,15 @@ pub(crate) async fn start_peers(
     let data_max =
         PACKET_LIMIT_BYTES_MIN.max(config.client.jute_buffer_bytes_max.saturating_mul(4));
 
+    // An election may wait this long for a dead connection. One lost packet must not end it.
+    let unacknowledged = Duration::from_millis(config.quorum.leader_timeout_ms.into()) * 2;
     let election_bind = bind(own.election());
     let election = ElectionNet::start(
         me,
         own.election().to_string(),
         &election_bind,
         [],
-        dial_timeout,
+        ElectionTimeouts { dial: dial_timeout, unacknowledged },
         security.clone(),
         Arc::clone(&sink),
     )
@@ -96,6 +98,7 @@ pub(crate) async fn start_peers(
             snapshots,
             init_limit: Duration::from_millis(tick_ms * init_ticks),
             heartbeat_timeout,
+            first_heartbeat_timeout: None,
         },
         sink,
         runtime: Handle::current(),

@@ -9,23 +9,37 @@ use zk_protocol::ids::ServerId;
 const IMMEDIATE_ATTEMPTS: u64 = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Counts the consecutive attempts that one leader has not answered.
+/// Counts the consecutive attempts without an answer.
 #[derive(Default)]
 pub(crate) struct UnansweredLinks {
     leader: Option<ServerId>,
+    /// Those at this leader.
     count: u64,
+    /// Those at any leader.
+    total: u32,
 }
 
 impl UnansweredLinks {
     /// The leader has answered.
     pub(crate) fn reset(&mut self) {
-        self.count = 0;
+        (self.count, self.total) = (0, 0);
+    }
+
+    /// Whether the current attempt has not been answered, like the first ones at this leader.
+    pub(crate) fn keep_failing(&self) -> bool {
+        self.count > IMMEDIATE_ATTEMPTS
+    }
+
+    /// The limit for the current attempt's first answer. It doubles with each earlier one, because the
+    /// proxy may just be slow.
+    pub(super) fn lengthen(&self, limit: Duration) -> Duration {
+        limit.saturating_mul(2_u32.saturating_pow(self.total.saturating_sub(1)))
     }
 
     /// Counts an attempt, and adjusts its destinations if several have failed.
     pub(super) fn start_attempt(&mut self, leader: ServerId, destinations: &mut [Destination]) {
         if self.leader.replace(leader) != Some(leader) {
-            self.reset();
+            self.count = 0;
         }
         if let Some(retry) = self.count.checked_sub(IMMEDIATE_ATTEMPTS) {
             for destination in destinations {
@@ -35,6 +49,7 @@ impl UnansweredLinks {
             }
         }
         self.count += 1;
+        self.total = self.total.saturating_add(1);
     }
 }
 
@@ -57,5 +72,18 @@ mod tests {
         });
         let (at_once, by_name) = ((0, true), (200, false));
         assert_eq!(attempts, [at_once, at_once, at_once, by_name, (200, true), by_name, at_once]);
+    }
+
+    #[test]
+    fn each_attempt_waits_longer_for_its_first_answer_whoever_leads() {
+        let mut links = UnansweredLinks::default();
+        let attempt = |links: &mut UnansweredLinks, leader| {
+            links.start_attempt(ServerId(leader), &mut []);
+            (links.lengthen(Duration::from_secs(1)).as_secs(), links.keep_failing())
+        };
+        let attempts = [1, 2, 2, 2, 2].map(|leader| attempt(&mut links, leader));
+        assert_eq!(attempts, [(1, false), (2, false), (4, false), (8, false), (16, true)]);
+        links.reset();
+        assert_eq!(attempt(&mut links, 2), (1, false));
     }
 }

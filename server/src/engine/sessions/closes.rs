@@ -117,54 +117,59 @@ impl CloseQueue {
 
 impl Sessions {
     /// When activity must be collected or a session closed next.
-    pub(crate) fn next_deadline(&self, closes_sessions: bool) -> Instant {
-        let next_report = self.next_activity_report;
-        if !closes_sessions {
-            return next_report;
-        }
-        if self.close_queue.is_ready() {
+    pub(crate) fn next_deadline(&self, tracks_sessions: bool, closes_sessions: bool) -> Instant {
+        if closes_sessions && self.close_queue.is_ready() {
             return Instant::now();
         }
-        let next_check_ms = self.tracker.next_check_ms();
-        let next_check_ms = next_check_ms.and_then(|at_ms| u64::try_from(at_ms).ok());
-        next_check_ms.map_or(next_report, |at_ms| next_report.min(self.clock.instant_at(at_ms)))
+        let next_check =
+            self.tracker.next_check_ms().and_then(|at_ms| self.clock.instant_at(at_ms));
+        let others = [
+            tracks_sessions.then_some(self.next_own_report),
+            next_check.filter(|_| closes_sessions),
+        ];
+        others.into_iter().flatten().fold(self.next_half_tick, Instant::min)
     }
 
-    /// Twice a tick, ends expired local sessions and returns true: activity must be collected now.
-    pub(crate) fn start_report_if_due(&mut self, is_synchronised: bool) -> bool {
+    /// Lets the session clock run on, except on a leader, where only a quorum does that. Twice a tick, ends
+    /// expired local sessions and returns true.
+    pub(crate) fn pass_time(&mut self, is_synchronised: bool) -> bool {
+        if self.term.is_none() {
+            self.clock.run_on();
+        }
         let now = Instant::now();
-        if now < self.next_activity_report {
+        if now < self.next_half_tick {
             return false;
         }
-        let tick = Duration::from_millis(u64::try_from(self.tick_ms).unwrap_or(1));
-        self.extend_after_pause(now.duration_since(self.next_activity_report), tick);
-        self.next_activity_report = now + (tick / 2).max(Duration::from_millis(1));
+
+        let pause = now.duration_since(self.next_half_tick);
+        if pause > self.half_tick() * 2 {
+            METRICS.jvm_pause_time_ms.add(ms(pause));
+        }
+        self.next_half_tick = now + self.half_tick();
         if is_synchronised {
             self.expire_local_sessions();
         }
         true
     }
 
-    /// Extends all sessions after a pause of this process, which received nothing meanwhile.
-    fn extend_after_pause(&mut self, pause: Duration, tick: Duration) {
-        if pause > tick {
-            METRICS.jvm_pause_time_ms.add(ms(pause));
-            let pause_ms = i64::try_from(pause.as_millis()).unwrap_or(i64::MAX);
-            let now_ms = self.clock.now_ms();
-            self.tracker.postpone(pause_ms, now_ms);
-            if let Some(local) = &mut self.local {
-                local.postpone(pause_ms, now_ms);
-            }
+    fn half_tick(&self) -> Duration {
+        Duration::from_millis((self.tick_ms / 2).max(1).unsigned_abs().into())
+    }
+
+    /// Collects the activity of a leader or a standalone server if that is due. It is as often as learners
+    /// report, because it visits every connection.
+    pub(crate) fn report_to_self_if_due(&mut self, mode: &Mode) {
+        let now = Instant::now();
+        if now >= self.next_own_report {
+            let ping_interval = mode.zab().map(|zab| Duration::from_millis(zab.ping_interval_ms()));
+            self.next_own_report = now + ping_interval.unwrap_or(self.half_tick());
+            self.report_to_self(mode);
         }
     }
 
-    /// Collects activity if that is due, then queues the sessions that have expired.
-    pub(crate) fn queue_expired(&mut self, mode: &Mode, now_ms: i64, is_report_due: bool) {
-        if is_report_due {
-            // Not more often than other members report, because this visits every connection.
-            let active = self.take_active_sessions();
-            self.report_to_tracker(mode, now_ms, &active);
-        }
+    /// Queues the sessions that have expired.
+    pub(crate) fn queue_expired(&mut self) {
+        let now_ms = self.clock.now_ms();
         let next_check_ms = self.tracker.next_check_ms();
         if next_check_ms.is_some_and(|at_ms| at_ms <= now_ms) {
             let expired = self.tracker.expired(now_ms);
@@ -191,12 +196,12 @@ impl Sessions {
     }
 
     /// The next closeSession to propose and its member, up to the limit of [`IN_FLIGHT_MAX`].
-    pub(crate) fn next_close(&mut self, now_ms: i64) -> Option<(Request, ServerId)> {
+    pub(crate) fn next_close(&mut self) -> Option<(Request, ServerId)> {
         while self.close_queue.is_ready() {
             match self.close_queue.take_next()? {
                 PendingClose::Requested(request, owner) => return Some((request, owner)),
                 PendingClose::Expired(session) => {
-                    if self.tracker.close_if_expired(session, now_ms) {
+                    if self.tracker.close_if_expired(session, self.clock.now_ms()) {
                         debug!(%session, "session expired");
                         return Some((close_request(session), self.me));
                     }

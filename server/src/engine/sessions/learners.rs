@@ -14,8 +14,10 @@ impl Sessions {
     /// processObserverRequest.
     pub(crate) fn relay_to_leader(&mut self, mode: &Mode, conn: LearnerConn, message: FromLearner) {
         match message {
-            FromLearner::Report(report) => {
-                self.relay_report(mode, conn, *report);
+            FromLearner::Heartbeat(heartbeat) => {
+                if let Some(report) = heartbeat.report {
+                    self.relay_report(mode, conn, report);
+                }
             }
             FromLearner::Ping { sessions, .. } => self.relay_apache_report(mode, conn, sessions),
             FromLearner::Revalidate { session, timeout_ms } => self.forward_revalidation(
@@ -39,7 +41,10 @@ impl Sessions {
                     link.queue(message);
                 }
             }
-            FromLearner::Zab(_) | FromLearner::Digest { .. } => {}
+            FromLearner::Zab(_)
+            | FromLearner::Digest { .. }
+            | FromLearner::LeaseTable(_)
+            | FromLearner::SessionMoved { .. } => {}
         }
     }
 

@@ -1,158 +1,158 @@
 //! Leases: for how long a member may answer clients without contact to the ensemble.
 //!
-//! With each answer, a client relies on its session for another timeout. So the leader must know
-//! until when a member may answer, even one that is cut off or paused. A lease therefore never counts
-//! from the arrival of a message, which may be old:
+//! With each answer, a client relies on its session for another timeout. So the leader must know until when
+//! a member may answer, even one that is cut off or paused, and so must every later leader:
 //!
-//! - The leader's lease counts from when it sent the newest ping that a quorum has answered. Any
-//!   later leader needs one of that quorum, so it starts afterwards, and waits for one lease.
-//! - A learner reports its active sessions, and the leader answers with what is left of a lease. The
-//!   learner counts that from when it sent the report. The lease ends no later than the leader's own.
+//! 1. A member [reports](super::reports) its active sessions to the leader.
+//! 2. The leader tells its followers the new leases with the next round of pings. They
+//!    [remember](super::inherited) them.
+//! 3. Once a quorum has answered, the leader [grants](super::grants) them. The member counts each from the
+//!    session's last packet, so it does not matter how late a message is.
 //!
-//! The answer to a report gives its connections the longest lease that this leader has granted so
-//! far. They check it without the engine. `zk_tree::sessions::SessionTracker` says when a session
-//! expires.
+//! `docs/inside/sessions.md` has the whole argument. `zk_tree::sessions::SessionTracker` says when a
+//! session expires.
 //!
-//! Apache's leader grants no leases. Under it, a learner's lease counts from the last message.
+//! This file has the lease of the member itself, which counts from its last granted report. Without it,
+//! the member opens no sessions, and is not ready. Apache's leader grants no leases: under it, a learner
+//! answers for `syncLimit` after the last message.
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_config::ServerConfig;
-use zk_protocol::ids::ServerId;
-use zk_tree::hash::HashMap;
-use zk_zab::{Zab, ZabState};
+use zk_protocol::ids::Zxid;
 
-/// A learner's lease can be a tick old when the next one arrives.
+/// No leader grants a longer lease, whatever its settings are. That is part of the protocol: a leader that
+/// knows nothing about its predecessors allows for this.
+pub(super) const LEASE_MS_MAX: i64 = 3_000;
+
+/// A lease can be a tick old when the next one arrives.
 const LEASE_TICKS_MIN: i32 = 2;
 
-/// The lease of this member. It outlasts a change of the leader, because the next one waits for it.
+/// The lease of this member. It outlasts a change of the leader.
 pub(super) struct Lease {
     /// syncLimit.
-    pub(super) length_ms: i64,
-    pub(super) end_ms: i64,
+    sync_limit: Duration,
+    pub(super) end: Instant,
     /// Until then, this member has certainly had contact to its leader, or to a quorum.
-    last_contact_ms: i64,
-    /// On a leader, when it sent the newest ping that each voter has answered.
-    answered_pings_ms: HashMap<ServerId, i64>,
+    last_contact: Instant,
+    /// What the leader had committed when its heartbeats arrived, if this learner still lacks it.
+    missing: VecDeque<(Instant, Zxid)>,
     /// The log says that the lease has ended.
     is_end_logged: bool,
 }
 
 impl Lease {
-    pub(super) fn new(config: &ServerConfig) -> Self {
+    pub(super) fn new(config: &ServerConfig, started: Instant) -> Self {
         let ticks = config.quorum.sync_limit_ticks.max(LEASE_TICKS_MIN);
+        let tick = Duration::from_millis(config.tick_time_ms.unsigned_abs().into());
         Lease {
-            length_ms: i64::from(config.tick_time_ms) * i64::from(ticks),
-            end_ms: 0,
-            last_contact_ms: 0,
-            answered_pings_ms: HashMap::default(),
+            sync_limit: tick * ticks.unsigned_abs(),
+            end: started,
+            last_contact: started,
+            missing: VecDeque::new(),
             is_end_logged: false,
         }
     }
 
-    pub(super) fn extend(&mut self, contact_ms: i64, length_ms: i64) {
-        self.last_contact_ms = self.last_contact_ms.max(contact_ms);
-        self.end_ms = self.end_ms.max(contact_ms.saturating_add(length_ms));
+    /// The length of the leases that this member grants while it leads.
+    pub(super) fn granted_ms(&self) -> i64 {
+        i64::try_from(self.sync_limit.as_millis()).unwrap_or(i64::MAX).min(LEASE_MS_MAX)
     }
 
-    pub(super) fn record_answered_ping(&mut self, voter: ServerId, sent_ms: i64) {
-        let newest_ms = self.answered_pings_ms.entry(voter).or_insert(sent_ms);
-        *newest_ms = sent_ms.max(*newest_ms);
+    /// The longest one that it accepts. A follower passes on the leases of Apache's leader.
+    pub(super) fn length_max(&self) -> Duration {
+        self.sync_limit.max(Duration::from_millis(LEASE_MS_MAX.unsigned_abs()))
     }
 
-    /// A lease counts from a contact in the past, and is never longer than the next leader waits.
-    pub(super) fn assert_invariants(&self, now_ms: i64) {
-        let Lease { length_ms, end_ms, last_contact_ms, .. } = *self;
-        assert!(last_contact_ms <= now_ms, "a contact at {last_contact_ms} ms is in the future");
-        assert!(
-            end_ms <= last_contact_ms + length_ms,
-            "a lease of {length_ms} ms from {last_contact_ms} ms lasts until {end_ms} ms"
-        );
-        for (voter, sent_ms) in &self.answered_pings_ms {
-            assert!(*sent_ms <= now_ms, "member {voter} has answered a ping of the future");
+    pub(super) fn extend(&mut self, contact: Instant, length: Duration) {
+        self.last_contact = self.last_contact.max(contact);
+        self.end = self.end.max(contact + length);
+    }
+
+    /// Notes what the leader has committed, and what this learner has of it.
+    pub(super) fn compare_with_leader(&mut self, leaders: Zxid, own: Zxid) {
+        while self.missing.pop_front_if(|(_, committed)| *committed <= own).is_some() {}
+        // An epoch's first position has no transaction.
+        let is_missing = leaders > own && leaders.counter() > 0;
+        if is_missing && self.missing.back().is_none_or(|(_, known)| *known < leaders) {
+            self.missing.push_back((Instant::now(), leaders));
         }
+    }
+
+    pub(super) fn end_role(&mut self) {
+        self.missing.clear();
+    }
+
+    /// A lease counts from a contact in the past.
+    pub(super) fn assert_invariants(&self) {
+        assert!(self.last_contact <= Instant::now(), "the last contact is in the future");
+        let length = self.end - self.last_contact;
+        assert!(length <= self.length_max(), "this member's lease lasts for {length:?}");
     }
 }
 
 impl Sessions {
-    /// A leader's lease begins at its election, because the acknowledgements that let it serve may
-    /// have waited during a pause of this process.
-    pub(crate) fn start_leader_lease(&mut self) {
-        self.lease.answered_pings_ms.clear();
-        self.lease.extend(self.clock.now_ms(), self.lease.length_ms);
-    }
-
     /// Call this after a message from Apache's leader.
     pub(crate) fn renew_lease_without_grant(&mut self) {
-        self.lease.extend(self.clock.now_ms(), self.lease.length_ms);
+        self.lease.extend(Instant::now(), self.lease.sync_limit);
     }
 
-    pub(crate) fn lease_length(&self) -> Duration {
-        Duration::from_millis(self.lease.length_ms.unsigned_abs())
+    /// `syncLimit` as a time, but at least two ticks.
+    pub(crate) fn sync_limit(&self) -> Duration {
+        self.lease.sync_limit
     }
 
-    pub(crate) fn last_contact_and_lease_end(&self) -> (Instant, Instant) {
-        (self.instant_at(self.lease.last_contact_ms), self.instant_at(self.lease.end_ms))
+    pub(crate) fn last_contact(&self) -> Instant {
+        self.lease.last_contact
+    }
+
+    /// No connection has a lease that lasts longer.
+    pub(crate) fn lease_end_max(&self) -> Instant {
+        Instant::now() + self.lease.length_max()
     }
 
     pub(crate) fn is_lease_expired(&self) -> bool {
-        self.lease.end_ms <= self.clock.now_ms()
+        self.lease.end <= Instant::now()
     }
 
-    /// For how long the ensemble may have committed transactions without this member.
+    /// Whether this learner lacks a transaction that was committed `syncLimit` ago. Heartbeats overtake
+    /// transactions, so its leases don't show that.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.lease.missing.front().is_some_and(|(since, _)| since.elapsed() > self.lease.sync_limit)
+    }
+
+    /// For how long the ensemble may have committed transactions that this member lacks.
     pub(crate) fn without_contact_ms(&self, mode: &Mode) -> i64 {
-        let last_contact_ms = self.lease.last_contact_ms;
-        mode.zab().map_or(0, |_| self.clock.now_ms() - last_contact_ms)
-    }
-
-    /// When this leader sent the newest ping that a quorum has answered. Until then, that quorum
-    /// did not follow another leader.
-    fn last_quorum_contact_ms(&self, zab: &Zab) -> Option<i64> {
-        let (membership, now_ms) = (&zab.config().membership, self.clock.now_ms());
-        let contact_ms = |id| match id == self.me {
-            true => Some(now_ms),
-            false => self.lease.answered_pings_ms.get(&id).copied(),
-        };
-        let contacts = membership.voters().iter().filter_map(|id| contact_ms(*id));
-        contacts.filter(|at_ms| membership.is_quorum_of(|id| contact_ms(id) >= Some(*at_ms))).max()
-    }
-
-    /// Extends a leader's lease as far as the answered pings allow.
-    pub(super) fn renew_leader_lease(&mut self, mode: &Mode) {
-        if let Some(zab) = mode.zab()
-            && matches!(zab.state(), ZabState::Leading { .. })
-            && let Some(contact_ms) = self.last_quorum_contact_ms(zab)
-        {
-            self.lease.extend(contact_ms, self.lease.length_ms);
+        if mode.member().is_none() {
+            return 0;
         }
+        let complete_until = self.lease.missing.front().map(|(since, _)| *since);
+        let last = complete_until.into_iter().fold(self.lease.last_contact, Instant::min);
+        i64::try_from(last.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// Lets the frontend accept clients until the end of the lease. Call it only while serving.
+    /// Lets the frontend open sessions until the end of the lease. Call it only while serving.
     pub(crate) fn publish_lease(&mut self, mode: &Mode) {
         // No other server can expire the sessions of a standalone server.
         if mode.member().is_some() {
-            self.renew_leader_lease(mode);
-            self.frontend.answer_until(self.instant_at(self.lease.end_ms));
+            self.frontend.answer_until(self.lease.end);
             self.log_lease_change();
         }
     }
 
-    /// Logs when a member that keeps its role begins or ceases to refuse clients.
+    /// Logs when a member that keeps its role ceases or begins to answer clients.
     fn log_lease_change(&mut self) {
         let has_role = self.frontend.serving().is_some();
         let has_ended = has_role && self.is_lease_expired();
         match (std::mem::replace(&mut self.lease.is_end_logged, has_ended), has_ended) {
             (false, true) => warn!(
-                "the lease has ended, so this member refuses clients: check the network, and the load of this member and the leader"
+                "the lease has ended, so clients wait and new ones are refused: check the network, and the load of this member and the leader"
             ),
             (true, false) if has_role => info!("the lease is renewed: serving clients again"),
             _ => {}
         }
-    }
-
-    pub(super) fn instant_at(&self, ms: i64) -> Instant {
-        self.clock.instant_at(u64::try_from(ms).unwrap_or(0))
     }
 }

@@ -43,7 +43,6 @@ impl LocalSessions {
     /// Ends all local sessions, because their connections are closed. Clients can't resume them.
     pub(super) fn clear(&mut self) {
         self.tracker = SessionTracker::new(self.tick_ms);
-        self.unreported.clear();
     }
 
     /// Removes a session that has become global.
@@ -63,11 +62,6 @@ impl LocalSessions {
         let was_created_here = session.0 >> 56 == me.0;
         let is_valid = if from == me { self.tracker.contains(session) } else { !was_created_here };
         if is_valid { SessionCheck::Local } else { SessionCheck::Expired }
-    }
-
-    /// Extends all local sessions by the time for which this process was paused.
-    pub(super) fn postpone(&mut self, pause_ms: i64, now_ms: i64) {
-        self.tracker.postpone(pause_ms, now_ms);
     }
 }
 
@@ -174,14 +168,21 @@ impl Sessions {
         active
     }
 
-    /// Returns the global ones of these sessions. Extends the local ones, and their leases.
+    /// Returns the global ones of these sessions. Extends the local ones, which have this member's lease.
     pub(super) fn keep_global(&mut self, mut active: Vec<Activity>) -> Vec<Activity> {
-        let now_ms = self.clock.now_ms();
-        let lease_end = self.instant_at(now_ms + self.lease.length_ms);
-        if let Some(local) = &mut self.local {
-            let extended =
-                active.extract_if(.., |it| local.touch(it.session, it.timeout_ms, now_ms));
-            self.frontend.connections.grant_leases(extended.map(|it| it.conn), lease_end);
+        let (now_ms, has_lease) = (self.clock.now_ms(), !self.is_lease_expired());
+        let Some(local) = &mut self.local else {
+            return active;
+        };
+        let connections = &self.frontend.connections;
+        for activity in
+            active.extract_if(.., |active| local.touch(active.session, active.timeout_ms, now_ms))
+        {
+            if has_lease {
+                connections.grant_leases([(activity.conn, self.lease.end)]);
+            } else {
+                connections.report_again(activity.conn);
+            }
         }
         active
     }

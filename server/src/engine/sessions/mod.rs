@@ -4,7 +4,10 @@
 //! a transaction: it returns requests, which the engine proposes. Source: `Leader.java`
 //! revalidateSession, `FollowerZooKeeperServer.java`.
 
+mod clock;
 mod closes;
+mod grants;
+mod inherited;
 mod learners;
 mod lease;
 mod local_sessions;
@@ -20,7 +23,10 @@ pub(super) use revalidation::{Revalidation, RevalidationOrigin};
 use super::clock::Clock;
 use super::consensus::Mode;
 use super::settings::keyed_passwords_delay_ms;
+use clock::SessionClock;
 use closes::CloseQueue;
+use grants::Term;
+use inherited::{Inheritance, Remembered};
 use lease::Lease;
 use local_sessions::LocalSessions;
 use passwords::PasswordMode;
@@ -31,11 +37,11 @@ use std::time::Instant;
 use zk_config::ServerConfig;
 use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
-use zk_protocol::ids::{ServerId, SessionId, Xid};
+use zk_protocol::ids::{ServerId, SessionId, Xid, Zxid};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, SessionCheck, Txn, TxnEntry};
 use zk_tree::hash::HashMap;
-use zk_tree::sessions::{SessionTracker, at_least_ms};
+use zk_tree::sessions::SessionTracker;
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 use zk_zab::LearnerConn;
 
@@ -43,13 +49,18 @@ use zk_zab::LearnerConn;
 pub(super) struct Sessions {
     me: ServerId,
     frontend: Arc<Frontend>,
-    clock: Clock,
+    clock: SessionClock,
     tick_ms: i32,
     /// Expires sessions. Used only by a leader and a standalone server.
     tracker: SessionTracker,
     close_queue: CloseQueue,
     lease: Lease,
     reports: Reports,
+    /// Only a leader that serves has one.
+    term: Option<Term>,
+    inheritance: Inheritance,
+    /// `None` if this member may have confirmed leases that it does not remember.
+    remembered: Option<Remembered>,
     /// Sessions that only this member knows.
     local: Option<LocalSessions>,
     /// Revalidations that the leader has not answered yet, oldest first.
@@ -58,8 +69,9 @@ pub(super) struct Sessions {
     /// sessions are at this member. `None` if a session was last resumed at this member itself.
     session_observers: HashMap<SessionId, Option<LearnerConn>>,
     password_mode: PasswordMode,
-    /// When to collect the activity of this server's sessions again.
-    next_activity_report: Instant,
+    /// When a leader or a standalone server next collects the activity of its own sessions.
+    next_own_report: Instant,
+    next_half_tick: Instant,
 }
 
 impl Sessions {
@@ -73,43 +85,45 @@ impl Sessions {
         Sessions {
             me,
             frontend,
-            clock,
+            clock: SessionClock::new(clock, tick_ms),
             tick_ms,
             tracker: SessionTracker::new(tick_ms),
             close_queue: CloseQueue::default(),
-            lease: Lease::new(config),
+            lease: Lease::new(config, clock.started),
             reports: Reports::default(),
+            term: None,
+            inheritance: Inheritance::default(),
+            remembered: None,
             local: LocalSessions::new(config),
             forwarded_revalidations: HashMap::default(),
             session_observers: HashMap::default(),
             password_mode: PasswordMode::new(keyed_passwords_delay_ms(config), clock.started),
-            next_activity_report: clock.started,
+            next_own_report: clock.started,
+            next_half_tick: clock.started,
         }
     }
 
-    /// Starts to track all sessions. Each gets its full timeout from the time when all leases of
-    /// earlier leaders have ended.
-    pub(super) fn track_all(&mut self, mode: &Mode) {
-        let active_ms = match mode {
-            Mode::Standalone(_) => self.clock.now_ms(),
-            Mode::Member(_) => self.clock.now_ms() + at_least_ms(self.lease.length_ms),
-        };
-        let mut tracker = SessionTracker::new(self.tick_ms);
-        for (session, timeout_ms) in self.frontend.replica.read().sessions().iter() {
-            tracker.add(*session, *timeout_ms, active_ms);
-        }
-        self.tracker = tracker;
+    /// Starts to track all sessions, as a leader or a standalone server.
+    pub(super) fn start_term(&mut self, mode: &Mode) {
+        self.clock.run_on();
+        self.term = mode.zab().map(Term::new);
+        self.inherit_sessions(mode);
+        self.next_own_report = Instant::now();
     }
 
-    /// Checks the session of a request that is prepared next. Starts to track a new session.
-    pub(super) fn check_or_add(&mut self, request: &Request, owner: ServerId) -> SessionCheck {
+    /// Checks the session of a request that becomes the transaction `zxid`. Starts to track a new session.
+    pub(super) fn check_or_add(
+        &mut self,
+        request: &Request,
+        owner: ServerId,
+        zxid: Zxid,
+    ) -> SessionCheck {
         match request.op {
             OpCode::CREATE_SESSION => {
                 // `Preparer` refuses a malformed timeout.
                 if let Ok(timeout_ms) = Reader::new(&request.body).int() {
-                    let now_ms = self.clock.now_ms();
-                    self.tracker.add(request.session, timeout_ms, now_ms);
-                    self.tracker.set_owner(request.session, owner);
+                    self.tracker.add(request.session, timeout_ms, self.clock.now_ms());
+                    self.move_to(request.session, timeout_ms, owner, zxid);
                 }
                 SessionCheck::Ok
             }
@@ -119,7 +133,7 @@ impl Sessions {
                 Some(local) if !self.tracker.contains(request.session) => {
                     local.check(request.session, owner, self.me)
                 }
-                _ => self.tracker.check(request.session, owner),
+                _ => self.tracker.check(request.session, owner, zxid),
             },
         }
     }
@@ -153,6 +167,9 @@ impl Sessions {
                         self.session_observers.shrink_if_sparse();
                     }
                     self.tracker.remove(session);
+                    if let Some(remembered) = &mut self.remembered {
+                        remembered.remove(session);
+                    }
                 }
                 _ => {}
             }
@@ -161,11 +178,17 @@ impl Sessions {
 
     /// When each session expires, on the engine's clock.
     pub(super) fn expiries(&self) -> Vec<(SessionId, i64)> {
-        self.tracker.expiries().collect()
+        self.tracker
+            .expiries()
+            .map(|(session, at_ms)| (session, self.clock.to_engine_ms(at_ms)))
+            .collect()
     }
 
     /// Discards the global sessions and pending requests, because this server's role has ended.
     pub(super) fn end_role(&mut self) {
+        self.end_term();
+        self.inheritance = Inheritance::default();
+        self.lease.end_role();
         self.tracker = SessionTracker::new(self.tick_ms);
         self.forwarded_revalidations.clear();
         self.session_observers.clear();
@@ -175,8 +198,13 @@ impl Sessions {
 
     /// See [`super::invariants`].
     pub(super) fn assert_invariants(&self, mode: &Mode, is_synchronised: bool) {
-        self.lease.assert_invariants(self.clock.now_ms());
-        self.reports.assert_invariants(mode, self.lease.end_ms);
+        self.lease.assert_invariants();
+        self.reports.assert_invariants(mode);
+        let has_term = is_synchronised && mode.leads() && mode.member().is_some();
+        assert_eq!(self.term.is_some(), has_term, "only a leader that serves grants leases");
+        if let (Some(term), Some(zab)) = (&self.term, mode.zab()) {
+            term.assert_invariants(zab);
+        }
 
         if !(is_synchronised && mode.leads()) {
             assert!(self.tracker.is_empty(), "sessions can expire here, but not on the leader");
@@ -195,6 +223,6 @@ impl Sessions {
     }
 
     pub(super) fn set_next_activity_report(&mut self, at: Instant) {
-        self.next_activity_report = at;
+        (self.next_own_report, self.next_half_tick) = (at, at);
     }
 }

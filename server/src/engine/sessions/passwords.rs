@@ -1,6 +1,7 @@
 //! The leader decides which passwords new sessions get. See [`SessionPasswords`].
 
 use super::Sessions;
+use super::lease::LEASE_MS_MAX;
 use crate::engine::consensus::Mode;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -26,8 +27,9 @@ pub(super) struct PasswordMode {
     is_ensemble_new: bool,
     /// This leader has had a member that needs Apache's passwords.
     was_mixed: bool,
-    /// From then on, no client has a keyed password. `None` if this leader has issued some.
-    keys_unused_from: Option<Instant>,
+    /// From this time of the session clock on, no client has a keyed password. `None` if this leader has
+    /// issued some.
+    keys_unused_from: Option<i64>,
     next_check: Instant,
 }
 
@@ -58,9 +60,8 @@ impl Sessions {
             let timeouts = database.sessions().iter().map(|(_, timeout_ms)| *timeout_ms);
             let longest_ms =
                 timeouts.fold(self.frontend.client_config().max_session_timeout_ms, i32::max);
-            // See `track_all`. The second timeout covers clock drift and the delay of the expiry.
-            let wait_ms = self.lease.length_ms + 2 * i64::from(longest_ms);
-            Instant::now() + Duration::from_millis(wait_ms.unsigned_abs())
+            // See `inherit_sessions`. The second timeout covers clock drift and the delay of the expiry.
+            self.clock.now_ms() + LEASE_MS_MAX + 2 * i64::from(longest_ms)
         });
     }
 
@@ -74,7 +75,7 @@ impl Sessions {
 
     /// To be called when the connected learners may have changed.
     pub(crate) fn make_password_check_due(&mut self) {
-        self.password_mode.next_check = self.clock.started;
+        self.password_mode.next_check = Instant::now();
     }
 
     /// Returns the passwords to propose if the members require or allow another mode. The default
@@ -95,7 +96,10 @@ impl Sessions {
         let delay_ms = delay_ms.filter(|_| !is_new).unwrap_or(0);
         let unchanged_ms = changed.map_or(0, |changed| zk_os::now().0.saturating_sub(changed.0));
         let next = mode.next(members, unchanged_ms, delay_ms);
-        let are_keys_unused = self.password_mode.keys_unused_from.is_some_and(|from| now >= from);
+        let are_keys_unused = self
+            .password_mode
+            .keys_unused_from
+            .is_some_and(|from_ms| self.clock.now_ms() >= from_ms);
         if next == KeyingMode::Apache && proposed.has_keys() && are_keys_unused {
             info!("deleting the keys of session passwords: all clients have Apache's passwords");
             return Some(SessionPasswords::default());

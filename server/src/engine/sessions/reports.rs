@@ -1,36 +1,70 @@
-//! Reports of active sessions, and the [leases](super::lease) that answer them.
+//! A member's reports of its active sessions, and the [leases](super::lease) that answer them.
 //!
-//! A learner answers each ping with all sessions that were active since the last one. Between pings,
-//! it reports only those whose connections wait for a lease. A follower passes the reports of its
-//! observers to the leader, and the leases back.
+//! A learner answers each regular ping with all sessions that were active since the last one. Between pings,
+//! it reports only those whose connections wait for a lease. A follower passes the reports of its observers
+//! to the leader, and the grants back.
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
 use std::collections::{BTreeSet, VecDeque};
+use std::mem;
+use std::time::{Duration, Instant};
 use zk_frontend::Activity;
 use zk_protocol::dialect::Capability;
-use zk_protocol::ids::{ServerId, SessionId};
-use zk_tree::sessions::{Report as TrackerReport, Reporter, at_most_ms};
-use zk_zab::wire::{ActiveSession, FromLeader, FromLearner, Lease, Report, Resources};
-use zk_zab::{LeaderMessage, LearnerConn};
+use zk_protocol::ids::{SessionId, Zxid};
+use zk_tree::sessions::at_most_ms;
+use zk_zab::LearnerConn;
+use zk_zab::wire::{
+    ActiveSession, FromLeader, FromLearner, Grant, LeaderHeartbeat, LearnerHeartbeat, Leases, Ping,
+    Report, Resources,
+};
 
-/// Stands for a ping before all others.
-const NO_STAMP: i64 = i64::MIN;
+/// Stands for a heartbeat before all others.
+pub(super) const NO_STAMP: i64 = i64::MIN;
+
+/// A report of this member's own sessions.
+pub(super) struct OwnReport {
+    made_at: Instant,
+    active: Vec<Activity>,
+}
+
+impl OwnReport {
+    fn new(active: Vec<Activity>) -> Self {
+        OwnReport { made_at: Instant::now(), active }
+    }
+
+    pub(super) fn sessions(&self) -> Vec<ActiveSession> {
+        let describe = |activity: &Activity| {
+            let silence = self.made_at.saturating_duration_since(activity.at);
+            let silent_ms = at_most_ms(i64::try_from(silence.as_millis()).unwrap_or(i64::MAX));
+            let silent_ms = i32::try_from(silent_ms.max(0)).unwrap_or(i32::MAX);
+            ActiveSession { session: activity.session, timeout_ms: activity.timeout_ms, silent_ms }
+        };
+        self.active.iter().map(describe).collect()
+    }
+}
 
 /// Where a report came from.
 enum ReportOrigin {
-    Own { sent_ms: i64, active: Vec<Activity> },
+    Own(OwnReport),
     Observer(LearnerConn),
 }
 
 /// The reports of this member's role.
 pub(super) struct Reports {
-    /// The leader's newest ping that this learner has answered.
-    last_stamp: i64,
-    /// The latest end of a lease from this leader. It holds for the sessions of later reports too:
-    /// their stamps are no older, so the leader records no earlier end for them. The member's own
-    /// lease does not, because it may be from an earlier leader.
-    granted_end_ms: i64,
+    /// Of the leader's newest heartbeat.
+    leader_stamp: i64,
+    leader_committed: Zxid,
+    /// The stamp up to which all activity is reported.
+    reported_stamp: i64,
+    /// The newest ping that this learner has answered.
+    answered_round: i64,
+    /// This leader has sent the leases of all sessions.
+    pub(super) has_all_leases: bool,
+    /// This leader has granted a lease.
+    has_grant: bool,
+    /// The sessions whose connections have outlasted the last role, until they are reported.
+    held: Vec<SessionId>,
     /// Connections that wait for a lease, and are not reported yet.
     waiting: Vec<Activity>,
     /// Reports that the leader has not answered yet, oldest first.
@@ -40,8 +74,13 @@ pub(super) struct Reports {
 impl Default for Reports {
     fn default() -> Self {
         Reports {
-            last_stamp: NO_STAMP,
-            granted_end_ms: 0,
+            leader_stamp: NO_STAMP,
+            leader_committed: Zxid::ZERO,
+            reported_stamp: NO_STAMP,
+            answered_round: 0,
+            has_all_leases: false,
+            has_grant: false,
+            held: Vec::new(),
             waiting: Vec::new(),
             unanswered: VecDeque::new(),
         }
@@ -49,17 +88,11 @@ impl Default for Reports {
 }
 
 impl Reports {
-    /// `lease_end_ms` is the end of this member's lease.
-    pub(super) fn assert_invariants(&self, mode: &Mode, lease_end_ms: i64) {
-        let granted_end_ms = self.granted_end_ms;
+    pub(super) fn assert_invariants(&self, mode: &Mode) {
         assert!(
-            granted_end_ms <= lease_end_ms,
-            "connections get leases until {granted_end_ms} ms, but the member's ends at {lease_end_ms} ms"
+            mode.is_learner() || self.unanswered.is_empty(),
+            "a report has outlasted its leader"
         );
-        if !mode.is_learner() {
-            assert_eq!(granted_end_ms, 0, "a lease for connections has outlasted its leader");
-            assert!(self.unanswered.is_empty(), "a report has outlasted its leader");
-        }
     }
 }
 
@@ -73,170 +106,197 @@ impl Sessions {
         }
     }
 
+    /// Tells the leader which sessions are here. Call it when the leader's history is applied, because
+    /// that closes the connections of sessions that have moved.
+    pub(crate) fn report_held(&mut self) {
+        let held = self.frontend.connections.open_sessions();
+        if self.term.is_some() {
+            held.into_iter().for_each(|session| self.tracker.add_held(session, self.me));
+        } else {
+            self.reports.held = held;
+        }
+    }
+
     /// Reports the sessions whose connections wait for a lease.
     pub(crate) fn report_waiting(&mut self, mode: &Mode, resources: Resources) {
         if self.reports.waiting.is_empty() {
             return;
         }
-        let waiting = std::mem::take(&mut self.reports.waiting);
-        let active = self.keep_global(waiting);
-        if active.is_empty() {
+        let waiting = mem::take(&mut self.reports.waiting);
+        let report = OwnReport::new(self.keep_global(waiting));
+        if report.active.is_empty() {
             return;
         }
         if mode.is_learner() {
-            self.report_to_leader(mode, active, resources);
+            self.report_to_leader(mode, report, resources, true);
         } else {
-            self.report_to_tracker(mode, NO_STAMP, &active);
+            self.apply_own_report(mode, report, NO_STAMP, true);
         }
     }
 
-    /// Answers the leader's ping.
-    pub(crate) fn answer_ping(&mut self, mode: &Mode, stamp: i64, resources: Resources) {
-        // A delayed answer can outlast its leader, whose stamps mean nothing to the next one.
+    /// Reports all activity of a leader or a standalone server to its own tracker.
+    pub(super) fn report_to_self(&mut self, mode: &Mode) {
+        let until_ms = self.clock.now_ms();
+        let report = OwnReport::new(self.take_active_sessions());
+        self.apply_own_report(mode, report, until_ms, !self.reports.has_grant);
+    }
+
+    /// Processes a heartbeat of the leader. Call it before its ping is answered.
+    pub(crate) fn receive_heartbeat(&mut self, mode: &Mode, heartbeat: LeaderHeartbeat) {
+        let Some(zab) = mode.zab() else {
+            return;
+        };
+        self.remember(zab, &heartbeat);
+        (self.reports.leader_stamp, self.reports.leader_committed) =
+            (heartbeat.stamp, heartbeat.committed);
+        self.lease.compare_with_leader(heartbeat.committed, zab.history().committed());
+
+        for grant in heartbeat.grants {
+            match self.reports.unanswered.pop_front() {
+                Some(ReportOrigin::Own(report)) => self.use_grant(mode, &report, grant),
+                Some(ReportOrigin::Observer(conn)) => {
+                    self.send_to_observer(mode, conn, None, vec![grant])
+                }
+                None => {}
+            }
+        }
+    }
+
+    pub(crate) fn answer_ping(&mut self, mode: &Mode, ping: Ping, resources: Resources) {
+        // A delayed answer can outlast its leader, whose rounds mean nothing to the next one.
         if !mode.is_learner() {
             return;
         }
-        // With a later ping, these sessions would get a later lease than their packets justify.
-        self.report_waiting(mode, resources);
-        self.reports.last_stamp = if mode.leader_link_has(Capability::Leases) {
-            // Pings that waited for the leader's disk can be older than its first ping.
-            stamp.max(self.reports.last_stamp)
-        } else {
-            // As Apache's learner: a negative stamp asks for a confirmation.
-            stamp
+        self.reports.answered_round = ping.round;
+        if !ping.wants_report {
+            return self.send_to_leader(mode, None);
+        }
+        self.reports.reported_stamp = self.reports.leader_stamp;
+        let report = OwnReport::new(self.take_active_sessions());
+        self.report_to_leader(mode, report, resources, !self.reports.has_grant);
+    }
+
+    fn report_to_leader(
+        &mut self,
+        mode: &Mode,
+        own: OwnReport,
+        resources: Resources,
+        is_urgent: bool,
+    ) {
+        let report = Report {
+            stamp: self.reports.reported_stamp,
+            observer: None,
+            is_urgent,
+            resources,
+            sessions: own.sessions(),
+            held: mem::take(&mut self.reports.held),
         };
-        let active = self.take_active_sessions();
-        self.report_to_leader(mode, active, resources);
+        self.send_report(mode, report, ReportOrigin::Own(own));
     }
 
-    fn report_to_leader(&mut self, mode: &Mode, active: Vec<Activity>, resources: Resources) {
-        let sessions = active.iter().map(Activity::touched).collect();
-        let report = Report { stamp: self.reports.last_stamp, observer: None, resources, sessions };
-        self.send_report(mode, report, ReportOrigin::Own { sent_ms: self.clock.now_ms(), active });
-    }
-
-    /// Applies the report of a leader or standalone server, which is complete up to `until_ms`.
-    pub(super) fn report_to_tracker(&mut self, mode: &Mode, until_ms: i64, active: &[Activity]) {
-        let touched = active.iter().map(Activity::touched);
-        // Packets that arrived during the collection may be as recent as this.
-        let refused =
-            self.tracker.report(TrackerReport::own(until_ms), touched, self.clock.now_ms());
-        if mode.member().is_some() {
-            self.renew_leader_lease(mode);
-            self.grant_leases(active, refused, self.lease.end_ms);
-        }
-    }
-
-    fn grant_leases(&self, active: &[Activity], refused: Vec<SessionId>, end_ms: i64) {
-        // The closeSession of a refused session closes its connection.
-        let refused: BTreeSet<_> = refused.into_iter().collect();
-        let granted = active.iter().filter(|it| !refused.contains(&it.session));
-        self.frontend.connections.grant_leases(granted.map(|it| it.conn), self.instant_at(end_ms));
-    }
-
-    /// Sends a report, and waits for its lease. Apache's leader grants none, so this member answers
-    /// for it.
+    /// Sends a report, and waits for its grant. Apache's leader sends none, so this member answers for it.
     fn send_report(&mut self, mode: &Mode, report: Report, origin: ReportOrigin) {
-        if mode.leader_link_has(Capability::Leases) {
-            mode.send_to_leader(FromLearner::Report(Box::new(report)));
+        if mode.leader_link_has(Capability::Heartbeats) {
             self.reports.unanswered.push_back(origin);
-            return;
+            return self.send_to_leader(mode, Some(report));
         }
 
-        mode.send_to_leader(FromLearner::Ping { stamp: report.stamp, sessions: report.sessions });
-        let end_ms = self.lease.end_ms;
+        let round = self.reports.answered_round;
+        mode.send_to_leader(FromLearner::Ping { round, sessions: report.sessions });
+        let end = self.lease.end;
         match origin {
-            ReportOrigin::Own { active, .. } => self.grant_leases(&active, Vec::new(), end_ms),
+            ReportOrigin::Own(own) => {
+                let leases = own.active.iter().map(|activity| (activity.conn, end));
+                self.frontend.connections.grant_leases(leases);
+            }
             ReportOrigin::Observer(conn) => {
-                send_lease(mode, conn, end_ms - self.clock.now_ms(), Vec::new());
+                let length_ms = end.saturating_duration_since(Instant::now()).as_millis();
+                let length_ms = i64::try_from(length_ms).unwrap_or(i64::MAX);
+                self.send_to_observer(
+                    mode,
+                    conn,
+                    None,
+                    vec![Grant { length_ms, refused: Vec::new() }],
+                );
             }
         }
     }
 
-    /// Processes the leader's answer to the oldest report.
-    pub(crate) fn receive_lease(&mut self, mode: &Mode, length_ms: i64, refused: Vec<SessionId>) {
-        match self.reports.unanswered.pop_front() {
-            Some(ReportOrigin::Own { sent_ms, active }) => {
-                // If this member becomes the leader, it waits only for its own length.
-                let length_ms = at_most_ms(length_ms.clamp(0, self.lease.length_ms));
-                self.lease.extend(sent_ms, length_ms);
-                // Otherwise the leader may have recorded an end before `sent_ms`.
-                if length_ms > 0 {
-                    let end_ms = &mut self.reports.granted_end_ms;
-                    *end_ms = (sent_ms + length_ms).max(*end_ms);
-                }
-                // A connection that wakes would be closed if this member's lease had ended.
-                if self.frontend.serving().is_some() {
-                    self.publish_lease(mode);
-                }
-                self.grant_leases(&active, refused, self.reports.granted_end_ms);
-            }
-            Some(ReportOrigin::Observer(conn)) => send_lease(mode, conn, length_ms, refused),
-            None => {}
+    fn send_to_leader(&self, mode: &Mode, report: Option<Report>) {
+        let committed = mode.zab().map_or(Zxid::ZERO, |zab| zab.history().committed());
+        let heartbeat = LearnerHeartbeat { round: self.reports.answered_round, committed, report };
+        mode.send_to_leader(FromLearner::Heartbeat(Box::new(heartbeat)));
+    }
+
+    /// Passes the leases that answer a report to this member and its connections.
+    pub(super) fn use_grant(&mut self, mode: &Mode, report: &OwnReport, grant: Grant) {
+        let length_ms = u64::try_from(at_most_ms(grant.length_ms)).unwrap_or(0);
+        let length = Duration::from_millis(length_ms).min(self.lease.length_max());
+        self.reports.has_grant = true;
+        self.lease.extend(report.made_at, length);
+        // Before a client gets its answer, and finds this member not ready.
+        if self.frontend.serving().is_some() {
+            self.publish_lease(mode);
         }
+
+        let connections = &self.frontend.connections;
+        let refused: BTreeSet<_> = grant.refused.into_iter().collect();
+        let mut leases = Vec::with_capacity(report.active.len());
+        for activity in &report.active {
+            // The leader has recorded an end before the activity. Or it closes the session, which closes
+            // the connection. Or the report has overtaken the upgrade of a local session.
+            if length.is_zero() || refused.contains(&activity.session) {
+                connections.report_again(activity.conn);
+            } else {
+                leases.push((activity.conn, activity.at + length));
+            }
+        }
+        connections.grant_leases(leases);
     }
 }
 
-// The sessions of learners.
+// The sessions of a follower's observers.
 impl Sessions {
-    /// Pings a learner that is about to serve, so that it need not wait half a tick for a lease.
-    pub(crate) fn send_first_ping(&self, mode: &Mode, conn: LearnerConn) {
-        if mode.learner_link_has(conn, Capability::Leases) {
-            let stamp = if mode.leads() { self.clock.now_ms() } else { self.reports.last_stamp };
-            mode.send_to_learner(conn, FromLeader::Zab(LeaderMessage::Ping { stamp }));
-        }
-    }
-
     /// Passes an observer's report to the leader.
     pub(super) fn relay_report(&mut self, mode: &Mode, observer: LearnerConn, report: Report) {
         let report = Report { observer: Some(observer), ..report };
         self.send_report(mode, report, ReportOrigin::Observer(observer));
     }
 
-    /// Apache's observers answer clients after any lease, so their activity counts as recent.
+    /// Apache's observers know no leases, so their activity counts as recent.
     pub(super) fn relay_apache_report(
         &mut self,
         mode: &Mode,
         observer: LearnerConn,
         sessions: Vec<ActiveSession>,
     ) {
-        let (stamp, resources) = (self.reports.last_stamp, Resources::default());
-        self.relay_report(mode, observer, Report { stamp, observer: None, resources, sessions });
+        let report = Report {
+            stamp: self.reports.reported_stamp,
+            observer: None,
+            is_urgent: false,
+            resources: Resources::default(),
+            sessions,
+            held: Vec::new(),
+        };
+        self.relay_report(mode, observer, report);
     }
 
-    /// Extends this leader's lease, because a learner has answered the ping with this stamp.
-    pub(crate) fn record_answered_ping(&mut self, mode: &Mode, from: ServerId, stamp: i64) {
-        if mode.zab().is_some_and(|zab| zab.config().membership.is_voter(from)) {
-            self.lease.record_answered_ping(from, stamp.min(self.clock.now_ms()));
-            self.renew_leader_lease(mode);
-        }
-    }
-
-    /// Applies the report of a learner, or of its `observer`, and answers with a lease.
-    pub(crate) fn apply_report(
-        &mut self,
+    pub(super) fn send_to_observer(
+        &self,
         mode: &Mode,
         conn: LearnerConn,
-        observer: Option<LearnerConn>,
-        stamp: i64,
-        sessions: Vec<ActiveSession>,
+        ping: Option<Ping>,
+        grants: Vec<Grant>,
     ) {
-        let from = match observer {
-            Some(observer) => Reporter::Relayed { follower: conn.0, observer: observer.0 },
-            None => Reporter::Learner(conn.0),
+        let own_committed = mode.zab().map_or(Zxid::ZERO, |zab| zab.history().committed());
+        let heartbeat = LeaderHeartbeat {
+            ping,
+            stamp: self.reports.leader_stamp,
+            committed: self.reports.leader_committed.max(own_committed),
+            voters: mode.dialect_of_voters(),
+            leases: Leases::Renewed(Vec::new()),
+            grants,
         };
-        let now_ms = self.clock.now_ms();
-        // Apache's learners answer clients after any lease, so their activity counts as recent.
-        let has_leases = mode.learner_link_has(conn, Capability::Leases);
-        let start_ms = if has_leases { stamp.min(now_ms) } else { now_ms };
-        let lease_end_ms = start_ms + self.lease.length_ms;
-        let report = TrackerReport { from, until_ms: stamp, lease_end_ms };
-        let refused = self.tracker.report(report, sessions, now_ms);
-        send_lease(mode, conn, lease_end_ms.min(self.lease.end_ms).saturating_sub(now_ms), refused);
+        mode.send_to_learner(conn, FromLeader::Heartbeat(Box::new(heartbeat)));
     }
-}
-
-fn send_lease(mode: &Mode, conn: LearnerConn, length_ms: i64, refused: Vec<SessionId>) {
-    let voters = mode.dialect_of_voters();
-    mode.send_to_learner(conn, FromLeader::Lease(Lease { length_ms, voters, refused }));
 }

@@ -4,7 +4,8 @@
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
-use zk_protocol::ids::{ConnId, ServerId, SessionId};
+use zk_protocol::ids::{ConnId, ServerId, SessionId, Zxid};
+use zk_tree::sessions::FormerConnection;
 use zk_zab::LearnerConn;
 use zk_zab::wire::{FromLeader, FromLearner};
 
@@ -55,6 +56,7 @@ impl Sessions {
         mode: &Mode,
         session: SessionId,
         valid: bool,
+        marker: Zxid,
     ) {
         let Some(origins) = self.forwarded_revalidations.get_mut(&session) else {
             return;
@@ -72,7 +74,7 @@ impl Sessions {
         } else {
             self.session_observers.remove(&session);
         }
-        self.answer_revalidation(mode, origin, session, valid);
+        self.answer_revalidation(mode, origin, session, valid, marker);
         if let Some(newest) = newest.filter(|_| valid) {
             self.move_session(mode, newest, session);
         }
@@ -100,7 +102,7 @@ impl Sessions {
     pub(crate) fn disconnect_moved_session(&mut self, mode: &Mode, session: SessionId) {
         self.frontend.connections.close_moved_session(session);
         if let Some(&Some(conn)) = self.session_observers.get(&session) {
-            mode.send_to_learner(conn, FromLeader::SessionMoved { session });
+            mode.send_to_learner(conn, FromLeader::SessionMoved { session, marker: Zxid::ZERO });
         }
         // Otherwise the session is about to return to this member.
         if !self.forwarded_revalidations.contains_key(&session) {
@@ -108,30 +110,44 @@ impl Sessions {
         }
     }
 
-    /// Renews a session and moves it to `owner`. Returns false if it is unknown or closing.
-    pub(crate) fn set_owner(
+    /// Renews a session, and moves it to `owner` with the transaction `zxid`. `None` if it is unknown or
+    /// closing. The followers learn of that with the next round of pings, which precedes the client's answer.
+    pub(crate) fn move_to(
         &mut self,
         session: SessionId,
         timeout_ms: i32,
         owner: ServerId,
-    ) -> bool {
-        self.tracker.touch(session, timeout_ms, self.clock.now_ms())
-            && self.tracker.set_owner(session, owner)
+        zxid: Zxid,
+    ) -> Option<FormerConnection> {
+        let now_ms = self.clock.now_ms();
+        let former = self.tracker.move_to(session, owner, zxid)?;
+        self.tracker.touch(session, timeout_ms, now_ms);
+        if let Some(term) = &mut self.term {
+            term.renew(session, now_ms);
+        }
+        Some(former)
     }
 
+    /// See [`zk_tree::sessions::SessionTracker::complete_move`].
+    pub(crate) fn complete_move(&mut self, session: SessionId, marker: Zxid) {
+        self.tracker.complete_move(session, marker);
+    }
+
+    /// `marker` is the transaction of the move if that may not be applied yet, otherwise [`Zxid::ZERO`].
     pub(crate) fn answer_revalidation(
         &self,
         mode: &Mode,
         origin: RevalidationOrigin,
         session: SessionId,
         valid: bool,
+        marker: Zxid,
     ) {
         match origin {
             RevalidationOrigin::Client(conn) => {
-                self.frontend.complete_revalidation(conn, session, valid)
+                self.frontend.complete_revalidation_before(conn, session, valid, marker)
             }
             RevalidationOrigin::Learner(conn) => {
-                mode.send_to_learner(conn, FromLeader::Revalidated { session, valid })
+                mode.send_to_learner(conn, FromLeader::Revalidated { session, valid, marker })
             }
         }
     }

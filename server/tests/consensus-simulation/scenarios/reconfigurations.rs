@@ -47,7 +47,7 @@ fn voters(ids: &[usize]) -> Ensemble {
 
 impl Simulation {
     fn request(&mut self, ensemble: &Ensemble) {
-        let is_accepted = self.propose_ensemble(self.leader(), ensemble);
+        let is_accepted = self.propose_ensemble(self.leader(), ensemble, 1);
         assert!(is_accepted, "refused: {}", self.describe());
     }
 

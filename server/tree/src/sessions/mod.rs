@@ -10,7 +10,7 @@ pub use drift::{CLOCK_DRIFT_PERCENT_MAX, at_least_ms, at_most_ms};
 pub use passwords::{
     Key, KeyingMode, Password, PasswordSupport, SessionPasswords, apache_password,
 };
-pub use tracker::{Report, Reporter, SessionTracker};
+pub use tracker::{Active, FormerConnection, Report, Reporter, SessionTracker};
 
 use zk_protocol::ephemeral::CONTAINER_OWNER;
 use zk_protocol::ids::{ServerId, SessionId};

@@ -10,20 +10,19 @@
 //!    answer, and until when.
 //! 2. A connection does not answer a packet that arrives `t` or more after the one before it.
 //!
-//! Let `r` be when the leader last learned of a packet. It expires the session once `r + t` has
-//! passed, and one of these holds for each member that got a lease for the session:
+//! Let `r` be the time of the last packet that the leader has learned of. It expires the session once
+//! `r + t` has passed, and one of these holds for each member that got a lease for the session:
 //!
 //! - The member has reported everything that reached it before `r + t`. By the second promise, it
 //!   has answered no later packet, and will not.
 //! - `t` has passed since that lease ended.
 //!
-//! The loss of a member is no event here: its reports stop, so the second condition decides. A new
-//! leader does not know the leases of its predecessors, and starts all timeouts one lease later.
+//! The loss of a member is no event here: its reports stop, so the second condition decides. The same
+//! holds for the leases of earlier leaders, which a new one inherits ([`SessionTracker::inherit`]).
 //!
-//! **Never late.** A lease counts from the ping that the report answers, even if the report arrives
-//! late. Pings are half a tick apart, and a bucket is an eighth of a tick. So a session expires at
-//! most `t`, a lease and 0.625 ticks after a member last read a packet. If its members report in
-//! time, that is `t`, 1.125 ticks and two round trips. [`at_least_ms`] adds 1 % to `t`.
+//! **Never late.** A lease counts from the session's last packet, however late the report is. So a session
+//! expires at most `t`, a lease and a bucket after a member last read a packet. If its members report in
+//! time, it needs no lease, but two rounds of pings. [`at_least_ms`] adds 1 % to `t`.
 //!
 //! Java rounds up to whole ticks instead, and does not wait for reports. Source:
 //! `SessionTrackerImpl.java`, `ExpiryQueue.java`.
@@ -32,10 +31,11 @@ use super::at_least_ms;
 use crate::hash::HashMap;
 use crate::sparse_tables::ShrinkIfSparse as _;
 use std::collections::BTreeMap;
-use zk_protocol::ids::{ServerId, SessionId};
+use zk_protocol::ids::{ServerId, SessionId, Zxid};
 use zk_protocol::txn::SessionCheck;
 
 const BUCKETS_PER_TICK: i64 = 8;
+const BUCKET_MS_MAX: i64 = 250;
 
 /// For a session that is in no bucket.
 const NO_BUCKET: i64 = i64::MAX;
@@ -64,17 +64,29 @@ pub struct Report {
     pub from: Reporter,
     /// The sender has now reported everything that reached it before this time.
     pub until_ms: i64,
-    /// The sender may answer the reported sessions until this time.
+    /// Until this time, the sender may answer a session that it has just read from. For one that was
+    /// silent, the lease ends that much earlier.
     pub lease_end_ms: i64,
 }
 
-impl Report {
-    /// A report of the tracker's own member. The tracker can't lose that member, so it always waits
-    /// for its next report.
-    #[must_use]
-    pub fn own(until_ms: i64) -> Self {
-        Report { from: Reporter::Own, until_ms, lease_end_ms: i64::MAX }
-    }
+/// A session in a [`Report`].
+#[derive(Clone, Copy, Debug)]
+pub struct Active {
+    /// The session.
+    pub session: SessionId,
+    /// Its timeout at the sender.
+    pub timeout_ms: i32,
+    /// For how long the sender has read nothing from the client.
+    pub silent_ms: i32,
+}
+
+/// The connection that a session had before it was resumed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FormerConnection {
+    /// Its member. `None` if this leader does not know.
+    pub owner: Option<ServerId>,
+    /// The last transaction of the session that this leader has prepared, or [`Zxid::ZERO`].
+    pub last_zxid: Zxid,
 }
 
 /// A member's permission to answer a session.
@@ -102,18 +114,42 @@ struct Tracked {
     timeout_ms: i32,
     /// `r + t`: the session does not expire earlier.
     expires_ms: i64,
-    /// The timeout never begins earlier: until then, leases of an earlier leader may last.
-    timeout_from_ms: i64,
-    /// The session's bucket, which is due at `expires_ms` or earlier.
+    /// No lease of an earlier leader lasts longer.
+    inherited_end_ms: i64,
+    /// No lease of this leader lasts longer. A connect response counts as a lease that ends at once.
+    granted_end_ms: i64,
+    /// The session's bucket, which is due at [`Tracked::due_ms`] or earlier.
     bucket_ms: i64,
     /// Its end is proposed or about to be: activity no longer extends it.
     closing: bool,
     owner: Option<ServerId>,
+    /// See [`FormerConnection::last_zxid`].
+    last_zxid: Zxid,
     leases: Vec<Lease>,
 }
 
 impl Tracked {
+    fn new(timeout_ms: i32) -> Self {
+        Tracked {
+            timeout_ms,
+            expires_ms: i64::MIN,
+            inherited_end_ms: i64::MIN,
+            granted_end_ms: i64::MIN,
+            bucket_ms: NO_BUCKET,
+            closing: false,
+            owner: None,
+            last_zxid: Zxid::ZERO,
+            leases: Vec::new(),
+        }
+    }
+
+    /// The session does not expire earlier.
+    fn due_ms(&self) -> i64 {
+        self.expires_ms.max(timeout_end_ms(self.inherited_end_ms, self.timeout_ms))
+    }
+
     fn grant(&mut self, new: Lease, now_ms: i64) {
+        self.granted_end_ms = self.granted_end_ms.max(new.end_ms);
         if let Some(lease) = self.leases.iter_mut().find(|lease| lease.holder == new.holder) {
             lease.end_ms = lease.end_ms.max(new.end_ms);
             lease.timeout_ms = lease.timeout_ms.max(new.timeout_ms);
@@ -129,7 +165,7 @@ impl Tracked {
         let has_reported = |holder| {
             reports.get(holder).is_some_and(|report: &Report| report.until_ms >= self.expires_ms)
         };
-        self.expires_ms <= now_ms
+        self.due_ms() <= now_ms
             && self.leases.iter().all(|it| has_reported(&it.holder) || !it.is_relied_on(now_ms))
     }
 }
@@ -152,7 +188,7 @@ impl SessionTracker {
     #[must_use]
     pub fn new(tick_ms: i32) -> Self {
         SessionTracker {
-            bucket_ms: (i64::from(tick_ms) / BUCKETS_PER_TICK).max(1),
+            bucket_ms: (i64::from(tick_ms) / BUCKETS_PER_TICK).clamp(1, BUCKET_MS_MAX),
             sessions: HashMap::default(),
             buckets: BTreeMap::new(),
             reports: BTreeMap::new(),
@@ -178,7 +214,14 @@ impl SessionTracker {
 
     /// All sessions, each with the earliest time at which it can expire.
     pub fn expiries(&self) -> impl Iterator<Item = (SessionId, i64)> {
-        self.sessions.iter().map(|(session, known)| (*session, known.expires_ms))
+        self.sessions.iter().map(|(session, known)| (*session, known.due_ms()))
+    }
+
+    /// All sessions, each with the time until which any member may answer it.
+    pub fn lease_ends(&self) -> impl Iterator<Item = (SessionId, i64)> {
+        let sessions = self.sessions.iter();
+        sessions
+            .map(|(session, known)| (*session, known.granted_end_ms.max(known.inherited_end_ms)))
     }
 
     /// Whether the session is known.
@@ -195,21 +238,27 @@ impl SessionTracker {
 
     /// Adds a session, or notes activity of a known one. Returns whether it is new.
     pub fn add(&mut self, session: SessionId, timeout_ms: i32, heard_ms: i64) -> bool {
-        let new = !self.sessions.contains_key(&session);
-        if new {
-            let tracked = Tracked {
-                timeout_ms,
-                expires_ms: i64::MIN,
-                timeout_from_ms: heard_ms,
-                bucket_ms: NO_BUCKET,
-                closing: false,
-                owner: None,
-                leases: Vec::new(),
-            };
-            self.sessions.insert(session, tracked);
+        let is_new = !self.sessions.contains_key(&session);
+        if is_new {
+            self.sessions.insert(session, Tracked::new(timeout_ms));
         }
         self.touch(session, timeout_ms, heard_ms);
-        new
+        is_new
+    }
+
+    /// Adds a session that earlier leaders have let members answer until `lease_end_ms` at the latest.
+    pub fn inherit(&mut self, session: SessionId, timeout_ms: i32, lease_end_ms: i64) {
+        let tracked = Tracked { inherited_end_ms: lease_end_ms, ..Tracked::new(timeout_ms) };
+        self.sessions.insert(session, tracked);
+        self.schedule(session, i64::MIN);
+    }
+
+    /// Corrects [`SessionTracker::inherit`], because the leases are known to have ended earlier.
+    pub fn shorten_inherited(&mut self, session: SessionId, lease_end_ms: i64) {
+        if let Some(known) = self.sessions.get_mut(&session) {
+            known.inherited_end_ms = known.inherited_end_ms.min(lease_end_ms);
+            self.schedule(session, i64::MIN);
+        }
     }
 
     /// Marks the session as active and sets its timeout. A shorter one holds at once, because the
@@ -222,7 +271,8 @@ impl SessionTracker {
             return false;
         }
         known.timeout_ms = timeout_ms;
-        known.expires_ms = timeout_end_ms(heard_ms.max(known.timeout_from_ms), timeout_ms);
+        known.expires_ms = timeout_end_ms(heard_ms, timeout_ms);
+        known.granted_end_ms = known.granted_end_ms.max(heard_ms);
         for lease in &mut known.leases {
             lease.timeout_ms = lease.timeout_ms.min(timeout_ms);
         }
@@ -236,7 +286,7 @@ impl SessionTracker {
         let Some(known) = self.sessions.get_mut(&session) else {
             return;
         };
-        let due_ms = known.expires_ms.max(from_ms);
+        let due_ms = known.due_ms().max(from_ms);
         let bucket_ms = (due_ms + self.bucket_ms - 1).div_euclid(self.bucket_ms) * self.bucket_ms;
         if bucket_ms < known.bucket_ms {
             known.bucket_ms = bucket_ms;
@@ -244,27 +294,28 @@ impl SessionTracker {
         }
     }
 
-    /// Applies a member's report of active sessions with their timeouts, and records a lease for
+    /// Applies a member's report of active sessions, and records a lease for
     /// each. Returns those that get none, because they are unknown or closing. A report never makes
     /// a session expire earlier, since the session may have moved in the meantime.
     pub fn report(
         &mut self,
         mut report: Report,
-        touched: impl IntoIterator<Item = (SessionId, i32)>,
+        sessions: impl IntoIterator<Item = Active>,
         now_ms: i64,
     ) -> Vec<SessionId> {
-        let (holder, end_ms) = (report.from, report.lease_end_ms);
-        // The sender answers nothing that it read after its lease, however late the report is.
-        let active_ms = now_ms.min(end_ms);
+        let holder = report.from;
         let mut refused = Vec::new();
-        for (session, timeout_ms) in touched {
+        for Active { session, timeout_ms, silent_ms } in sessions {
             let Some(known) = self.sessions.get_mut(&session).filter(|known| !known.closing) else {
                 refused.push(session);
                 continue;
             };
-            let from_ms = active_ms.max(known.timeout_from_ms);
-            known.expires_ms = known.expires_ms.max(timeout_end_ms(from_ms, timeout_ms));
+            let end_ms = report.lease_end_ms.saturating_sub(silent_ms.into());
             known.grant(Lease { holder, end_ms, timeout_ms }, now_ms);
+            // The report may be late. But nothing was answered after the last lease, which can be an
+            // earlier one.
+            let active_ms = known.granted_end_ms.min(now_ms - i64::from(silent_ms));
+            known.expires_ms = known.expires_ms.max(timeout_end_ms(active_ms, timeout_ms));
         }
         report.until_ms = report.until_ms.min(now_ms);
         match self.reports.get(&holder) {
@@ -274,15 +325,6 @@ impl SessionTracker {
         }
         self.reports.insert(holder, report);
         refused
-    }
-
-    /// Extends all sessions by the time for which this process was paused, up to a full timeout.
-    /// Their clients could neither be answered nor move meanwhile.
-    pub fn postpone(&mut self, paused_ms: i64, now_ms: i64) {
-        for known in self.sessions.values_mut() {
-            let latest_ms = timeout_end_ms(now_ms, known.timeout_ms).max(known.expires_ms);
-            known.expires_ms = known.expires_ms.saturating_add(paused_ms).min(latest_ms);
-        }
     }
 
     /// Removes a session that has ended.
@@ -349,31 +391,47 @@ impl SessionTracker {
         self.buckets.keys().next().copied()
     }
 
-    /// Sets the member that serves the session. Returns false if the session is unknown or closing.
-    pub fn set_owner(&mut self, session: SessionId, owner: ServerId) -> bool {
-        match self.sessions.get_mut(&session) {
-            Some(known) if !known.closing => {
-                known.owner = Some(owner);
-                true
-            }
-            _ => false,
+    /// Moves the session to the member `owner`, where `zxid` creates or resumes it. `None` if the session
+    /// is unknown or closing.
+    pub fn move_to(
+        &mut self,
+        session: SessionId,
+        owner: ServerId,
+        zxid: Zxid,
+    ) -> Option<FormerConnection> {
+        let known = self.sessions.get_mut(&session).filter(|known| !known.closing)?;
+        let former = FormerConnection { owner: known.owner, last_zxid: known.last_zxid };
+        (known.owner, known.last_zxid) = (Some(owner), zxid);
+        Some(former)
+    }
+
+    /// The move at `zxid` is complete without its transaction, so no later one has to wait for that.
+    pub fn complete_move(&mut self, session: SessionId, zxid: Zxid) {
+        if let Some(known) = self.sessions.get_mut(&session)
+            && known.last_zxid == zxid
+        {
+            known.last_zxid = Zxid::ZERO;
         }
     }
 
-    /// Whether a request through member `from` is valid. The first member to send one becomes the
-    /// owner. Source: `SessionTrackerImpl.java` checkSession.
-    pub fn check(&mut self, session: SessionId, from: ServerId) -> SessionCheck {
-        match self.sessions.get_mut(&session) {
-            None => SessionCheck::Expired,
-            Some(known) if known.closing => SessionCheck::Expired,
-            Some(known) => match known.owner {
-                None => {
-                    known.owner = Some(from);
-                    SessionCheck::Ok
-                }
-                Some(owner) if owner == from => SessionCheck::Ok,
-                Some(_) => SessionCheck::Moved,
-            },
+    /// Notes that a member has kept the session's connection from an earlier leader, unless the session
+    /// has moved since.
+    pub fn add_held(&mut self, session: SessionId, owner: ServerId) {
+        if let Some(known) = self.sessions.get_mut(&session) {
+            known.owner.get_or_insert(owner);
         }
+    }
+
+    /// Whether a request through member `from` is valid. It then becomes the transaction `zxid`. The first
+    /// member to send one becomes the owner. Source: `SessionTrackerImpl.java` checkSession.
+    pub fn check(&mut self, session: SessionId, from: ServerId, zxid: Zxid) -> SessionCheck {
+        let Some(known) = self.sessions.get_mut(&session).filter(|known| !known.closing) else {
+            return SessionCheck::Expired;
+        };
+        if *known.owner.get_or_insert(from) != from {
+            return SessionCheck::Moved;
+        }
+        known.last_zxid = zxid;
+        SessionCheck::Ok
     }
 }

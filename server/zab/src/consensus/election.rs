@@ -2,8 +2,11 @@
 //!
 //! In each round, every voter proposes the best vote that it has received. A vote wins once a
 //! quorum shares it and no better one arrives for a short time. A late member learns the leader
-//! from the members that already have one.
+//! from the members that already have one. Between Zabra's members, [`super::reachability`] limits the
+//! candidates.
 
+use super::notification::{Notification, PeerState, Reach, Vote};
+use super::reachability::Reachability;
 use super::{Core, NowMs, Output};
 use std::collections::{BTreeMap, BTreeSet};
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
@@ -25,52 +28,6 @@ const SUPPORT_OTHER_MS: u64 = 2_000;
 const NO_CANDIDATE: ServerId = ServerId(i64::MIN);
 /// The zxid in the vote of a disk that was never initialised; such votes are ignored.
 const UNINITIALIZED: Zxid = Zxid(-1);
-
-/// A peer's state. Source: `QuorumPeer.java` ServerState.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerState {
-    /// 0: without a leader.
-    Looking,
-    /// 1: a participant with a leader.
-    Following,
-    /// 2: the leader.
-    Leading,
-    /// 3: an observer with a leader.
-    Observing,
-}
-
-/// A vote for a leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Vote {
-    /// The proposed leader.
-    pub leader: ServerId,
-    /// The end of the proposed leader's log.
-    pub zxid: Zxid,
-    /// The proposed leader's current epoch.
-    pub peer_epoch: Epoch,
-    /// The round of the vote.
-    pub round: i64,
-}
-
-impl Vote {
-    /// Order of votes: epoch, then log, then server id. Source: totalOrderPredicate.
-    fn rank(&self) -> (Epoch, Zxid, ServerId) {
-        (self.peer_epoch, self.zxid, self.leader)
-    }
-}
-
-/// An election message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Notification {
-    /// The sender's state.
-    pub state: PeerState,
-    /// Its vote, or its leader if it has one.
-    pub vote: Vote,
-    /// Its active configuration; empty in old versions of the message.
-    pub config_text: String,
-    /// Its proposed configuration; empty if there is none or if the sender is Apache's server.
-    pub proposed_text: String,
-}
 
 /// Lives as long as the process, since each election must have a later round than the last one.
 pub(super) struct Election {
@@ -97,6 +54,10 @@ pub(super) struct Election {
     /// The last notifications of members that lost the leader before we did. They won't resend them
     /// soon.
     early_notifications: BTreeMap<ServerId, (NowMs, Notification)>,
+    pub(super) reachability: Reachability,
+    /// What the members that we hear from were last sent, and when they are sent it again.
+    sent_reach: Option<Reach>,
+    repeat_reach_at: NowMs,
 }
 
 /// How a round starts.
@@ -141,9 +102,13 @@ impl Election {
             supports_other_until: None,
             lost_supporters: BTreeSet::new(),
             early_notifications: BTreeMap::new(),
+            reachability: Reachability::default(),
+            sent_reach: None,
+            repeat_reach_at: NowMs(0),
         }
     }
 
+    /// Starts an election.
     pub(super) fn start(
         &mut self,
         core: &Core,
@@ -151,6 +116,11 @@ impl Election {
         begin: RoundStart,
         out: &mut Vec<Output>,
     ) {
+        self.reachability.begin_election(core, now);
+        self.start_round(core, now, begin, out);
+    }
+
+    fn start_round(&mut self, core: &Core, now: NowMs, begin: RoundStart, out: &mut Vec<Output>) {
         self.lost_leader = match begin {
             RoundStart::LeaderLost(departed) => Some(departed),
             RoundStart::OwnVote | RoundStart::Supporting(..) => None,
@@ -184,6 +154,11 @@ impl Election {
     fn support(&mut self, core: &Core, now: NowMs, vote: Vote, out: &mut Vec<Output>) {
         self.proposal = vote;
         self.finalize_at = None;
+        // Voters that apply other rules may never adopt this vote, and its candidate may be gone.
+        let is_unchecked = is_active_voter(core) && !self.reachability.applies(core);
+        if is_unchecked && vote.leader != core.settings.me {
+            self.supports_other_until = Some(now.plus(SUPPORT_OTHER_MS));
+        }
         self.received.insert(core.settings.me, (vote, PeerState::Looking));
         self.notify_all(core, now, out);
         self.count_votes(core, now);
@@ -191,17 +166,73 @@ impl Election {
 
     fn notify_all(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) {
         self.resend_at = now.plus(self.resend_ms);
-        for to in core.configs.election_peers() {
-            if to != core.settings.me {
-                out.push(Output::Notify {
-                    to,
-                    notification: Box::new(self.own_notification(core, PeerState::Looking)),
-                });
-            }
+        self.notify(core, now, core.configs.election_peers(), out);
+    }
+
+    /// `peers` must include all members that we hear from.
+    fn notify(
+        &mut self,
+        core: &Core,
+        now: NowMs,
+        peers: impl IntoIterator<Item = ServerId>,
+        out: &mut Vec<Output>,
+    ) {
+        let notification = Box::new(self.own_notification(core, now, PeerState::Looking));
+        self.sent_reach.clone_from(&notification.reach);
+        self.repeat_reach_at = now.plus(core.settings.reach_interval_ms());
+        for to in peers.into_iter().filter(|to| *to != core.settings.me) {
+            out.push(Output::Notify { to, notification: notification.clone() });
         }
     }
 
-    fn own_notification(&self, core: &Core, state: PeerState) -> Notification {
+    /// Changes our vote if reachability demands it, and tells the others what has changed. Call it after
+    /// each event of an election.
+    pub(super) fn reconsider(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) {
+        if self.winner.is_some() {
+            return;
+        }
+        if self.reachability.applies(core) && !is_uninitialized_voter(core) {
+            self.choose_candidate(core, now, out);
+        }
+
+        let has_changed = self.sent_reach != Some(self.reachability.own(core, now));
+        if has_changed || now >= self.repeat_reach_at {
+            self.notify(core, now, self.reachability.recent_peers(core, now), out);
+        }
+    }
+
+    fn choose_candidate(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) {
+        let supports_other = self.proposal.leader != core.settings.me;
+        // The candidate of a handover has its own limit.
+        if supports_other
+            && self.supports_other_until.is_none()
+            && !self.reachability.is_eligible(core, now, self.proposal.leader)
+        {
+            // In a new round, because votes within a round only get better.
+            self.start_round(core, now, RoundStart::OwnVote, out);
+            return;
+        }
+
+        let candidates = self.reachability.candidates(core, now, self.round);
+        let Some(best) = candidates.into_iter().max_by_key(Vote::rank) else {
+            return;
+        };
+        let history = |vote: &Vote| (vote.peer_epoch, vote.zxid);
+        let gives_way = !supports_other
+            && !self.reachability.can_lead(core, now)
+            && history(&best) == history(&self.proposal);
+        if best.rank() > self.proposal.rank() || gives_way {
+            self.support(core, now, best, out);
+        }
+    }
+
+    /// Whether we adopt a better vote from any voter, and not only from its candidate.
+    fn adopts_relayed(&self, core: &Core, now: NowMs, vote: &Vote) -> bool {
+        !self.reachability.applies(core)
+            || (vote.leader == core.settings.me && self.reachability.can_lead(core, now))
+    }
+
+    fn own_notification(&self, core: &Core, now: NowMs, state: PeerState) -> Notification {
         Notification {
             state,
             vote: self.proposal,
@@ -210,6 +241,7 @@ impl Election {
                 .configs
                 .proposed()
                 .map_or_else(String::new, |proposed| proposed.text.clone()),
+            reach: Some(self.reachability.own(core, now)),
         }
     }
 
@@ -240,6 +272,7 @@ impl Election {
     fn is_refused(&self, vote: &Vote, now: NowMs) -> bool {
         let key = |vote: &Vote| (vote.leader, vote.round, vote.peer_epoch);
         self.refused.is_some_and(|(refused, until)| now < until && key(&refused) == key(vote))
+            || self.reachability.is_unreachable(now, vote.leader)
     }
 
     /// Processes a notification while this member is looking.
@@ -264,7 +297,7 @@ impl Election {
             if notification.state == PeerState::Looking && has_news {
                 out.push(Output::Notify {
                     to: from,
-                    notification: Box::new(self.own_notification(core, PeerState::Looking)),
+                    notification: Box::new(self.own_notification(core, now, PeerState::Looking)),
                 });
             }
             return;
@@ -280,7 +313,11 @@ impl Election {
                 if lags {
                     out.push(Output::Notify {
                         to: from,
-                        notification: Box::new(self.own_notification(core, PeerState::Looking)),
+                        notification: Box::new(self.own_notification(
+                            core,
+                            now,
+                            PeerState::Looking,
+                        )),
                     });
                 }
                 // A member on an uninitialised disk neither votes nor can be elected.
@@ -290,18 +327,21 @@ impl Election {
                 if lags || !may_lead || vote.zxid == UNINITIALIZED || is_uninitialized_voter(core) {
                     return;
                 }
+                let is_adoptable = self.adopts_relayed(core, now, &vote)
+                    || self.reachability.candidates(core, now, vote.round).contains(&vote);
                 if vote.round > self.round || (adopts_any_round && vote.round != self.round) {
                     self.round = vote.round;
                     let own = initial_vote(core, self.round);
-                    let best = if vote.rank() > own.rank() { vote } else { own };
+                    let best = if is_adoptable && vote.rank() > own.rank() { vote } else { own };
                     self.begin_round(core, now, best, out);
-                } else if vote.rank() > self.proposal.rank() {
+                } else if is_adoptable && vote.rank() > self.proposal.rank() {
                     self.support(core, now, vote, out);
                 } else if vote.rank() < self.proposal.rank()
                     && self.out_of_election.contains_key(&from)
                 {
                     // It had a leader when our vote arrived, and would wait for the next resend.
-                    let notification = Box::new(self.own_notification(core, PeerState::Looking));
+                    let notification =
+                        Box::new(self.own_notification(core, now, PeerState::Looking));
                     out.push(Output::Notify { to: from, notification });
                 }
                 self.received.insert(from, (vote, PeerState::Looking));
@@ -315,7 +355,7 @@ impl Election {
                 if vote.round == self.round {
                     self.received.insert(from, (vote, state));
                     if self.is_leader_confirmed(core, &self.received, &vote) {
-                        self.accept_leader(core, vote, out);
+                        self.accept_leader(core, now, vote, out);
                         return;
                     }
                     // A follower of that leader voted for it in this round. Count that vote: the
@@ -326,10 +366,10 @@ impl Election {
                 }
                 self.out_of_election.insert(from, (vote, state));
                 if self.is_leader_confirmed(core, &self.out_of_election, &vote)
-                    || (from == vote.leader && self.completes_quorum_of(core, from))
+                    || (from == vote.leader && self.joins_without_quorum(core, now, from, state))
                 {
                     self.round = vote.round;
-                    self.accept_leader(core, vote, out);
+                    self.accept_leader(core, now, vote, out);
                 }
             }
             PeerState::Observing => {}
@@ -366,31 +406,41 @@ impl Election {
         leads && core.configs.active().membership.is_quorum_of(follows)
     }
 
-    /// Whether our election has stalled, and the looking voters would complete the quorum of a
-    /// member that leads. A voter that elected it may have crashed since, or may wait for its disk.
-    /// In Java, all of them wait until that leader gives up after initLimit.
-    fn completes_quorum_of(&self, core: &Core, leader: ServerId) -> bool {
+    /// Whether we join a member that leads, although no quorum has told us that it follows. We may not
+    /// reach its other followers. Or a voter that elected it has crashed since, or waits for its disk. In
+    /// Java, all of them wait until that leader gives up after initLimit.
+    fn joins_without_quorum(
+        &self,
+        core: &Core,
+        now: NowMs,
+        leader: ServerId,
+        state: PeerState,
+    ) -> bool {
         let has_stalled = self.resend_ms > RESEND_MIN_MS && self.finalize_at.is_none();
+        // A disk without its epochs can't tell whether that leader has been replaced.
+        if state != PeerState::Leading || !has_stalled || is_uninitialized_voter(core) {
+            return false;
+        }
+        // Without a quorum, Zabra's leader gives up soon.
+        if self.reachability.applies(core) {
+            return self.reachability.can_follow(core, now, leader);
+        }
+
         let joins = |id| match (self.out_of_election.get(&id), self.received.get(&id)) {
-            (Some((_, state)), _) if id == leader => *state == PeerState::Leading,
             (Some((vote, _)), _) => vote.leader == leader,
             (None, vote) => vote.is_some(),
         };
-        // A disk without its epochs can't tell whether that leader has been replaced.
-        has_stalled
-            && !is_uninitialized_voter(core)
-            && joins(leader)
-            && core.configs.active().membership.is_quorum_of(joins)
+        core.configs.active().membership.is_quorum_of(joins)
     }
 
     /// Joins a leader that others follow already. Unlike Java, withdraws a vote for another
     /// candidate, which could win with that vote and then wait for initLimit.
-    fn accept_leader(&mut self, core: &Core, vote: Vote, out: &mut Vec<Output>) {
+    fn accept_leader(&mut self, core: &Core, now: NowMs, vote: Vote, out: &mut Vec<Output>) {
         let candidate = std::mem::replace(&mut self.proposal, vote).leader;
         self.winner = Some(vote.leader);
         let me = core.settings.me;
         if is_active_voter(core) && ![me, candidate].contains(&vote.leader) {
-            let notification = Box::new(self.own_notification(core, PeerState::Following));
+            let notification = Box::new(self.own_notification(core, now, PeerState::Following));
             for to in core.configs.election_peers().into_iter().filter(|to| *to != me) {
                 out.push(Output::Notify { to, notification: notification.clone() });
             }
@@ -421,7 +471,7 @@ impl Election {
     pub(super) fn tick(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) {
         let undecided = self.finalize_at.is_none() && self.winner.is_none();
         if undecided && self.supports_other_until.is_some_and(|until| now >= until) {
-            self.start(core, now, RoundStart::OwnVote, out);
+            self.start_round(core, now, RoundStart::OwnVote, out);
         }
         if now >= self.resend_at && self.finalize_at.is_none() {
             self.resend_ms = (self.resend_ms * 2).min(RESEND_MAX_MS);
@@ -432,7 +482,7 @@ impl Election {
     pub(super) fn next_deadline(&self) -> NowMs {
         let resend_at =
             self.supports_other_until.map_or(self.resend_at, |until| until.min(self.resend_at));
-        self.finalize_at.unwrap_or(resend_at)
+        self.finalize_at.unwrap_or(resend_at).min(self.repeat_reach_at)
     }
 
     pub(super) fn elected_leader(&mut self, now: NowMs) -> Option<ServerId> {
@@ -505,7 +555,7 @@ impl Election {
         if notification.state == PeerState::Looking {
             out.push(Output::Notify {
                 to: from,
-                notification: Box::new(self.own_notification(core, state)),
+                notification: Box::new(self.own_notification(core, now, state)),
             });
         }
     }

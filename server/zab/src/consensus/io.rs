@@ -21,6 +21,20 @@ pub enum Input {
         /// The message.
         notification: Notification,
     },
+    /// A member's election port has refused or reset a new connection.
+    ElectionRefused {
+        /// That member.
+        by: ServerId,
+    },
+    /// A learner has answered a [`LeaderMessage::Ping`].
+    PingAnswered {
+        /// Its connection.
+        conn: LearnerConn,
+        /// The round of that ping.
+        round: i64,
+    },
+    /// Start a round of pings now. See [`Zab::is_confirmed`](super::Zab::is_confirmed).
+    Confirm,
     /// A learner's message to this leader, or an observer's to this follower. The first one of a
     /// connection is [`LearnerMessage::Info`].
     FromLearner {
@@ -82,8 +96,13 @@ pub enum Input {
     /// The leader is alive: it sent a message that does not concern consensus, or more of its
     /// snapshot.
     LeaderActive,
-    /// The connection to the leader ended, or could not be made.
+    /// The connection to the leader ended.
     LeaderDisconnected,
+    /// [`Output::ConnectToLeader`] failed, or the leader has sent nothing on the new connection.
+    LeaderUnreachable {
+        /// It has refused or reset the connection. Otherwise it was silent.
+        is_refused: bool,
+    },
     /// The log is durable up to here.
     Persisted {
         /// The last durable transaction.
@@ -131,7 +150,7 @@ pub enum Output {
     /// This member leads: accept learners.
     Lead,
     /// Close the existing connection to a leader, connect to this one and report
-    /// [`Input::LeaderConnected`] or [`Input::LeaderDisconnected`]. Retry for a while before the
+    /// [`Input::LeaderConnected`] or [`Input::LeaderUnreachable`]. Retry for a while before the
     /// latter: the leader may learn of its election later than we do. Source: `Learner.java`
     /// connectToLeader.
     ConnectToLeader {
@@ -231,10 +250,12 @@ pub enum Output {
     ConfigActivated(Arc<Config>),
     /// Serve clients from now on.
     Serve,
-    /// Answer the leader's ping with the active sessions.
+    /// Answer the leader's ping. The fields are those of [`LeaderMessage::Ping`].
     AnswerPing {
-        /// The ping's number, to be returned.
-        stamp: i64,
+        /// To be returned.
+        round: i64,
+        /// Whether the answer must report the active sessions.
+        wants_report: bool,
     },
 }
 

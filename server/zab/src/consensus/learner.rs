@@ -456,16 +456,14 @@ impl Learner {
                 self.persisted(core, out);
                 Next::Stay
             }
-            LeaderMessage::Confirm { round } => {
-                out.push(Output::ToLeader(LearnerMessage::Confirmed { round }));
-                Next::Stay
-            }
-            LeaderMessage::Ping { stamp } => {
+            LeaderMessage::Ping { round, wants_report } => {
                 // A Java leader also pings earlier, but closes the connection if it gets anything
                 // except the acknowledgement of NEWLEADER. Source: `LearnerHandler.java` run.
                 if matches!(self.stage, Stage::AwaitingUpToDate | Stage::Serving) {
-                    out.push(Output::AnswerPing { stamp });
-                    self.observer_master.ping(stamp, out);
+                    out.push(Output::AnswerPing { round, wants_report });
+                    if wants_report {
+                        self.observer_master.ping(round, out);
+                    }
                 }
                 Next::Stay
             }

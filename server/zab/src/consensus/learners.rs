@@ -1,12 +1,14 @@
 //! The connected learners of a leader, or observers of a follower.
 
-use super::message::LeaderMessage;
 use super::settings::SyncSettings;
 use super::{Core, DisconnectReason, LearnerConn, NowMs, Output};
 use std::collections::BTreeMap;
-use zk_protocol::dialect::Dialect;
+use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
+
+/// How many times `initLimit` one of Zabra's learners may take to make its new history durable.
+const FIRST_WRITE_INIT_LIMITS: u64 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -82,7 +84,7 @@ pub(super) struct LearnerState {
     /// was sent, or when the learner last sent an acknowledgement. `None` if nothing is
     /// outstanding. Source: `LearnerHandler.java` SyncLimitCheck.
     pub(super) unacked_since: Option<NowMs>,
-    /// Its last [`LearnerMessage::Confirmed`](super::LearnerMessage::Confirmed).
+    /// The round of the last ping that it has answered.
     pub(super) confirmed_round: i64,
     /// See [`Input::LearnerSilent`](super::Input::LearnerSilent).
     pub(super) is_silent: bool,
@@ -126,6 +128,12 @@ impl LearnerState {
     fn timeout_ms(&self, core: &Core) -> u64 {
         match self.stage {
             Stage::Synced => core.settings.sync_limit_ms(),
+            // Its heartbeats show that it is alive, but its disk may hang.
+            Stage::AwaitingNewLeaderAck
+                if self.dialect.has(Capability::Heartbeats) && !self.is_silent =>
+            {
+                core.settings.init_limit_ms() * FIRST_WRITE_INIT_LIMITS
+            }
             // A Java follower now writes what it received to disk, and sends nothing meanwhile.
             Stage::AwaitingNewLeaderAck => core.settings.init_limit_ms().max(3 * self.sync_took_ms),
             _ => core.settings.init_limit_ms(),
@@ -217,6 +225,10 @@ impl Learners {
         self.by_conn.get(&conn).map(|learner| learner.id)
     }
 
+    pub(super) fn role(&self, conn: LearnerConn) -> Option<Role> {
+        self.by_conn.get(&conn).map(|learner| learner.role)
+    }
+
     pub(super) fn dialect(&self, conn: LearnerConn) -> Option<Dialect> {
         self.by_conn.get(&conn).map(|learner| learner.dialect)
     }
@@ -289,17 +301,5 @@ impl Learners {
         for (conn, reason) in late.collect::<Vec<_>>() {
             self.disconnect(conn, reason, out);
         }
-    }
-
-    /// Pings the synchronised learners.
-    pub(super) fn ping(&self, stamp: i64, out: &mut Vec<Output>) {
-        let synced = self.iter();
-        let synced = synced.filter(|(_, learner)| learner.stage == Stage::Synced);
-        out.extend(
-            synced.map(|(conn, _)| Output::ToLearner {
-                conn,
-                message: LeaderMessage::Ping { stamp },
-            }),
-        );
     }
 }

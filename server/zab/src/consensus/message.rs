@@ -38,11 +38,6 @@ pub enum LearnerMessage {
         /// The acknowledged position.
         zxid: Zxid,
     },
-    /// CONFIRMED: the answer to [`LeaderMessage::Confirm`].
-    Confirmed {
-        /// The number of the request.
-        round: i64,
-    },
 }
 
 /// From a leader to a learner.
@@ -110,16 +105,13 @@ pub enum LeaderMessage {
     },
     /// UPTODATE: a quorum is synchronised; start serving.
     UpToDate,
-    /// CONFIRM: asks whether the learner still follows this leader. Apache's followers get a ping with
-    /// the stamp `-round` instead, whose answer counts as [`LearnerMessage::Confirmed`].
-    Confirm {
-        /// Counts from 1.
-        round: i64,
-    },
-    /// PING. The answer reports the learner's active sessions.
+    /// PING, or a heartbeat between Zabra's members. The answer confirms that the learner still follows
+    /// this leader.
     Ping {
-        /// A number that the learner returns unchanged. Zabra sends the time on its clock, a
-        /// Java leader its last proposal (`LearnerHandler.java` ping).
-        stamp: i64,
+        /// A number that the learner returns unchanged. Zabra counts its rounds of pings from 1, and a
+        /// Java leader sends its last proposal (`LearnerHandler.java` ping).
+        round: i64,
+        /// The answer must report the learner's active sessions. Apache's learners always do.
+        wants_report: bool,
     },
 }

@@ -16,20 +16,24 @@ mod leader;
 mod learner;
 mod learners;
 mod message;
+mod notification;
 mod observer_master;
+mod reachability;
 mod settings;
 mod sync;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod topology_tests;
 mod view;
 
 pub use batch::{Batch, Entry};
 pub use config::{Codec, Config};
-pub use election::{Notification, PeerState, Vote};
 pub use history::History;
 pub use io::{DisconnectReason, Input, Output};
 pub use learners::LearnerView;
 pub use message::{LeaderMessage, LearnerMessage};
+pub use notification::{Notification, PeerState, Reach, Vote};
 pub use settings::{DurableState, SyncSettings, ZabSettings};
 
 use config::Configs;
@@ -142,6 +146,8 @@ pub struct Zab {
     core: Core,
     election: Election,
     phase: Phase,
+    /// How often this member was elected, and has found no quorum, since it last served.
+    failed_leaderships: u32,
 }
 
 impl Zab {
@@ -169,7 +175,8 @@ impl Zab {
         if epoch > core.current_epoch {
             core.enter_epoch(epoch, out);
         }
-        let mut zab = Zab { election: Election::new(), core, phase: Phase::Looking };
+        let mut zab =
+            Zab { election: Election::new(), core, phase: Phase::Looking, failed_leaderships: 0 };
         zab.election.start(&zab.core, now, RoundStart::OwnVote, out);
         zab.check_election(now, out);
         zab
@@ -181,6 +188,22 @@ impl Zab {
             Input::Tick => self.tick(now, out),
             Input::Notification { from, notification } => {
                 self.receive_notification(now, from, notification, out);
+                Next::Stay
+            }
+            Input::ElectionRefused { by } => {
+                self.election.reachability.record_refusal(&self.core, by);
+                Next::Stay
+            }
+            Input::PingAnswered { conn, round } => {
+                if let Phase::Leading(leader) = &mut self.phase {
+                    leader.record_answer(&self.core, conn, round, out);
+                }
+                Next::Stay
+            }
+            Input::Confirm => {
+                if let Phase::Leading(leader) = &mut self.phase {
+                    leader.start_round(&self.core, false, out);
+                }
                 Next::Stay
             }
             Input::FromLearner { conn, message } => {
@@ -212,46 +235,36 @@ impl Zab {
                 self.synchronise(now, conn, SyncEvent::LogSearched(found), out);
                 Next::Stay
             }
-            Input::LeaderConnected => match &mut self.phase {
-                Phase::Learning(learner) => learner.connected(&self.core, now, out),
-                Phase::Looking | Phase::Leading(_) => Next::Stay,
-            },
-            Input::FromLeader { message } => match &mut self.phase {
-                Phase::Learning(learner) => learner.receive(&mut self.core, now, message, out),
-                Phase::Looking | Phase::Leading(_) => Next::Stay,
-            },
-            Input::Snapshot { zxid, config } => match &mut self.phase {
-                Phase::Learning(learner) => {
-                    let config = config.map(|config| *config);
-                    learner.receive_snapshot(&mut self.core, now, zxid, config, out)
-                }
-                Phase::Looking | Phase::Leading(_) => Next::Stay,
-            },
+            Input::LeaderConnected => {
+                self.as_learner(|learner, core| learner.connected(core, now, out))
+            }
+            Input::FromLeader { message } => {
+                self.as_learner(|learner, core| learner.receive(core, now, message, out))
+            }
+            Input::Snapshot { zxid, config } => self.as_learner(|learner, core| {
+                learner.receive_snapshot(core, now, zxid, config.map(|config| *config), out)
+            }),
             Input::LeaderActive => {
                 if let Phase::Learning(learner) = &mut self.phase {
                     learner.restart_timeout(now);
                 }
                 Next::Stay
             }
-            Input::LeaderDisconnected => match &self.phase {
-                Phase::Learning(_) => Next::Look("the connection to the leader ended".into()),
-                Phase::Looking | Phase::Leading(_) => Next::Stay,
-            },
+            Input::LeaderDisconnected => {
+                self.as_learner(|_, _| Next::Look("the connection to the leader ended".into()))
+            }
+            Input::LeaderUnreachable { is_refused } => self.give_up_leader(now, is_refused),
             Input::Persisted { zxid } => self.persisted(now, zxid, out),
-            Input::Propose(batch) => match &mut self.phase {
-                Phase::Leading(leader) => leader.propose(&mut self.core, now, batch, out),
-                Phase::Looking | Phase::Learning(_) => Next::Stay,
-            },
+            Input::Propose(batch) => {
+                self.as_leader(|leader, core| leader.propose(core, now, batch, out))
+            }
             Input::Sync => {
                 if let Phase::Leading(leader) = &mut self.phase {
                     leader.add_sync(&self.core, out);
                 }
                 Next::Stay
             }
-            Input::HandOver => match &mut self.phase {
-                Phase::Leading(leader) => leader.hand_over(&self.core, now, out),
-                Phase::Looking | Phase::Learning(_) => Next::Stay,
-            },
+            Input::HandOver => self.as_leader(|leader, core| leader.hand_over(core, now, out)),
             Input::Truncated => {
                 self.core.match_proposed_config_to_history(out);
                 // The leader has the rest of the log in its own history.
@@ -274,6 +287,22 @@ impl Zab {
         self.finish_step(out);
     }
 
+    /// Does nothing in another phase.
+    fn as_learner(&mut self, step: impl FnOnce(&mut Learner, &mut Core) -> Next) -> Next {
+        match &mut self.phase {
+            Phase::Learning(learner) => step(learner, &mut self.core),
+            Phase::Looking | Phase::Leading(_) => Next::Stay,
+        }
+    }
+
+    /// Does nothing in another phase.
+    fn as_leader(&mut self, step: impl FnOnce(&mut Leader, &mut Core) -> Next) -> Next {
+        match &mut self.phase {
+            Phase::Leading(leader) => step(leader, &mut self.core),
+            Phase::Looking | Phase::Learning(_) => Next::Stay,
+        }
+    }
+
     fn finish_step(&mut self, out: &mut Vec<Output>) {
         let serving = match &self.phase {
             Phase::Looking => false,
@@ -281,6 +310,7 @@ impl Zab {
             Phase::Leading(leader) => leader.is_serving(),
         };
         if serving {
+            self.failed_leaderships = 0;
             self.election.set_vote_epoch(self.core.current_epoch);
             self.core.clear_reported_config(out);
         }
@@ -317,6 +347,17 @@ impl Zab {
                 Next::Stay
             }
         }
+    }
+
+    fn give_up_leader(&mut self, now: NowMs, is_refused: bool) -> Next {
+        let Phase::Learning(learner) = &self.phase else {
+            return Next::Stay;
+        };
+        let reachability = &mut self.election.reachability;
+        if reachability.applies(&self.core) {
+            reachability.record_unreachable_leader(&self.core, now, learner.leader(), is_refused);
+        }
+        Next::Look("the leader can't be reached".into())
     }
 
     fn persisted(&mut self, now: NowMs, zxid: Zxid, out: &mut Vec<Output>) -> Next {
@@ -380,6 +421,10 @@ impl Zab {
                 Next::Stay
             }
             Phase::Learning(learner) => learner.tick(&self.core, now, out),
+            Phase::Leading(leader) if leader.has_waited_for_quorum(now) => {
+                self.failed_leaderships += 1;
+                Next::Look("this member was elected, but no quorum is connected to it".into())
+            }
             Phase::Leading(leader) => leader.tick(&mut self.core, now, out),
         }
     }
@@ -404,6 +449,7 @@ impl Zab {
         if matches!(self.phase, Phase::Looking) {
             self.core.set_reported_config(from, &notification.proposed_text, out);
         }
+        self.election.reachability.record_notification(&self.core, now, from, &notification);
         let state = match &self.phase {
             Phase::Looking => PeerState::Looking,
             Phase::Leading(_) => PeerState::Leading,
@@ -439,6 +485,7 @@ impl Zab {
     /// Ends the election if it has a winner.
     fn check_election(&mut self, now: NowMs, out: &mut Vec<Output>) {
         let Phase::Looking = self.phase else { return };
+        self.election.reconsider(&self.core, now, out);
         let Some(leader) = self.election.elected_leader(now) else {
             return;
         };
@@ -448,7 +495,8 @@ impl Zab {
     fn start_role(&mut self, now: NowMs, leader: ServerId, out: &mut Vec<Output>) {
         if leader == self.core.settings.me {
             out.push(Output::Lead);
-            let (leader, next) = Leader::new(&mut self.core, now, out);
+            let quorum_timeout_ms = self.quorum_timeout_ms();
+            let (leader, next) = Leader::new(&mut self.core, now, quorum_timeout_ms, out);
             self.phase = Phase::Leading(leader);
             self.transition(now, next, out);
         } else {
@@ -456,6 +504,16 @@ impl Zab {
             let elected_at = self.election.elected_at();
             self.phase = Phase::Learning(Learner::new(&self.core, leader, elected_at, now));
         }
+    }
+
+    /// How long an elected member keeps its followers waiting for a quorum. It doubles with each failure,
+    /// so that slow handshakes don't prevent every leader.
+    fn quorum_timeout_ms(&self) -> u64 {
+        let settings = &self.core.settings;
+        if !self.election.reachability.applies(&self.core) {
+            return u64::MAX;
+        }
+        settings.leader_timeout_ms.saturating_mul(2_u64.saturating_pow(self.failed_leaderships))
     }
 
     fn transition(&mut self, now: NowMs, next: Next, out: &mut Vec<Output>) {

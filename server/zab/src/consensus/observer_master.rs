@@ -62,7 +62,6 @@ impl ObserverMaster {
                 self.epoch_acked(core, now, conn, last_logged, out)
             }
             LearnerMessage::Ack { zxid } => self.acked(core, now, conn, zxid, out),
-            LearnerMessage::Confirmed { .. } => None,
         };
         if let Some(reason) = problem {
             self.observers.disconnect(conn, reason, out);
@@ -197,9 +196,11 @@ impl ObserverMaster {
         self.observers.disconnect_unresponsive(core, now, out);
     }
 
-    /// Forwards the leader's ping. An observer returns the ping's number with its active sessions,
-    /// so the leader knows how old that report is. `ObserverMaster.java` sends its own pings.
-    pub(super) fn ping(&self, stamp: i64, out: &mut Vec<Output>) {
-        self.observers.ping(stamp, out);
+    /// Forwards the leader's ping. `ObserverMaster.java` sends its own pings.
+    pub(super) fn ping(&self, round: i64, out: &mut Vec<Output>) {
+        for conn in self.observers.conns_in(|stage| stage == Stage::Synced) {
+            let message = LeaderMessage::Ping { round, wants_report: true };
+            out.push(Output::ToLearner { conn, message });
+        }
     }
 }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 
+const PING_INTERVAL_MAX_MS: u64 = 250;
+
 /// A member's settings.
 #[derive(Clone, Debug)]
 pub struct ZabSettings {
@@ -26,6 +28,8 @@ pub struct ZabSettings {
     pub init_limit: u64,
     /// Ticks of silence after which a peer is considered dead.
     pub sync_limit: u64,
+    /// Milliseconds of silence after which one of Zabra's members is considered unreachable.
+    pub leader_timeout_ms: u64,
     /// Committed transactions kept in memory to synchronise learners.
     pub recent_max: usize,
     /// Their maximum size in bytes. Older ones are read from the disk.
@@ -59,6 +63,18 @@ impl Default for SyncSettings {
 }
 
 impl ZabSettings {
+    /// The time between two rounds of pings. A lease lasts for twelve of the longest ones, and Apache's
+    /// followers expect two in a tick (`Leader.java` lead).
+    #[must_use]
+    pub fn ping_interval_ms(&self) -> u64 {
+        self.reach_interval_ms().min(self.tick_ms / 2).max(1)
+    }
+
+    /// How often a looking member repeats its notification to Zabra's members.
+    pub(super) fn reach_interval_ms(&self) -> u64 {
+        (self.leader_timeout_ms / 5).clamp(1, PING_INTERVAL_MAX_MS)
+    }
+
     pub(super) fn init_limit_ms(&self) -> u64 {
         self.tick_ms * self.init_limit
     }

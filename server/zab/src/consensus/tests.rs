@@ -112,6 +112,7 @@ impl Member {
             tick_ms: 2000,
             init_limit: 10,
             sync_limit: 5,
+            leader_timeout_ms: 1250,
             recent_max: 500,
             recent_bytes_max: 1 << 20,
             sync: SyncSettings::default(),
@@ -143,8 +144,13 @@ impl Member {
     }
 
     fn notify(&mut self, from: ServerId, state: PeerState, vote: Vote) -> Vec<Output> {
-        let notification =
-            Notification { state, vote, config_text: String::new(), proposed_text: String::new() };
+        let notification = Notification {
+            state,
+            vote,
+            config_text: String::new(),
+            proposed_text: String::new(),
+            reach: None,
+        };
         self.step(Input::Notification { from, notification })
     }
 
@@ -249,11 +255,11 @@ fn a_ping_is_answered_only_after_new_leader_is_acknowledged() {
     let mut member = Member::following(2, vec![entry(1, 1)]);
     member.receive(proposal(1, 2));
     member.receive(new_leader(2));
-    let stamp = 7;
-    assert_eq!(member.receive(LeaderMessage::Ping { stamp }), []);
+    let (round, wants_report) = (7, true);
+    assert_eq!(member.receive(LeaderMessage::Ping { round, wants_report }), []);
     member.persisted(zxid(1, 2));
-    let out = member.receive(LeaderMessage::Ping { stamp });
-    assert_eq!(out, [Output::AnswerPing { stamp }]);
+    let out = member.receive(LeaderMessage::Ping { round, wants_report });
+    assert_eq!(out, [Output::AnswerPing { round, wants_report }]);
 }
 
 #[test]
@@ -456,12 +462,38 @@ fn a_sync_needs_a_confirmation_that_was_requested_after_it() {
     let mut member = Member::leading();
     assert_eq!(member.step(Input::Sync), []);
     for round in 1..=2 {
-        let request = Output::ToLearner { conn: CONN, message: LeaderMessage::Confirm { round } };
+        let message = LeaderMessage::Ping { round, wants_report: round == 1 };
+        let request = Output::ToLearner { conn: CONN, message };
         assert!(member.step(Input::Tick).contains(&request));
         assert_eq!(member.step(Input::Sync), []);
-        let out = member.receive_from(CONN, LearnerMessage::Confirmed { round });
+        let out = member.step(Input::PingAnswered { conn: CONN, round });
         assert_eq!(out, [Output::SyncsComplete { count: 1 }]);
     }
+}
+
+/// That round tells the followers of a resumed session, and the commit answers its client.
+#[test]
+fn the_round_of_a_sync_is_sent_before_the_next_proposal() {
+    let mut member = Member::leading();
+    member.step(Input::Sync);
+    let out = member.propose(entry(2, 1));
+    let message = LeaderMessage::Ping { round: 1, wants_report: false };
+    assert_eq!(out[0], Output::ToLearner { conn: CONN, message });
+}
+
+#[test]
+fn a_member_is_shut_out_if_too_many_voters_or_their_leader_refuse_it() {
+    let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));
+    member.step(Input::ElectionRefused { by: LEADER });
+    assert!(!member.zab.is_shut_out(member.now), "the third voter may only be silent");
+
+    member.notify(OTHER, PeerState::Following, vote(LEADER, zxid(1, 1), 1));
+    assert!(member.zab.is_shut_out(member.now));
+    member.notify(OTHER, PeerState::Looking, vote(OTHER, zxid(1, 1), 1));
+    assert!(!member.zab.is_shut_out(member.now));
+
+    member.step(Input::ElectionRefused { by: OTHER });
+    assert!(member.zab.is_shut_out(member.now));
 }
 
 #[test]
@@ -637,8 +669,8 @@ fn a_follower_sends_only_committed_transactions_to_its_observers() {
     );
     assert_eq!(member.zab.learner_id(CONN), Some(OBSERVER));
     // The observer receives pings, and is disconnected if it does not answer them.
-    let ping = LeaderMessage::Ping { stamp: 7 };
-    let answer = Output::AnswerPing { stamp: 7 };
+    let ping = LeaderMessage::Ping { round: 7, wants_report: true };
+    let answer = Output::AnswerPing { round: 7, wants_report: true };
     assert_eq!(member.receive(ping.clone()), [answer, to_observer(ping)]);
     member.now = member.now.plus(5 * 2000 + 1);
     member.step(Input::LeaderActive);

@@ -1,7 +1,9 @@
 //! Read access to the state machine, and its invariants.
 
 use super::learners::Learners;
-use super::{Config, Core, History, LearnerConn, LearnerView, Phase, Zab, ZabSettings, ZabState};
+use super::{
+    Config, Core, History, LearnerConn, LearnerView, NowMs, Phase, Zab, ZabSettings, ZabState,
+};
 use std::sync::Arc;
 use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
@@ -30,6 +32,30 @@ impl Zab {
         }
     }
 
+    /// The last round of pings that this leader has started; 0 on other members.
+    #[must_use]
+    pub fn round(&self) -> i64 {
+        match &self.phase {
+            Phase::Leading(leader) => leader.round(),
+            Phase::Looking | Phase::Learning(_) => 0,
+        }
+    }
+
+    /// Whether this member leads, and a quorum has answered this round of pings or a later one. No other
+    /// leader had a quorum when that round began.
+    #[must_use]
+    pub fn is_confirmed(&self, round: i64) -> bool {
+        matches!(&self.phase, Phase::Leading(leader) if leader.is_confirmed(&self.core, round))
+    }
+
+    /// Whether waiting for a leader is in vain: too many voters refuse this member's connections, or the
+    /// leader of the others does. A silence shows neither.
+    #[must_use]
+    pub fn is_shut_out(&self, now: NowMs) -> bool {
+        matches!(self.phase, Phase::Looking)
+            && self.election.reachability.is_shut_out(&self.core, now)
+    }
+
     /// The learners of a leader, or the observers of a follower.
     pub fn learners(&self) -> impl Iterator<Item = LearnerView> {
         self.known_learners().into_iter().flat_map(Learners::views)
@@ -39,6 +65,12 @@ impl Zab {
     #[must_use]
     pub fn learner_id(&self, conn: LearnerConn) -> Option<ServerId> {
         self.known_learners()?.id(conn)
+    }
+
+    /// The role of the learner at the other end of a connection.
+    #[must_use]
+    pub fn learner_role(&self, conn: LearnerConn) -> Option<Role> {
+        self.known_learners()?.role(conn)
     }
 
     /// This member.
@@ -118,6 +150,12 @@ impl Zab {
             proposed_configs: Vec::new(),
             ..self.core.settings.clone()
         }
+    }
+
+    /// See [`ZabSettings::ping_interval_ms`].
+    #[must_use]
+    pub fn ping_interval_ms(&self) -> u64 {
+        self.core.settings.ping_interval_ms()
     }
 
     /// tickTime.

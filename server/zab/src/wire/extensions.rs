@@ -1,33 +1,106 @@
-//! The packets that Apache's server does not have. `docs/inside/formats.md` specifies them.
+//! The packets that Apache's server does not have. `docs/inside/formats.md` specifies them, and
+//! `docs/inside/sessions.md` says why they keep sessions safe.
 //!
-//! All fields are in a packet's data. A reader ignores the bytes after the fields that it knows, so a
-//! later version can append more.
+//! A reader ignores the bytes after the fields that it knows, so a later version can append more.
 
 use super::packet::{PacketType, QuorumPacket};
 use crate::consensus::LearnerConn;
-use std::time::Duration;
 use zk_protocol::dialect::Dialect;
-use zk_protocol::ids::SessionId;
+use zk_protocol::ids::{Epoch, SessionId, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Writer};
 
 /// Stands for a number that is absent.
 const NONE: i64 = -1;
 
-/// A session, and its timeout in milliseconds.
-pub type ActiveSession = (SessionId, i32);
+/// HEARTBEAT from a leader, or from a follower to its observer. It overtakes all other packets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderHeartbeat {
+    /// `None` if it needs no answer.
+    pub ping: Option<Ping>,
+    /// The leader's session clock, in milliseconds.
+    pub stamp: i64,
+    /// The last transaction that the leader has committed.
+    pub committed: Zxid,
+    /// What all voters can do. Any dialect of Apache's arrives as [`Dialect::Apache34`].
+    pub voters: Dialect,
+    /// What a follower must remember before it answers. Their ends count from `stamp`.
+    pub leases: Leases,
+    /// The answers to the oldest [`Report`]s that have none yet.
+    pub grants: Vec<Grant>,
+}
 
-/// REPORT: a learner's active sessions. It answers each PING with one, and sends more in between if
-/// connections wait for a [`Lease`].
+/// The fields of [`LeaderMessage::Ping`](crate::LeaderMessage::Ping).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct Ping {
+    pub round: i64,
+    pub wants_report: bool,
+}
+
+/// The leases of sessions, as a leader tells them to its followers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Leases {
+    /// Those of all sessions. They replace what the follower knows.
+    All(Vec<SessionLease>),
+    /// Those that were renewed since the last heartbeat.
+    Renewed(Vec<SessionLease>),
+}
+
+/// Until when any member may answer a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SessionLease {
+    /// The session.
+    pub session: SessionId,
+    /// Milliseconds from a time that the message names. Negative if the lease has ended by then.
+    pub end_ms: i32,
+}
+
+/// The answer to a [`Report`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    /// For how long each reported session may be answered, from its last activity. May be negative.
+    pub length_ms: i64,
+    /// The reported sessions that get no lease.
+    pub refused: Vec<SessionId>,
+}
+
+/// HEARTBEAT from a learner. It overtakes all other packets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LearnerHeartbeat {
+    /// The round of the newest ping that the learner has received, or 0.
+    pub round: i64,
+    /// The last committed transaction that it has.
+    pub committed: Zxid,
+    /// Sent if the ping wants one, and if connections wait for a lease.
+    pub report: Option<Report>,
+}
+
+/// A member's active sessions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// The number of the leader's newest ping that the learner has received.
+    /// The member has now reported all activity before it received a heartbeat with this stamp.
     pub stamp: i64,
     /// Set if a follower relays the report of this observer.
     pub observer: Option<LearnerConn>,
+    /// Clients wait for the answer, so it should not wait for the next regular round.
+    pub is_urgent: bool,
     /// Those of the member that the report is from.
     pub resources: Resources,
     /// The sessions.
     pub sessions: Vec<ActiveSession>,
+    /// Once for each link: the sessions whose connections the member has kept from an earlier one.
+    pub held: Vec<SessionId>,
+}
+
+/// A session in a [`Report`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ActiveSession {
+    /// The session.
+    pub session: SessionId,
+    /// Its timeout on its connection.
+    pub timeout_ms: i32,
+    /// At least this long ago, the member last read from the client. Apache's learners don't say: 0.
+    pub silent_ms: i32,
 }
 
 /// The disk space and memory of one member.
@@ -39,23 +112,17 @@ pub struct Resources {
     pub capacity_bytes: Option<u64>,
 }
 
-/// LEASE: the answer to the oldest [`Report`] that has none yet.
+/// `LEASE_TABLE`: what a voter remembers of its last leader's leases. It tells that to each new leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lease {
-    /// For how long the reported sessions may be answered, from when the report was sent.
-    pub length_ms: i64,
-    /// What all voters can do. Any dialect of Apache's arrives as [`Dialect::Apache34`].
-    pub voters: Dialect,
-    /// The reported sessions that get no lease.
-    pub refused: Vec<SessionId>,
-}
-
-/// HEARTBEAT. The connections' tasks exchange it, and the engine never sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Heartbeat {
-    /// The sender's next bytes follow within this time, so members may have different settings. `None`
-    /// withdraws the last announcement.
-    pub timeout: Option<Duration>,
+pub struct LeaseTable {
+    /// The epoch of that leader.
+    pub epoch: Epoch,
+    /// Its last round that the voter has answered.
+    pub round: i64,
+    /// The version of the configuration then.
+    pub config_version: Zxid,
+    /// Their ends count from the stamp of the last heartbeat.
+    pub leases: Vec<SessionLease>,
 }
 
 /// A packet with the fields that `write` appends.
@@ -73,73 +140,138 @@ fn read_optional(input: &mut Reader<'_>) -> Result<Option<u64>, JuteError> {
     Ok(u64::try_from(input.long()?).ok())
 }
 
-impl Report {
+fn write_list<T>(items: &[T], out: &mut Writer, write: impl Fn(&T, &mut Writer)) {
+    out.count(items.len());
+    items.iter().for_each(|item| write(item, out));
+}
+
+/// The list grows with what is read, so a wrong count allocates nothing.
+fn read_list<T>(
+    input: &mut Reader<'_>,
+    read: impl Fn(&mut Reader<'_>) -> Result<T, JuteError>,
+) -> Result<Vec<T>, JuteError> {
+    let mut items = Vec::new();
+    for _ in 0..input.count()? {
+        items.push(read(input)?);
+    }
+    Ok(items)
+}
+
+fn write_sessions(sessions: &[SessionId], out: &mut Writer) {
+    write_list(sessions, out, |session, out| out.long(session.0));
+}
+
+fn read_sessions(input: &mut Reader<'_>) -> Result<Vec<SessionId>, JuteError> {
+    read_list(input, |input| input.long().map(SessionId))
+}
+
+fn write_leases(leases: &[SessionLease], out: &mut Writer) {
+    write_list(leases, out, |lease, out| {
+        out.long(lease.session.0);
+        out.int(lease.end_ms);
+    });
+}
+
+fn read_leases(input: &mut Reader<'_>) -> Result<Vec<SessionLease>, JuteError> {
+    read_list(input, |input| {
+        Ok(SessionLease { session: SessionId(input.long()?), end_ms: input.int()? })
+    })
+}
+
+impl LeaderHeartbeat {
     pub(super) fn write(&self, out: &mut Writer) {
+        out.long(self.ping.map_or(NONE, |ping| ping.round));
+        out.boolean(self.ping.is_some_and(|ping| ping.wants_report));
+        out.long(self.stamp);
+        out.long(self.committed.0);
+        out.nested(|announcement| self.voters.write_announcement(announcement));
+
+        let (Leases::All(leases) | Leases::Renewed(leases)) = &self.leases;
+        out.boolean(matches!(self.leases, Leases::All(_)));
+        write_leases(leases, out);
+        write_list(&self.grants, out, |grant, out| {
+            out.long(grant.length_ms);
+            write_sessions(&grant.refused, out);
+        });
+    }
+
+    pub(super) fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+        let (round, wants_report) = (input.long()?, input.boolean()?);
+        let ping = (round != NONE).then_some(Ping { round, wants_report });
+        let (stamp, committed) = (input.long()?, Zxid(input.long()?));
+        let voters = Dialect::read_announcement(input.buffer()?).unwrap_or(Dialect::Apache34);
+
+        let (are_all, leases) = (input.boolean()?, read_leases(input)?);
+        let leases = if are_all { Leases::All(leases) } else { Leases::Renewed(leases) };
+        let grants = read_list(input, |input| {
+            Ok(Grant { length_ms: input.long()?, refused: read_sessions(input)? })
+        })?;
+        Ok(LeaderHeartbeat { ping, stamp, committed, voters, leases, grants })
+    }
+}
+
+impl LearnerHeartbeat {
+    pub(super) fn write(&self, out: &mut Writer) {
+        out.long(self.round);
+        out.long(self.committed.0);
+        out.nested(|out| self.report.iter().for_each(|report| report.write(out)));
+    }
+
+    pub(super) fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+        let (round, committed) = (input.long()?, Zxid(input.long()?));
+        let report = match input.buffer()? {
+            [] => None,
+            report => Some(Report::read(&mut Reader::new(report))?),
+        };
+        Ok(LearnerHeartbeat { round, committed, report })
+    }
+}
+
+impl Report {
+    fn write(&self, out: &mut Writer) {
         out.long(self.stamp);
         write_optional(self.observer.map(|conn| conn.0), out);
+        out.boolean(self.is_urgent);
         out.boolean(self.resources.is_disk_low);
         write_optional(self.resources.capacity_bytes, out);
 
-        out.count(self.sessions.len());
-        for (session, timeout_ms) in &self.sessions {
-            out.long(session.0);
-            out.int(*timeout_ms);
-        }
+        write_list(&self.sessions, out, |active, out| {
+            out.long(active.session.0);
+            out.int(active.timeout_ms);
+            out.int(active.silent_ms);
+        });
+        write_sessions(&self.held, out);
     }
 
-    pub(super) fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+    fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
         let stamp = input.long()?;
         let observer = read_optional(input)?.map(LearnerConn);
+        let is_urgent = input.boolean()?;
         let resources =
             Resources { is_disk_low: input.boolean()?, capacity_bytes: read_optional(input)? };
 
-        let mut sessions = Vec::new();
-        for _ in 0..input.count()? {
-            sessions.push((SessionId(input.long()?), input.int()?));
-        }
-        Ok(Report { stamp, observer, resources, sessions })
+        let sessions = read_list(input, |input| {
+            let session = SessionId(input.long()?);
+            Ok(ActiveSession { session, timeout_ms: input.int()?, silent_ms: input.int()? })
+        })?;
+        Ok(Report { stamp, observer, is_urgent, resources, sessions, held: read_sessions(input)? })
     }
 }
 
-impl Lease {
+impl LeaseTable {
     pub(super) fn write(&self, out: &mut Writer) {
-        out.long(self.length_ms);
-        out.nested(|announcement| self.voters.write_announcement(announcement));
-
-        out.count(self.refused.len());
-        for session in &self.refused {
-            out.long(session.0);
-        }
+        out.long(self.epoch.0);
+        out.long(self.round);
+        out.long(self.config_version.0);
+        write_leases(&self.leases, out);
     }
 
     pub(super) fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        let length_ms = input.long()?;
-        let voters = Dialect::read_announcement(input.buffer()?).unwrap_or(Dialect::Apache34);
-
-        let mut refused = Vec::new();
-        for _ in 0..input.count()? {
-            refused.push(SessionId(input.long()?));
-        }
-        Ok(Lease { length_ms, voters, refused })
-    }
-}
-
-impl Heartbeat {
-    /// Encodes the heartbeat.
-    #[must_use]
-    pub fn encode(self) -> QuorumPacket {
-        let timeout_ms = self.timeout.map_or(0, |timeout| timeout.as_millis());
-        packet(PacketType::HEARTBEAT, |out| out.int(i32::try_from(timeout_ms).unwrap_or(i32::MAX)))
-    }
-
-    /// Decodes a packet of the type HEARTBEAT.
-    ///
-    /// # Errors
-    /// Its data is too short.
-    pub fn decode(packet: &QuorumPacket) -> Result<Self, JuteError> {
-        let timeout_ms = Reader::new(packet.data.as_deref().unwrap_or_default()).int()?;
-        let timeout =
-            (timeout_ms > 0).then(|| Duration::from_millis(timeout_ms.unsigned_abs().into()));
-        Ok(Heartbeat { timeout })
+        Ok(LeaseTable {
+            epoch: Epoch(input.long()?),
+            round: input.long()?,
+            config_version: Zxid(input.long()?),
+            leases: read_leases(input)?,
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! The messages between a leader and its learners.
 
 use super::ZAB_PROTOCOL_VERSION;
-use super::extensions::{self, ActiveSession, Lease, Report};
+use super::extensions::{self, ActiveSession, LeaderHeartbeat, LearnerHeartbeat, LeaseTable};
 use super::packet::{PacketType, QuorumPacket};
 use crate::consensus::{Entry, LeaderMessage, LearnerMessage};
 use bytes::{Buf as _, Bytes};
@@ -33,15 +33,22 @@ pub enum PacketError {
 pub enum FromLearner {
     /// For consensus.
     Zab(LearnerMessage),
-    /// The reply to PING on a link without leases.
+    /// The reply to PING on a link without heartbeats.
     Ping {
         /// The ping's number (`Learner.java` ping returns its zxid).
-        stamp: i64,
+        round: i64,
         /// The sessions that were active since the last ping.
         sessions: Vec<ActiveSession>,
     },
-    /// REPORT: replaces [`FromLearner::Ping`] on a link with leases. Boxed to keep all messages small.
-    Report(Box<Report>),
+    /// HEARTBEAT: replaces [`FromLearner::Ping`] between Zabra's members. Boxed to keep all messages small.
+    Heartbeat(Box<LearnerHeartbeat>),
+    /// `LEASE_TABLE`.
+    LeaseTable(Box<LeaseTable>),
+    /// `SESSION_MOVED`: the learner has closed the connection that [`FromLeader::SessionMoved`] names.
+    SessionMoved {
+        /// From the leader's message.
+        marker: Zxid,
+    },
     /// DIGEST: the answer to [`FromLeader::DigestRequest`], or a request for a comparison.
     Digest {
         /// The last transaction in the tree.
@@ -82,13 +89,17 @@ pub enum FromLeader {
         session: SessionId,
         /// Whether it is alive.
         valid: bool,
+        /// The transaction of this move, if it may still follow. Otherwise [`Zxid::ZERO`].
+        marker: Zxid,
     },
     /// SYNC: the leader has sent everything that was committed before the learner's sync request.
     Sync,
-    /// `SESSION_MOVED`: the session has left this observer of a follower.
+    /// `SESSION_MOVED`: the session has left this learner, which must close its connection.
     SessionMoved {
         /// The session.
         session: SessionId,
+        /// The transaction of this move, if the leader waits for an answer. Otherwise [`Zxid::ZERO`].
+        marker: Zxid,
     },
     /// `DIGEST_REQUEST`: asks for the digest after all earlier commits.
     DigestRequest,
@@ -97,15 +108,15 @@ pub enum FromLeader {
         /// Whether the learner had another one.
         differs: bool,
     },
-    /// LEASE.
-    Lease(Lease),
+    /// HEARTBEAT: replaces PING between Zabra's members. Boxed to keep all messages small.
+    Heartbeat(Box<LeaderHeartbeat>),
 }
 
 fn write_sessions(sessions: &[ActiveSession]) -> Vec<u8> {
     let mut data = Writer::new();
-    for (session, timeout_ms) in sessions {
-        data.long(session.0);
-        data.int(*timeout_ms);
+    for active in sessions {
+        data.long(active.session.0);
+        data.int(active.timeout_ms);
     }
     data.into_vec()
 }
@@ -113,7 +124,8 @@ fn write_sessions(sessions: &[ActiveSession]) -> Vec<u8> {
 fn read_sessions(input: &mut Reader<'_>) -> Result<Vec<ActiveSession>, JuteError> {
     let mut sessions = Vec::new();
     while !input.is_empty() {
-        sessions.push((SessionId(input.long()?), input.int()?));
+        let (session, timeout_ms) = (SessionId(input.long()?), input.int()?);
+        sessions.push(ActiveSession { session, timeout_ms, silent_ms: 0 });
     }
     Ok(sessions)
 }
@@ -140,14 +152,10 @@ impl FromLearner {
     #[must_use]
     pub fn capability(&self) -> Option<Capability> {
         match self {
-            FromLearner::Zab(LearnerMessage::Confirmed { .. }) => Some(Capability::Confirmations),
-            FromLearner::Report(_) => Some(Capability::Leases),
+            FromLearner::Heartbeat(_) | FromLearner::LeaseTable(_) => Some(Capability::Heartbeats),
+            FromLearner::SessionMoved { .. } => Some(Capability::SessionMoves),
             FromLearner::Digest { .. } => Some(Capability::DigestComparison),
-            FromLearner::Zab(
-                LearnerMessage::Info { .. }
-                | LearnerMessage::AckEpoch { .. }
-                | LearnerMessage::Ack { .. },
-            )
+            FromLearner::Zab(_)
             | FromLearner::Ping { .. }
             | FromLearner::Revalidate { .. }
             | FromLearner::Request { .. } => None,
@@ -210,14 +218,17 @@ impl FromLearner {
                 )
             }
             FromLearner::Zab(LearnerMessage::Ack { zxid }) => packet(PacketType::ACK, zxid.0, None),
-            FromLearner::Zab(LearnerMessage::Confirmed { round }) => {
-                extensions::packet(PacketType::CONFIRMED, |out| out.long(round))
+            FromLearner::Ping { round, sessions } => {
+                packet(PacketType::PING, round, Some(write_sessions(&sessions)))
             }
-            FromLearner::Ping { stamp, sessions } => {
-                packet(PacketType::PING, stamp, Some(write_sessions(&sessions)))
+            FromLearner::Heartbeat(heartbeat) => {
+                extensions::packet(PacketType::HEARTBEAT, |out| heartbeat.write(out))
             }
-            FromLearner::Report(report) => {
-                extensions::packet(PacketType::REPORT, |out| report.write(out))
+            FromLearner::LeaseTable(table) => {
+                extensions::packet(PacketType::LEASE_TABLE, |out| table.write(out))
+            }
+            FromLearner::SessionMoved { marker } => {
+                extensions::packet(PacketType::SESSION_MOVED, |out| out.long(marker.0))
             }
             FromLearner::Digest { zxid, digest } => extensions::packet(PacketType::DIGEST, |out| {
                 out.long(zxid.0);
@@ -285,13 +296,16 @@ impl FromLearner {
                 })
             }
             PacketType::ACK => FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(packet.zxid) }),
-            PacketType::CONFIRMED => {
-                FromLearner::Zab(LearnerMessage::Confirmed { round: input.long()? })
-            }
             PacketType::PING => {
-                FromLearner::Ping { stamp: packet.zxid, sessions: read_sessions(&mut input)? }
+                FromLearner::Ping { round: packet.zxid, sessions: read_sessions(&mut input)? }
             }
-            PacketType::REPORT => FromLearner::Report(Box::new(Report::read(&mut input)?)),
+            PacketType::HEARTBEAT => {
+                FromLearner::Heartbeat(Box::new(LearnerHeartbeat::read(&mut input)?))
+            }
+            PacketType::LEASE_TABLE => {
+                FromLearner::LeaseTable(Box::new(LeaseTable::read(&mut input)?))
+            }
+            PacketType::SESSION_MOVED => FromLearner::SessionMoved { marker: Zxid(input.long()?) },
             PacketType::DIGEST => {
                 FromLearner::Digest { zxid: Zxid(input.long()?), digest: input.long()? }
             }
@@ -322,8 +336,7 @@ impl FromLeader {
     #[must_use]
     pub fn capability(&self) -> Option<Capability> {
         match self {
-            FromLeader::Zab(LeaderMessage::Confirm { .. }) => Some(Capability::Confirmations),
-            FromLeader::Lease(_) => Some(Capability::Leases),
+            FromLeader::Heartbeat(_) => Some(Capability::Heartbeats),
             FromLeader::SessionMoved { .. } => Some(Capability::SessionMoves),
             FromLeader::DigestRequest | FromLeader::DigestResult { .. } => {
                 Some(Capability::DigestComparison)
@@ -345,22 +358,28 @@ impl FromLeader {
     pub fn encode(self, mut send: impl FnMut(QuorumPacket)) {
         let packet = match self {
             FromLeader::Zab(message) => return encode_zab(message, send),
-            FromLeader::Revalidated { session, valid } => {
+            FromLeader::Revalidated { session, valid, marker } => {
                 let mut data = Writer::new();
                 data.long(session.0);
                 data.boolean(valid);
+                if marker != Zxid::ZERO {
+                    data.long(marker.0);
+                }
                 packet(PacketType::REVALIDATE, -1, Some(data.into_vec()))
             }
             FromLeader::Sync => packet(PacketType::SYNC, 0, None),
-            FromLeader::SessionMoved { session } => {
-                extensions::packet(PacketType::SESSION_MOVED, |out| out.long(session.0))
+            FromLeader::SessionMoved { session, marker } => {
+                extensions::packet(PacketType::SESSION_MOVED, |out| {
+                    out.long(session.0);
+                    out.long(marker.0);
+                })
             }
             FromLeader::DigestRequest => extensions::packet(PacketType::DIGEST_REQUEST, |_| {}),
             FromLeader::DigestResult { differs } => {
                 extensions::packet(PacketType::DIGEST_RESULT, |out| out.boolean(differs))
             }
-            FromLeader::Lease(lease) => {
-                extensions::packet(PacketType::LEASE, |out| lease.write(out))
+            FromLeader::Heartbeat(heartbeat) => {
+                extensions::packet(PacketType::HEARTBEAT, |out| heartbeat.write(out))
             }
         };
         send(packet);
@@ -411,16 +430,16 @@ impl FromLeader {
                 config_text: String::from_utf8_lossy(&data).into_owned(),
             },
             PacketType::UP_TO_DATE => LeaderMessage::UpToDate,
-            PacketType::CONFIRM => LeaderMessage::Confirm { round: input.long()? },
-            PacketType::PING => LeaderMessage::Ping { stamp: zxid.0 },
+            PacketType::PING => LeaderMessage::Ping { round: zxid.0, wants_report: true },
             PacketType::SESSION_MOVED => {
-                let session = SessionId(input.long()?);
-                return Ok(Some(FromLeader::SessionMoved { session }));
+                let (session, marker) = (SessionId(input.long()?), Zxid(input.long()?));
+                return Ok(Some(FromLeader::SessionMoved { session, marker }));
             }
             PacketType::REVALIDATE => {
                 return Ok(Some(FromLeader::Revalidated {
                     session: SessionId(input.long()?),
                     valid: input.boolean()?,
+                    marker: if input.is_empty() { Zxid::ZERO } else { Zxid(input.long()?) },
                 }));
             }
             PacketType::SYNC => return Ok(Some(FromLeader::Sync)),
@@ -428,7 +447,10 @@ impl FromLeader {
             PacketType::DIGEST_RESULT => {
                 return Ok(Some(FromLeader::DigestResult { differs: input.boolean()? }));
             }
-            PacketType::LEASE => return Ok(Some(FromLeader::Lease(Lease::read(&mut input)?))),
+            PacketType::HEARTBEAT => {
+                let heartbeat = LeaderHeartbeat::read(&mut input)?;
+                return Ok(Some(FromLeader::Heartbeat(Box::new(heartbeat))));
+            }
             _ => return Ok(None),
         })))
     }
@@ -468,10 +490,7 @@ fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
             packet(PacketType::NEW_LEADER, zxid.0, Some(config_text.into_bytes()))
         }
         LeaderMessage::UpToDate => packet(PacketType::UP_TO_DATE, -1, None),
-        LeaderMessage::Confirm { round } => {
-            extensions::packet(PacketType::CONFIRM, |out| out.long(round))
-        }
-        LeaderMessage::Ping { stamp } => packet(PacketType::PING, stamp, None),
+        LeaderMessage::Ping { round, .. } => packet(PacketType::PING, round, None),
     };
     send(packet);
 }
@@ -480,8 +499,7 @@ fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
 mod tests {
     use super::*;
     use crate::consensus::LearnerConn;
-    use crate::wire::{Heartbeat, Resources};
-    use std::time::Duration;
+    use crate::wire::{Grant, Leases, Ping, Report, Resources, SessionLease};
     use zk_protocol::jute::Record;
 
     /// The packet as a later version may send it.
@@ -490,13 +508,41 @@ mod tests {
         QuorumPacket { data: Some(data.into()), ..packet }
     }
 
-    fn report() -> FromLearner {
-        FromLearner::Report(Box::new(Report {
+    const ACTIVE: ActiveSession =
+        ActiveSession { session: SessionId(1), timeout_ms: 2, silent_ms: 3 };
+    const LEASE: SessionLease = SessionLease { session: SessionId(5), end_ms: -6 };
+
+    fn learner_heartbeat() -> FromLearner {
+        let report = Report {
             stamp: 9,
             observer: Some(LearnerConn(7)),
+            is_urgent: false,
             resources: Resources { is_disk_low: true, capacity_bytes: None },
-            sessions: vec![(SessionId(1), 2)],
+            sessions: vec![ACTIVE],
+            held: vec![SessionId(4)],
+        };
+        FromLearner::Heartbeat(Box::new(LearnerHeartbeat {
+            round: 8,
+            committed: Zxid(6),
+            report: Some(report),
         }))
+    }
+
+    fn leader_heartbeat() -> LeaderHeartbeat {
+        LeaderHeartbeat {
+            ping: Some(Ping { round: 8, wants_report: true }),
+            stamp: 9,
+            committed: Zxid(6),
+            voters: Dialect::Apache34,
+            leases: Leases::Renewed(vec![LEASE]),
+            grants: vec![Grant { length_ms: 7, refused: vec![SessionId(4)] }],
+        }
+    }
+
+    fn lease_table() -> FromLearner {
+        let table =
+            LeaseTable { epoch: Epoch(2), round: 8, config_version: Zxid(3), leases: vec![LEASE] };
+        FromLearner::LeaseTable(Box::new(table))
     }
 
     /// These bytes are frozen: see `docs/inside/formats.md`.
@@ -508,28 +554,29 @@ mod tests {
             fields(QuorumPacket::from_slice(&message.into_vec()).expect("a packet"))
         };
 
-        let heartbeat = Heartbeat { timeout: Some(Duration::from_millis(1_250)) };
-        assert_eq!(fields(heartbeat.encode()), (100, int(1_250).into()));
-        assert_eq!(Heartbeat::decode(&with_more_fields(heartbeat.encode())), Ok(heartbeat));
+        let leases = [&int(1)[..], &long(5), &int(-6)].concat();
+        let grants = [&int(1)[..], &long(7), &int(1), &long(4)].concat();
+        let expected = [&long(8)[..], &[1], &long(9), &long(6), &int(0), &[0], &leases, &grants];
+        let heartbeat = FromLeader::Heartbeat(Box::new(leader_heartbeat()));
+        assert_eq!(of_leader(heartbeat), (100, expected.concat()));
 
-        let expected = [&long(9)[..], &long(7), &[1], &long(-1), &int(1), &long(1), &int(2)];
-        assert_eq!(fields(report().encode()), (101, expected.concat()));
+        let sessions = [&int(1)[..], &long(1), &int(2), &int(3), &int(1), &long(4)].concat();
+        let report = [&long(9)[..], &long(7), &[0], &[1], &long(-1), &sessions].concat();
+        let expected = [&long(8)[..], &long(6), &int(report.len() as i32), &report];
+        assert_eq!(fields(learner_heartbeat().encode()), (100, expected.concat()));
 
-        let lease = Lease { length_ms: 9, voters: Dialect::Apache35, refused: vec![SessionId(5)] };
-        let expected = [&long(9)[..], &int(0), &int(1), &long(5)];
-        assert_eq!(of_leader(FromLeader::Lease(lease)), (102, expected.concat()));
+        let expected = [&long(2)[..], &long(8), &long(3), &leases];
+        assert_eq!(fields(lease_table().encode()), (102, expected.concat()));
 
-        let confirm = FromLeader::Zab(LeaderMessage::Confirm { round: 3 });
-        assert_eq!(of_leader(confirm), (103, long(3).into()));
-        let confirmed = FromLearner::Zab(LearnerMessage::Confirmed { round: 3 });
-        assert_eq!(fields(confirmed.encode()), (104, long(3).into()));
-        let moved = FromLeader::SessionMoved { session: SessionId(5) };
-        assert_eq!(of_leader(moved), (105, long(5).into()));
+        let moved = FromLeader::SessionMoved { session: SessionId(5), marker: Zxid(6) };
+        assert_eq!(of_leader(moved), (103, [long(5), long(6)].concat()));
+        let closed = FromLearner::SessionMoved { marker: Zxid(6) };
+        assert_eq!(fields(closed.encode()), (103, long(6).into()));
 
         let digest = FromLearner::Digest { zxid: Zxid(4), digest: -6 };
-        assert_eq!(fields(digest.encode()), (106, [long(4), long(-6)].concat()));
-        assert_eq!(of_leader(FromLeader::DigestRequest), (107, Vec::new()));
-        assert_eq!(of_leader(FromLeader::DigestResult { differs: true }), (108, vec![1]));
+        assert_eq!(fields(digest.encode()), (104, [long(4), long(-6)].concat()));
+        assert_eq!(of_leader(FromLeader::DigestRequest), (105, Vec::new()));
+        assert_eq!(of_leader(FromLeader::DigestResult { differs: true }), (106, vec![1]));
     }
 
     #[test]
@@ -548,9 +595,18 @@ mod tests {
                 current_epoch: Some(Epoch(2)),
             }),
             FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(9) }),
-            FromLearner::Zab(LearnerMessage::Confirmed { round: 9 }),
-            FromLearner::Ping { stamp: 9, sessions: vec![(SessionId(1), 2), (SessionId(-3), 4)] },
-            report(),
+            FromLearner::Ping {
+                round: 9,
+                sessions: vec![ActiveSession { silent_ms: 0, ..ACTIVE }],
+            },
+            learner_heartbeat(),
+            FromLearner::Heartbeat(Box::new(LearnerHeartbeat {
+                round: 8,
+                committed: Zxid(6),
+                report: None,
+            })),
+            lease_table(),
+            FromLearner::SessionMoved { marker: Zxid(6) },
             FromLearner::Digest { zxid: Zxid(9), digest: -1 },
             FromLearner::Revalidate { session: SessionId(5), timeout_ms: 6 },
             FromLearner::Request {
@@ -621,19 +677,20 @@ mod tests {
             }),
             FromLeader::Zab(LeaderMessage::NewLeader { zxid, config_text: "version=0".into() }),
             FromLeader::Zab(LeaderMessage::UpToDate),
-            FromLeader::Zab(LeaderMessage::Ping { stamp: 9 }),
-            FromLeader::Revalidated { session: SessionId(5), valid: true },
+            FromLeader::Zab(LeaderMessage::Ping { round: 9, wants_report: true }),
+            FromLeader::Revalidated { session: SessionId(5), valid: true, marker: Zxid::ZERO },
+            FromLeader::Revalidated { session: SessionId(5), valid: true, marker: zxid },
             FromLeader::Sync,
             FromLeader::DigestRequest,
             FromLeader::DigestResult { differs: true },
-            FromLeader::Zab(LeaderMessage::Confirm { round: 9 }),
-            FromLeader::Lease(Lease { length_ms: 9, voters: Dialect::OWN, refused: Vec::new() }),
-            FromLeader::Lease(Lease {
-                length_ms: 0,
-                voters: Dialect::Apache34,
-                refused: vec![SessionId(5), SessionId(-6)],
-            }),
-            FromLeader::SessionMoved { session: SessionId(5) },
+            FromLeader::Heartbeat(Box::new(leader_heartbeat())),
+            FromLeader::Heartbeat(Box::new(LeaderHeartbeat {
+                ping: None,
+                voters: Dialect::OWN,
+                leases: Leases::All(Vec::new()),
+                ..leader_heartbeat()
+            })),
+            FromLeader::SessionMoved { session: SessionId(5), marker: zxid },
         ];
         for said in all {
             let bytes = said.clone().into_vec();

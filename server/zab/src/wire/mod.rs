@@ -9,7 +9,10 @@ mod notification;
 mod packet;
 mod proposals;
 
-pub use extensions::{ActiveSession, Heartbeat, Lease, Report, Resources};
+pub use extensions::{
+    ActiveSession, Grant, LeaderHeartbeat, LearnerHeartbeat, LeaseTable, Leases, Ping, Report,
+    Resources, SessionLease,
+};
 pub use hello::{Hello, HelloError};
 pub use messages::{FromLeader, FromLearner, PacketError};
 pub use notification::{NotificationError, decode_notification, encode_notification};

@@ -1,6 +1,7 @@
 //! Election notifications. Source: `FastLeaderElection.java` buildMsg and WorkerReceiver.
 
-use crate::consensus::{Notification, PeerState, Vote};
+use crate::consensus::{Notification, PeerState, Reach, Vote};
+use std::collections::BTreeSet;
 use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Writer};
@@ -33,8 +34,8 @@ pub enum NotificationError {
     State(i32),
 }
 
-/// Encodes a notification as the body of an election frame. The sender's dialect follows the
-/// configuration, where Apache's members stop reading. Source: `FastLeaderElection.java` WorkerReceiver.
+/// Encodes a notification as the body of an election frame. The sender's dialect and its reach
+/// follow the configuration, where Apache's members stop reading. Source: `FastLeaderElection.java` WorkerReceiver.
 #[must_use]
 pub fn encode_notification(notification: &Notification, dialect: Dialect) -> Vec<u8> {
     let mut out = Writer::new();
@@ -55,8 +56,33 @@ pub fn encode_notification(notification: &Notification, dialect: Dialect) -> Vec
         let proposed = notification.proposed_text.replace('\n', "\n#");
         out.string(&format!("{}{PROPOSED_MARKER}{proposed}", notification.config_text));
     }
-    dialect.write_announcement(&mut out);
+    if let Some(reach) = &notification.reach {
+        out.nested(|announcement| dialect.write_announcement(announcement));
+        write_reach(reach, &mut out);
+    }
     out.into_vec()
+}
+
+fn write_reach(reach: &Reach, out: &mut Writer) {
+    let (epoch, zxid) = reach.history;
+    out.long(epoch.0);
+    out.long(zxid.0);
+    out.boolean(reach.can_lead);
+    for ids in [&reach.can_follow, &reach.hears] {
+        out.count(ids.len());
+        ids.iter().for_each(|id| out.long(id.0));
+    }
+}
+
+fn read_reach(input: &mut Reader<'_>) -> Result<Reach, JuteError> {
+    let history = (Epoch(input.long()?), Zxid(input.long()?));
+    let can_lead = input.boolean()?;
+    let (can_follow, hears) = (read_ids(input)?, read_ids(input)?);
+    Ok(Reach { history, can_follow, hears, can_lead })
+}
+
+fn read_ids(input: &mut Reader<'_>) -> Result<BTreeSet<ServerId>, JuteError> {
+    (0..input.count()?).map(|_| input.long().map(ServerId)).collect()
 }
 
 /// Separates the active configuration from the proposed one, which may be empty.
@@ -100,9 +126,14 @@ pub fn decode_notification(body: &[u8]) -> Result<(Notification, Dialect), Notif
     let dialect = if body.len() <= LEGACY_40 {
         Dialect::Apache34
     } else {
-        Dialect::read_announcement(input.rest()).unwrap_or(Dialect::Apache35)
+        input.buffer().ok().and_then(Dialect::read_announcement).unwrap_or(Dialect::Apache35)
     };
-    Ok((Notification { state, vote, config_text, proposed_text }, dialect))
+    let reach = if Dialect::OWN.common(dialect).is_apache() {
+        None
+    } else {
+        Some(read_reach(&mut input).map_err(malformed)?)
+    };
+    Ok((Notification { state, vote, config_text, proposed_text, reach }, dialect))
 }
 
 #[cfg(test)]
@@ -120,6 +151,7 @@ mod tests {
             },
             config_text: "server.1=a:2888:3888:participant\nversion=0".into(),
             proposed_text: String::new(),
+            reach: None,
         }
     }
 
@@ -139,9 +171,17 @@ mod tests {
 
     #[test]
     fn a_notification_is_read_back_as_written() {
-        for dialect in [Dialect::Apache35, Dialect::OWN] {
-            let bytes = encode_notification(&sample(), dialect);
-            assert_eq!(decode_notification(&bytes), Ok((sample(), dialect)));
+        let can_follow = [ServerId(1), ServerId(3)].into();
+        let reach = Reach {
+            history: (Epoch(5), Zxid(0x5_0000_0006)),
+            can_follow,
+            hears: [ServerId(4)].into(),
+            can_lead: true,
+        };
+        for (reach, dialect) in [(None, Dialect::Apache35), (Some(reach), Dialect::OWN)] {
+            let notification = Notification { reach, ..sample() };
+            let bytes = encode_notification(&notification, dialect);
+            assert_eq!(decode_notification(&bytes), Ok((notification, dialect)));
         }
     }
 

@@ -33,14 +33,12 @@ impl PacketType {
     pub const INFORM_AND_ACTIVATE: PacketType = PacketType(19);
     // Zabra's extensions. Each belongs to a capability, and its number is never given another meaning.
     pub const HEARTBEAT: PacketType = PacketType(100);
-    pub const REPORT: PacketType = PacketType(101);
-    pub const LEASE: PacketType = PacketType(102);
-    pub const CONFIRM: PacketType = PacketType(103);
-    pub const CONFIRMED: PacketType = PacketType(104);
-    pub const SESSION_MOVED: PacketType = PacketType(105);
-    pub const DIGEST: PacketType = PacketType(106);
-    pub const DIGEST_REQUEST: PacketType = PacketType(107);
-    pub const DIGEST_RESULT: PacketType = PacketType(108);
+    pub const FRAGMENT: PacketType = PacketType(101);
+    pub const LEASE_TABLE: PacketType = PacketType(102);
+    pub const SESSION_MOVED: PacketType = PacketType(103);
+    pub const DIGEST: PacketType = PacketType(104);
+    pub const DIGEST_REQUEST: PacketType = PacketType(105);
+    pub const DIGEST_RESULT: PacketType = PacketType(106);
 
     /// Whether Apache's server lacks this type.
     #[must_use]
@@ -68,13 +66,22 @@ impl QuorumPacket {
     #[must_use]
     pub fn complete_len(bytes: &[u8], data_max: usize) -> usize {
         let (mut input, mut len) = (Reader::new(bytes), 0);
-        while let Some(kind) = skip_packet(&mut input, data_max) {
+        while let Some((kind, _)) = skip_packet(&mut input, data_max) {
             len = bytes.len() - input.rest().len();
             if kind == PacketType::SNAP {
                 break;
             }
         }
         len
+    }
+
+    /// The total length of the data of the complete packets at the start of `bytes`.
+    #[must_use]
+    pub fn data_len(bytes: &[u8]) -> usize {
+        let mut input = Reader::new(bytes);
+        std::iter::from_fn(|| skip_packet(&mut input, usize::MAX))
+            .map(|(_, data_len)| data_len)
+            .sum()
     }
 
     /// The packet's bytes, without a copy of its data.
@@ -124,15 +131,15 @@ impl QuorumPacket {
     }
 }
 
-/// Moves past a complete and valid packet, and returns its type.
+/// Moves past a complete and valid packet, and returns its type and the length of its data.
 #[inline]
-fn skip_packet(input: &mut Reader<'_>, data_max: usize) -> Option<PacketType> {
+fn skip_packet(input: &mut Reader<'_>, data_max: usize) -> Option<(PacketType, usize)> {
     let (kind, _zxid) = (PacketType(input.int().ok()?), input.long().ok()?);
     let (data, identities) = (input.buffer().ok()?, input.int().ok()?);
     for _ in 0..identities {
         let (_scheme, _id) = (input.buffer().ok()?, input.buffer().ok()?);
     }
-    (data.len() <= data_max && identities >= -1).then_some(kind)
+    (data.len() <= data_max && identities >= -1).then_some((kind, data.len()))
 }
 
 /// Moves past `ids` if `input` begins with exactly these.

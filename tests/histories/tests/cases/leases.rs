@@ -9,8 +9,10 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 const TICK: Duration = Duration::from_secs(2);
-/// syncLimit.
-const LEASE: Duration = Duration::from_secs(10);
+/// A dead client's nodes go within its timeout and this time.
+const EXPIRY_DELAY: Duration = Duration::from_secs(4);
+/// A member that is cut off may keep its clients for this long.
+const SYNC_LIMIT: Duration = Duration::from_secs(10);
 const LOCK: &str = "/lock";
 const POLL: Duration = Duration::from_millis(100);
 const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
@@ -35,7 +37,7 @@ pub(crate) fn restarting_follower(environment: &Environment, has_moved: bool) ->
     drop(holder);
     let (mut rival, mut restarts) = (Rival { member: leader, client: None }, 0);
     while !rival.try_lock(&ensemble) {
-        if last_packet.elapsed() > TIMEOUT + LEASE + TICK + MARGIN {
+        if last_packet.elapsed() > TIMEOUT + EXPIRY_DELAY + MARGIN {
             let (waited, files) = (last_packet.elapsed(), ensemble.explain("restarting-follower"));
             return Err(format!("the lock is still held after {waited:.1?}\n{files}"));
         }
@@ -93,7 +95,7 @@ fn contend(
         if let (None, Some(taken)) = (&holder, taken) {
             break taken;
         }
-        if sent > confirmed.min(LEASE) + TIMEOUT + LEASE + TICK + MARGIN {
+        if sent > confirmed.min(SYNC_LIMIT) + TIMEOUT + EXPIRY_DELAY + MARGIN {
             let files = ensemble.explain("contended-lock");
             return Err(format!("the lock has not passed on after {sent:.1?}\n{files}"));
         }
@@ -115,7 +117,7 @@ struct Rival {
 impl Rival {
     /// Opens a new session whenever it has lost its connection.
     fn try_lock(&mut self, ensemble: &Ensemble) -> bool {
-        let open = || connect(ensemble, self.member, &Connect::new_session(LEASE)).ok();
+        let open = || connect(ensemble, self.member, &Connect::default()).ok();
         let Some(mut client) = self.client.take().or_else(open) else {
             return false;
         };

@@ -1,6 +1,7 @@
 //! The tests.
 
 mod addresses;
+pub(crate) mod bad_days;
 mod disks;
 pub(crate) mod elections;
 mod expiry;

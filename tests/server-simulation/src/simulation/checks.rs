@@ -1,39 +1,16 @@
 //! The checks that need a true clock, and so go beyond those of `histories`.
 
 use super::clients::{Lock, Records, Write};
+use super::coverage::{self, Feature};
+use super::ensemble::Ensemble;
 use super::nemesis::{Fault, Injection, MinorityRound, Nemesis};
 use super::plan::Plan;
+use super::promises;
+use super::terms::Terms;
 use histories::checks::expiry::Expiries;
 use histories::history::{History, Nanos};
 use simulated_linux::{Host, START_SECONDS};
 use std::time::Duration;
-
-/// A time in which one leader acknowledged writes without a long pause.
-#[derive(Clone, Copy, Debug)]
-struct Term {
-    epoch: i64,
-    start: Duration,
-    end: Duration,
-}
-
-fn terms(plan: &Plan, writes: &[Write]) -> Vec<Term> {
-    let (mut terms, mut restarts) = (Vec::<Term>::new(), 0);
-    for write in writes {
-        let Some(zxid) = write.zxid else {
-            // A standalone server keeps its epoch, so only its closed connection shows a restart.
-            restarts += i64::from(plan.voters == 1);
-            continue;
-        };
-        let epoch = (zxid >> 32) + restarts;
-        match terms.last_mut() {
-            Some(term) if term.epoch == epoch && write.ended_at <= term.end + plan.tick => {
-                term.end = term.end.max(write.sent_at);
-            }
-            _ => terms.push(Term { epoch, start: write.ended_at, end: write.ended_at }),
-        }
-    }
-    terms
-}
 
 /// A time of the history, as the time since the start of the run.
 pub(super) fn true_time(history: &History, at: Nanos) -> Duration {
@@ -58,11 +35,11 @@ pub(super) fn check_replies(
     nemesis: &Nemesis,
     writes: &[Write],
 ) -> Option<String> {
-    // After these faults, a connection can be dead or wait for TCP while a new one works.
+    // A connection that these faults have hit can be dead or wait for TCP while a new one works.
     let silencing = [Fault::CutPower, Fault::CrashWhileWriting, Fault::IsolateFromClients];
     let silences = nemesis.injections.iter().filter(|it| silencing.contains(&it.fault));
     for client in &history.clients {
-        let mut end = Duration::ZERO;
+        let (mut end, mut last_reply_at) = (Duration::ZERO, Duration::ZERO);
         for (index, operation) in client.operations.iter().enumerate() {
             let answered_at = operation.completion.as_ref().map(|it| &it.at);
             let Some(at) = answered_at.or(client.disconnected_at.get(&index)) else { continue };
@@ -72,12 +49,21 @@ pub(super) fn check_replies(
             let overtaking = later
                 .take_while(|it| it.ended_at < end)
                 .filter(|it| it.member == operation.member && it.zxid.is_some());
+            let has_hit_connection = |silence: &Injection| {
+                silence.member == operation.member
+                    && silence.at < end
+                    && silence.repaired_at
+                        > last_reply_at.min(true_time(history, operation.invoked_at))
+            };
             if overtaking.count() > OVERTAKING_WRITES_MAX
-                && !silences.clone().any(|it| it.member == operation.member && it.at < end)
+                && !silences.clone().any(has_hit_connection)
             {
                 return Some(format!(
                     "a member that served gave no reply from {start:?} to {end:?}: {operation:?}"
                 ));
+            }
+            if answered_at.is_some() {
+                last_reply_at = end;
             }
         }
     }
@@ -85,9 +71,15 @@ pub(super) fn check_replies(
 }
 
 /// No session with a lock ends before its timeout has passed since its last answered packet. None
-/// lasts longer than its timeout, a lease and a tick after its last packet or the last election.
-pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -> Vec<String> {
-    let (terms, hold_ends) = (terms(plan, &records.writes), super::timeline::hold_ends());
+/// lasts longer than [`promises::expiry`].
+pub(super) fn check_locks(
+    plan: &Plan,
+    ensemble: &Ensemble,
+    nemesis: &Nemesis,
+    records: &Records,
+    expiries: &Expiries,
+) -> Vec<String> {
+    let terms = Terms::of(plan, ensemble, nemesis, &records.writes);
     let mut violations = Vec::new();
     for Lock { session, process, renewed_at, resumed_at, refused_at } in &records.locks {
         let (id, timeout) = (session.id, Duration::from_millis(session.timeout_ms as u64));
@@ -100,27 +92,34 @@ pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -
                  {renewed_at:?}, and its timeout is {timeout:?}"
             ));
         }
-        let bound = timeout + plan.lease() + plan.tick;
-        let read_at = process.last_read_at().max(*resumed_at);
-        // A member without a leader reports the packet when it has one again.
-        let hold_end = hold_ends.iter().rfind(|(_, at)| *at < read_at + plan.lease());
-        let active_at = hold_end.map_or(read_at, |(_, at)| read_at.max(*at));
-        // The leader allows for clocks that drift, and its own may be slow.
-        let due = |term: &Term| term.start.max(active_at) + bound + bound / 50;
-        if let Some(term) = terms.iter().find(|term| due(term) < term.end)
-            && expired_at.is_none_or(|at| at > due(term))
-        {
+
+        let active_at = process.last_read_at().max(*resumed_at);
+        let Some(due) = terms.after_time_with_quorum(active_at, promises::expiry(timeout)) else {
+            continue;
+        };
+        if expired_at.is_none_or(|at| at > due) {
             violations.push(format!(
-                "session {id:#x} expired at {expired_at:?}, but it was last active at {active_at:?}, \
-                 its timeout is {timeout:?}, and there was a leader in {term:?}"
+                "session {id:#x} expired at {expired_at:?}, but it was due at {due:?}: it was last \
+                 active at {active_at:?}, and its timeout is {timeout:?}"
             ));
+        }
+        if expired_at.is_some_and(|at| terms.has_kept_timeouts_across_election(active_at..at)) {
+            coverage::count(Feature::ExpiryAcrossElection);
         }
     }
     violations
 }
 
-/// How long a write takes at most if no member that it needs has a fault.
-const WRITE_MAX: Duration = Duration::from_millis(400);
+/// A burst delays writes. It closes no connection, and causes no election.
+pub(super) fn check_bursts(nemesis: &Nemesis, writes: &[Write]) -> Option<String> {
+    nemesis.bursts.iter().find_map(|burst| {
+        let mut during = writes.iter().filter(|write| burst.contains(&write.sent_at));
+        let epoch_of = |write: &Write| write.zxid.map(|zxid| zxid >> 32);
+        let epoch = during.clone().find_map(epoch_of);
+        let disturbed = during.find(|write| write.zxid.is_none() || epoch_of(write) != epoch)?;
+        Some(format!("a burst has failed a write, or caused an election: {disturbed:?}"))
+    })
+}
 
 /// Clients of a healthy majority are served while the minority stays faulty.
 pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) -> Vec<String> {
@@ -148,9 +147,12 @@ pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) ->
                     found = find_disturbed_write(round, &own, is_healthy);
                 }
             }
+            if let Some(own_faults) = only_refusals(&faults, member) {
+                found = own_faults.iter().find_map(|fault| find_kept_client(fault, &own));
+            }
             if is_healthy {
                 let usable = if leader_misses_member { &of_healthy } else { &own };
-                found = found.or_else(|| find_outage(plan, round, &faults, usable));
+                found = found.or_else(|| find_outage(round, &faults, usable));
             }
             violations.extend(found.map(|found| format!("at member{}, {found}", member + 1)));
         }
@@ -168,31 +170,43 @@ fn find_disturbed_write(
     let mut writes = writes.iter().filter(|it| (round.start..round.end).contains(&it.sent_at));
     let disturbed = writes.find(|write| {
         let has_failed = write.zxid.is_none() && write.ended_at < round.end;
-        write.ended_at.min(round.end) - write.sent_at > WRITE_MAX || (is_healthy && has_failed)
+        write.ended_at.min(round.end) - write.sent_at > promises::UNDISTURBED_WRITE
+            || (is_healthy && has_failed)
     })?;
     Some(format!(
         "a write was disturbed although the leader and a quorum were healthy: {disturbed:?}"
     ))
 }
 
-/// After a fault of the leader, writes succeed again once the members have waited for syncLimit and
-/// elected another one.
-fn find_outage(
-    plan: &Plan,
-    round: &MinorityRound,
-    faults: &[&Injection],
-    writes: &[Write],
-) -> Option<String> {
+/// The member's faults, if the others' firewalls refuse it and nothing else happens in this round.
+fn only_refusals(faults: &[&Injection], member: usize) -> Option<Vec<Injection>> {
+    let is_refusal =
+        |fault: &&Injection| fault.member == member && fault.fault == Fault::RefuseConnections;
+    let are_all_refusals = !faults.is_empty() && faults.iter().all(is_refusal);
+    are_all_refusals.then(|| faults.iter().map(|fault| **fault).collect())
+}
+
+/// See [`promises::REFUSED_MEMBER`].
+fn find_kept_client(refusal: &Injection, writes: &[Write]) -> Option<String> {
+    let due = refusal.at + promises::REFUSED_MEMBER;
+    if refusal.repaired_at < due {
+        return None;
+    }
+    let kept = writes.iter().find(|write| write.sent_at < due && due < write.ended_at)?;
+    Some(format!(
+        "the other members refused its connections from {:?} on, but it kept a client waiting: {kept:?}",
+        refusal.at
+    ))
+}
+
+/// See [`promises::FAIL_OVER`].
+fn find_outage(round: &MinorityRound, faults: &[&Injection], writes: &[Write]) -> Option<String> {
     // Without a bound on the delay of a packet, there is none on the outage.
     if !round.spares_leader && faults.iter().any(|it| it.fault == Fault::LosePackets) {
         return None;
     }
-    let mut bound = plan.lease() + plan.tick * 4 + Duration::from_secs(1);
+    let bound = promises::FAIL_OVER;
     let cuts_leader = |it: &Injection| it.fault.is_of_network() && !round.spares_leader;
-    if faults.iter().any(|it| cuts_leader(it)) {
-        // Until an attempt to connect times out, or TCP's keepalive ends a dead connection.
-        bound += Duration::from_secs(6);
-    }
     let successes = writes.iter().filter(|it| it.zxid.is_some()).map(|it| it.ended_at);
     // A member can win an election whenever its network has returned.
     let hits_leader =

@@ -134,12 +134,12 @@ impl Clients {
                 }
                 Err(_) => {}
             }
-            sleep(self.plan.tick / 4);
+            sleep(self.plan.write_interval() / 2);
         }
     }
 
     fn write_on(&self, mut client: Client, member: usize, random: &mut Rng) -> io::Result<()> {
-        client.stream.set_read_timeout(Some(self.plan.lease() + self.plan.tick))?;
+        client.stream.set_read_timeout(Some(self.plan.sync_timeout() + self.plan.tick))?;
         loop {
             let bytes = if random.chance(10) { self.plan.write_bytes_max } else { 10 };
             let mut data = vec![0; random.usize(..=bytes)];
@@ -151,7 +151,7 @@ impl Clients {
             let zxid = reply.as_ref().ok().filter(|it| it.error == code::OK).map(|it| it.zxid);
             self.records.lock().writes.push(Write { member, sent_at, ended_at: now(), zxid });
             reply?;
-            sleep(self.plan.tick * random.u32(..=100) / 100);
+            sleep(self.plan.write_interval() * random.u32(..=100) / 100);
         }
     }
 

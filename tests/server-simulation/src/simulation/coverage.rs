@@ -60,6 +60,10 @@ features! {
     WriteRefusedInReadOnlyMode,
     WriteRefusedForMemory,
     WrongTreeReplaced,
+    BurstOverSlowLinks,
+    ServedInFrozenTopology,
+    /// A dead client's timeout began under one leader, and its lock had to go under another one.
+    ExpiryAcrossElection,
 }
 
 /// The counts of one run or of several.

@@ -19,6 +19,9 @@ use tokio::runtime::Builder;
 use zabra::engine::{self, StopHandle};
 use zk_config::{IdNeed, read_config};
 
+pub(super) const QUORUM_PORT: u16 = 2888;
+pub(super) const ELECTION_PORT: u16 = 3888;
+
 const ZOO_CFG: &str = "/zoo.cfg";
 /// How long a member that is not paused takes to answer a four-letter word.
 const RESPONSE_LIMIT: Duration = Duration::from_millis(50);
@@ -29,6 +32,8 @@ pub(super) struct Member {
     pub(super) host: Host,
     pub(super) process: Process,
     pub(super) is_paused: bool,
+    /// When each of its processes was started.
+    pub(super) starts: Vec<Duration>,
     zoo_cfg: String,
     stop: StopHandle,
     /// Whether the server was asked to stop.
@@ -47,7 +52,8 @@ impl Member {
             timeline::record(&end);
             assert!(excuses.iter().any(|it| it.load(Relaxed)), "{}: {end}", host.name());
         });
-        Member { host, process, is_paused: false, zoo_cfg, stop, is_stopping, may_fail }
+        let starts = vec![simulated_linux::now()];
+        Member { host, process, is_paused: false, starts, zoo_cfg, stop, is_stopping, may_fail }
     }
 
     pub(super) fn address(&self) -> SocketAddr {
@@ -59,7 +65,10 @@ impl Member {
         self.process.resume();
         self.is_paused = false;
         if !self.process.is_running() {
-            *self = Member::start(self.host, self.zoo_cfg.clone(), Arc::clone(&self.may_fail));
+            let started =
+                Member::start(self.host, self.zoo_cfg.clone(), Arc::clone(&self.may_fail));
+            let starts = [self.starts.as_slice(), &started.starts].concat();
+            *self = Member { starts, ..started };
         }
     }
 
@@ -147,6 +156,11 @@ impl Ensemble {
         let mut client = Client::connect_timeout(address, &Connect::default(), REQUEST_LIMIT)?;
         client.log_in_as_superuser()?;
         Ok(client)
+    }
+
+    /// The members that say that they order the writes. One of them may have been replaced.
+    pub(super) fn leaders(&self) -> Vec<usize> {
+        (0..self.members.len()).filter(|member| leads(&self.members[*member].mode())).collect()
     }
 
     /// Calls `ask` until it returns `Ok`, or returns its last error.

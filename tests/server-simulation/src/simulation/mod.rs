@@ -2,25 +2,30 @@
 //!
 //! 1. A seed's [`plan`] describes an [`ensemble`], which [`run`] starts with its [`clients`] and
 //!    [`applications`].
-//! 2. The [`nemesis`] injects faults, among them [`damage`], a [`memory_shortage`] and a
-//!    [`wrong_tree`].
-//! 3. The [`checks`] follow. The [`timeline`] tells what happened, and [`coverage`] how often.
+//! 2. The [`nemesis`] injects faults, among them [`damage`], a [`memory_shortage`], a
+//!    [`wrong_tree`], a [`burst`] and a [`frozen_topology`].
+//! 3. The [`checks`] follow, with the bounds of the [`promises`]. The [`timeline`] tells what
+//!    happened, and [`coverage`] how often.
 //! 4. [`search`] does all that for many seeds.
 //!
 //! The [`scenarios`] have one scripted fault each, and tighter bounds.
 
 mod applications;
+mod burst;
 mod checks;
 mod clients;
 mod coverage;
 mod damage;
 mod ensemble;
+mod frozen_topology;
 mod memory_shortage;
 mod nemesis;
 mod plan;
+mod promises;
 mod run;
 mod scenarios;
 mod search;
+mod terms;
 mod timeline;
 mod wrong_tree;
 

@@ -1,19 +1,21 @@
 //! Injects faults in rounds. A round begins with a healthy ensemble, and either any members suffer
-//! faults, or only a minority does, or members keep losing their leader. After some rounds, a voter
-//! runs short of memory, or a member gets a wrong tree.
+//! faults, or only a minority does, or members keep losing their leader. Faults of any members may end in
+//! a frozen topology. After some rounds, a voter runs short of memory, a member gets a wrong tree, or a
+//! burst of writes fills slow links.
 
 use super::coverage::{self, Feature};
 use super::damage::damage;
-use super::ensemble::Ensemble;
+use super::ensemble::{ELECTION_PORT, Ensemble, QUORUM_PORT};
 use super::plan::Plan;
-use super::{memory_shortage, timeline, wrong_tree};
+use super::{burst, frozen_topology, memory_shortage, timeline, wrong_tree};
 use harness::random::{self, Rng, RngExt as _};
 use harness::{Context as _, Outcome};
 use histories::reconfigurer::{Members as _, Reconfigurer};
 use histories::workload::Workload;
 use serde::{Deserialize, Serialize};
 use simulated_linux::{Access, Crash, DiskFaults, Host, Link, now};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::Duration;
@@ -42,15 +44,19 @@ pub(super) enum Fault {
     BlockTo,
     /// Drops the packets to and from one other member.
     CutLink,
+    /// Drops the packets to and from the other members, on only the election port or the quorum port.
+    BlockPort,
     DelayPackets,
     LosePackets,
+    /// The other members' firewalls answer its packets with resets.
+    RefuseConnections,
     /// Resets only one side of its connections to one other member, or to all.
     ResetConnections,
     IsolateFromClients,
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 19] = [
+    pub(super) const ALL: [Fault; 21] = [
         Fault::Kill,
         Fault::Terminate,
         Fault::HandOver,
@@ -66,8 +72,10 @@ impl Fault {
         Fault::BlockFrom,
         Fault::BlockTo,
         Fault::CutLink,
+        Fault::BlockPort,
         Fault::DelayPackets,
         Fault::LosePackets,
+        Fault::RefuseConnections,
         Fault::ResetConnections,
         Fault::IsolateFromClients,
     ];
@@ -105,6 +113,8 @@ enum Step {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Injection {
     pub(super) at: Duration,
+    /// `Duration::MAX` while it lasts.
+    pub(super) repaired_at: Duration,
     pub(super) member: usize,
     pub(super) fault: Fault,
     /// Just before.
@@ -127,6 +137,10 @@ pub(super) struct Nemesis {
     agenda: BTreeMap<(Duration, usize), Step>,
     pub(super) injections: Vec<Injection>,
     pub(super) minority_rounds: Vec<MinorityRound>,
+    /// The times in which the membership may have changed.
+    pub(super) reconfigurations: Vec<Range<Duration>>,
+    /// The times in which a burst was the only disturbance.
+    pub(super) bursts: Vec<Range<Duration>>,
     /// The members that got a wrong tree.
     pub(super) wrong_trees: Vec<Host>,
 }
@@ -139,6 +153,8 @@ impl Nemesis {
             agenda: BTreeMap::new(),
             injections: Vec::new(),
             minority_rounds: Vec::new(),
+            reconfigurations: Vec::new(),
+            bursts: Vec::new(),
             wrong_trees: Vec::new(),
         }
     }
@@ -162,7 +178,19 @@ impl Nemesis {
             if self.plan.can_replace_wrong_tree() && self.random.chance(25) {
                 self.run_wrong_tree_round(ensemble)?;
             }
+            if self.plan.allows_bursts() && self.random.chance(10) {
+                self.run_burst_round(ensemble)?;
+            }
         }
+        Ok(())
+    }
+
+    fn run_burst_round(&mut self, ensemble: &mut Ensemble) -> Outcome {
+        self.wait_for_calm(ensemble)?;
+        let start = now();
+        burst::send_over_slow_links(&self.plan, ensemble, &mut self.random)?;
+        self.bursts.push(start..now());
+        self.end_faults(ensemble);
         Ok(())
     }
 
@@ -209,7 +237,7 @@ impl Nemesis {
     /// Waits until the last faults have no more effects. Returns the leader.
     fn wait_for_calm(&mut self, ensemble: &Ensemble) -> Outcome<usize> {
         // The clients reconnect, and TCP repeats its last lost packets.
-        sleep(self.plan.lease() + self.ticks(2, 4));
+        sleep(self.plan.sync_timeout() + self.ticks(2, 4));
         ensemble.wait_until_all_serve()
     }
 
@@ -256,7 +284,8 @@ impl Nemesis {
             "ROUND with faults of any member; member{} leads",
             leader + 1
         ));
-        let (count, end) = (ensemble.members.len(), now() + self.ticks(3, 25));
+        let (count, start) = (ensemble.members.len(), now());
+        let end = start + self.ticks(3, 25);
         let mut reconfigurer =
             self.plan.has_reconfigs.then(|| Reconfigurer::new(self.random.u64(..)));
         while now() < end {
@@ -282,13 +311,30 @@ impl Nemesis {
             self.follow_agenda(ensemble, next)?;
             reconfigurer.iter_mut().for_each(Reconfigurer::receive);
         }
+        // After a reconfig, the voters are not known.
+        if self.plan.voters >= 3 && reconfigurer.is_none() && self.random.bool() {
+            self.freeze_topology(ensemble)?;
+        }
         self.repair_all(ensemble);
         if let Some(reconfigurer) = reconfigurer {
             ensemble.wait_for(|| ensemble.current_leader().ok_or("no member leads".to_owned()))?;
             let succeeded = reconfigurer.restore(ensemble)?.succeeded;
             coverage::add(Feature::Reconfig, succeeded as usize);
+            self.reconfigurations.push(start..now());
         }
         Ok(())
+    }
+
+    fn freeze_topology(&mut self, ensemble: &mut Ensemble) -> Outcome {
+        self.end_faults(ensemble);
+        let voters = self.plan.voters;
+        let count = self.random.usize(..=(voters - 1) / 2);
+        let down: BTreeSet<_> = (0..count).map(|_| self.random.usize(..voters)).collect();
+        for member in &down {
+            let fault = self.random.pick(&[Fault::Kill, Fault::CutPower]);
+            self.inject(ensemble, *member, fault)?;
+        }
+        frozen_topology::freeze_and_check(&self.plan, ensemble, down, &mut self.random)
     }
 
     /// Short faults hit requests in flight. Further ones follow while members hold their connections.
@@ -339,7 +385,7 @@ impl Nemesis {
             sleep(at.saturating_sub(now()));
             match step {
                 Step::Inject(fault) => self.inject(ensemble, member, fault)?,
-                Step::Repair => repair(ensemble, member),
+                Step::Repair => self.repair(ensemble, member),
                 Step::RestartLeader => {
                     self.inject(ensemble, member, Fault::Kill)?;
                     ensemble.members[member].ensure_running();
@@ -350,9 +396,20 @@ impl Nemesis {
         Ok(())
     }
 
-    fn repair_all(&mut self, ensemble: &mut Ensemble) {
+    fn repair(&mut self, ensemble: &mut Ensemble, member: usize) {
+        repair(ensemble, member);
+        for injection in self.injections.iter_mut().filter(|injection| injection.member == member) {
+            injection.repaired_at = injection.repaired_at.min(now());
+        }
+    }
+
+    fn end_faults(&mut self, ensemble: &mut Ensemble) {
         self.agenda.clear();
-        (0..ensemble.members.len()).for_each(|member| repair(ensemble, member));
+        (0..ensemble.members.len()).for_each(|member| self.repair(ensemble, member));
+    }
+
+    fn repair_all(&mut self, ensemble: &mut Ensemble) {
+        self.end_faults(ensemble);
         // A member that was told to stop, or whose disk has failed, may end only now.
         sleep(Duration::from_secs(5));
         for member in &mut ensemble.members {
@@ -366,7 +423,8 @@ impl Nemesis {
             fault = Fault::Kill;
         }
         let leader = ensemble.current_leader();
-        self.injections.push(Injection { at: now(), member: index, fault, leader });
+        let repaired_at = Duration::MAX;
+        self.injections.push(Injection { at: now(), repaired_at, member: index, fault, leader });
         coverage::count_fault(fault);
         let (delay, random) = (self.ticks(0, 1), &mut self.random);
         let mut others: Vec<_> = ensemble.members.iter().map(|member| member.host).collect();
@@ -376,7 +434,7 @@ impl Nemesis {
             others.truncate(1);
         }
         let member = &mut ensemble.members[index];
-        let (blocked, mut disk) = (Link { loss_percent: 100, ..Link::default() }, None);
+        let (blocked, mut disk) = (Link::CUT, None);
         let each = |change: &dyn Fn(Host)| others.iter().copied().for_each(change);
         let mut change_disk = |change: &dyn Fn(&mut DiskFaults)| {
             host.change_disk(|faults| {
@@ -423,11 +481,18 @@ impl Nemesis {
             Fault::Isolate | Fault::CutLink => each(&|other| set_links(host, other, blocked)),
             Fault::BlockFrom => each(&|other| host.set_link(other, blocked)),
             Fault::BlockTo => each(&|other| other.set_link(host, blocked)),
+            Fault::BlockPort => {
+                let port = Some(random.pick(&[ELECTION_PORT, QUORUM_PORT]));
+                each(&|other| set_links(host, other, Link { port, ..blocked }));
+            }
             Fault::DelayPackets => {
-                each(&|it| set_links(host, it, Link { delay: delay / 2, loss_percent: 0 }))
+                each(&|other| set_links(host, other, Link { delay: delay / 2, ..Link::HEALTHY }))
+            }
+            Fault::RefuseConnections => {
+                each(&|other| host.set_link(other, Link { is_refused: true, ..Link::HEALTHY }))
             }
             Fault::LosePackets => {
-                let lossy = Link { loss_percent: one_of(&[5, 20, 40]) as u8, ..Link::default() };
+                let lossy = Link { loss_percent: one_of(&[5, 20, 40]) as u8, ..Link::HEALTHY };
                 each(&|other| set_links(host, other, lossy));
             }
             Fault::ResetConnections if random.bool() => {
@@ -459,7 +524,7 @@ pub(super) fn repair(ensemble: &mut Ensemble, member: usize) {
     let host = ensemble.members[member].host;
     timeline::record(format_args!("REPAIR {}", host.name()));
     for other in ensemble.members.iter().map(|it| it.host).chain([ensemble.clients]) {
-        set_links(host, other, Link::default());
+        set_links(host, other, Link::HEALTHY);
     }
     host.change_disk(|faults| *faults = DiskFaults::default());
     ensemble.members[member].ensure_running();

@@ -134,9 +134,21 @@ impl Plan {
         }
     }
 
-    /// For how long a member may answer clients without the leader.
-    pub(super) fn lease(&self) -> Duration {
+    /// `syncLimit` as a time.
+    pub(super) fn sync_timeout(&self) -> Duration {
         self.tick * self.sync_limit
+    }
+
+    /// The longest pause of the clients that measure whether the ensemble serves.
+    pub(super) fn write_interval(&self) -> Duration {
+        self.tick.min(Duration::from_millis(400))
+    }
+
+    /// Whether the settings let a client send many large writes at once.
+    pub(super) fn allows_bursts(&self) -> bool {
+        let limits_large_requests =
+            self.settings.iter().any(|(key, _)| *key == "largeRequestThreshold");
+        self.voters >= 2 && self.sync_limit >= 5 && !limits_large_requests
     }
 
     pub(super) fn log_dir(&self) -> &'static str {

@@ -1,12 +1,14 @@
 //! One run, on the simulation's first host.
 
-use super::checks::{check_errors, check_locks, check_replies, check_service, true_time};
+use super::checks::{
+    check_bursts, check_errors, check_locks, check_replies, check_service, true_time,
+};
 use super::clients::{self, Clients};
 use super::coverage::{self, Coverage, Feature};
 use super::ensemble::Ensemble;
 use super::nemesis::Nemesis;
 use super::plan::{DATA_DIR, Plan};
-use super::{applications, timeline, wrong_tree};
+use super::{applications, promises, timeline, wrong_tree};
 use harness::wire::{code, create_mode};
 use harness::{Context as _, Outcome};
 use histories::checks::{self, expiry, final_tree};
@@ -54,7 +56,7 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
     clients.kill();
     let open_sessions = workload.stop_operations()?;
     // The longest timeout, and more than a session may outlast it.
-    sleep(plan.tick * 24 + plan.lease() * 2);
+    sleep(promises::expiry(plan.tick * 20) + plan.tick * 4);
     let addresses = ensemble.client_addresses();
     let tree = ensemble.wait_for(|| final_tree::read_common_tree(&addresses, &open_sessions));
     let history = workload.end()?;
@@ -75,7 +77,8 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
         Err(error) => violations.push(error),
     }
     violations.extend(expiry::check(&history, &expiries, plan.workload.session_timeout(), None));
-    violations.extend(check_locks(plan, &records, &expiries));
+    violations.extend(check_locks(plan, &ensemble, &nemesis, &records, &expiries));
+    violations.extend(check_bursts(&nemesis, &records.writes));
     violations.extend(check_service(plan, &nemesis, &records.writes));
     violations.extend(check_replies(&history, &nemesis, &records.writes));
     let fragile = plan.fragile.map(|member| ensemble.members[member].host);

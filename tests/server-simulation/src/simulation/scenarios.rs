@@ -5,7 +5,7 @@ use super::checks::expired_at;
 use super::ensemble::{Ensemble, Member};
 use super::nemesis::repair;
 use super::plan::Plan;
-use super::timeline;
+use super::{promises, timeline};
 use Expected::{Disconnects, NewLeader, SameLeader};
 use harness::wire::watch_mode::PERSISTENT_RECURSIVE;
 use harness::wire::{Decoder, Encoder, code, create_mode, op, xid};
@@ -22,10 +22,10 @@ use std::time::Duration;
 pub(super) enum Expected {
     /// Their connections stay open, and no request takes longer than these milliseconds.
     SameLeader(u64),
-    /// The same, with an election.
+    /// The same, with exactly one election.
     NewLeader(u64),
-    /// Their connections are closed within 2/3 of their session timeout.
-    Disconnects,
+    /// Their connections are closed within this time.
+    Disconnects(Duration),
 }
 
 /// The name; a character for each member; what the clients of the members `+` see; the fault's
@@ -35,7 +35,7 @@ pub(super) enum Expected {
 type Scenario = (&'static str, &'static str, Expected, u64, fn(&[Member]));
 
 /// After 18 s, the shortest sessions of a cut-off member have expired.
-pub(super) const ALL: [Scenario; 19] = [
+pub(super) const ALL: [Scenario; 25] = [
     ("leader-stops", "-++", NewLeader(2_000), 8, |all| stop(all, 0)),
     ("leader-hands-over", "+++", NewLeader(2_000), 3, hand_over_slowly),
     ("leader-killed", "-++", NewLeader(2_000), 3, |all| all[0].process.kill()),
@@ -55,16 +55,35 @@ pub(super) const ALL: [Scenario; 19] = [
     ("follower-cut-from-leader", "++-", SameLeader(100), 5, |all| cut(&all[..1], &all[2..])),
     ("follower-receives-nothing", "++-", SameLeader(100), 5, |all| link(&all[..2], &all[2..], CUT)),
     ("follower-sends-nothing", "++-", SameLeader(100), 5, |all| link(&all[2..], &all[..2], CUT)),
-    ("leader-without-quorum", "+--", Disconnects, 7, |all| cut(all, all)),
-    ("follower-without-quorum", "--+", Disconnects, 7, |all| cut(all, all)),
+    ("follower-refused", "--+", Disconnects(promises::REFUSED_MEMBER), 5, |all| {
+        link(&all[2..], &all[..2], Link { is_refused: true, ..Link::HEALTHY })
+    }),
+    ("leader-without-quorum", "+--", Disconnects(promises::SILENCED_MEMBER), 12, |all| {
+        cut(all, all)
+    }),
+    ("follower-without-quorum", "--+", Disconnects(promises::SILENCED_MEMBER), 12, |all| {
+        cut(all, all)
+    }),
+    ("network-stops", "+++", NewLeader(4_000), 2, |all| cut(all, all)),
+    ("network-stops-with-slow-disks", "+++", NewLeader(7_000), 8, stop_network_with_slow_disks),
+    ("leader-reaches-one-of-three", "++++-", NewLeader(5_000), 12, |all| {
+        all[4].process.kill();
+        cut(&all[..1], &all[2..4]);
+    }),
+    // Without writes in flight, the follower with the highest id is the successor.
+    ("successor-frozen", "i+++-", NewLeader(5_000), 12, |all| {
+        all[4].process.pause();
+        all[0].request_hand_over();
+    }),
     ("leader-disk-stalls", "+++", SameLeader(100), 3, |all| stall(&all[..1])),
     ("all-disks-stall", "+++", SameLeader(3_100), 3, stall),
+    ("reader-moves-while-disks-stall", "+++", SameLeader(3_100), 2, move_while_disks_stall),
     ("distant-members", "+++++", SameLeader(1_000), 8, |all| link(all, all, DISTANT)),
 ];
 
-const CUT: Link = Link { loss_percent: 100, delay: Duration::ZERO };
+const CUT: Link = Link::CUT;
 /// A packet takes 80 ms on average.
-const DISTANT: Link = Link { loss_percent: 0, delay: Duration::from_millis(128) };
+const DISTANT: Link = Link { delay: Duration::from_millis(128), ..Link::HEALTHY };
 /// All probes send at each multiple of this time.
 const INTERVAL: Duration = Duration::from_millis(500);
 
@@ -82,7 +101,7 @@ fn cut(some: &[Member], others: &[Member]) {
 
 /// The delay keeps the member's writes in flight for longer than a stop takes.
 fn stop(all: &[Member], member: usize) {
-    link(all, &all[member..=member], Link { delay: Duration::from_millis(40), loss_percent: 0 });
+    link(all, &all[member..=member], Link { delay: Duration::from_millis(40), ..Link::HEALTHY });
     all[member].terminate();
 }
 
@@ -97,6 +116,26 @@ fn hand_over_slowly(all: &[Member]) {
 
     sleep(INTERVAL);
     all[1..].iter().for_each(|member| member.host.change_disk(|disk| disk.hang = None));
+}
+
+fn stop_network_with_slow_disks(all: &[Member]) {
+    let delay = Duration::from_millis(300);
+    all.iter().for_each(|member| member.host.change_disk(|disk| disk.delay = delay));
+    cut(all, all);
+    sleep(Duration::from_secs(2));
+    link(all, all, Link::HEALTHY);
+}
+
+/// The session visits every member.
+fn move_while_disks_stall(all: &[Member]) {
+    let mut client = Client::connect(all[0].address(), &Connect::default()).expect("a session");
+    stall(all);
+    for member in all.iter().rev() {
+        let resume = Connect::resume(&client.session);
+        client = Client::connect_timeout(member.address(), &resume, promises::UNDISTURBED_WRITE)
+            .expect("a session without writes needs no disk to move");
+        assert_eq!(client.session.id, resume.session, "the session was refused");
+    }
 }
 
 fn stall(members: &[Member]) {
@@ -264,10 +303,13 @@ impl Probe {
 
     fn check_service(&self, expected: Expected, start: Duration) -> Option<String> {
         let closed_after = self.closed_at.map(|at| at.saturating_sub(start));
-        let (SameLeader(limit_ms) | NewLeader(limit_ms)) = expected else {
-            let limit = self.timeout * 2 / 3;
-            let is_late = closed_after.is_none_or(|after| after > limit);
-            return is_late.then(|| format!("closed after {closed_after:?}, not within {limit:?}"));
+        let limit_ms = match expected {
+            SameLeader(limit_ms) | NewLeader(limit_ms) => limit_ms,
+            Disconnects(limit) => {
+                let is_late = closed_after.is_none_or(|after| after > limit);
+                return is_late
+                    .then(|| format!("closed after {closed_after:?}, not within {limit:?}"));
+            }
         };
         if let Some(after) = closed_after {
             return Some(format!("the connection ended {after:?} after the fault"));
@@ -280,7 +322,7 @@ impl Probe {
         let report = format!("the slowest reply took {slowest:?}, and the epoch rose by {epochs}");
         timeline::record(format_args!("operation {}: {report}", self.op));
         let has_wrong_epoch =
-            self.op == op::SET_DATA && (epochs > 0) != matches!(expected, NewLeader(_));
+            self.op == op::SET_DATA && epochs != i64::from(matches!(expected, NewLeader(_)));
         (has_wrong_epoch || slowest > Duration::from_millis(limit_ms)).then_some(report)
     }
 

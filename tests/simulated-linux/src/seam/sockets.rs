@@ -132,6 +132,7 @@ replace! {
             (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT) => {
                 options.user_timeout = Some(Duration::from_millis(number()));
             }
+            (libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT) => options.unsent_bytes_max = Some(number() as usize),
             (libc::IPPROTO_TCP, libc::TCP_KEEPINTVL) => {
                 let interval = *options.keepalive_interval.insert(Duration::from_secs(number()));
                 kernel.schedule(now + interval, Event::Keepalive(fd));

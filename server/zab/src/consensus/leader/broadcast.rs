@@ -63,6 +63,10 @@ impl Leader {
                 self.last_proposed
             ));
         }
+        // A commit of this batch completes the earlier syncs. Its quorum must have got their round before.
+        if self.is_round_due() {
+            self.start_round(core, false, out);
+        }
         self.last_proposed = batch.last();
         for config in core.configs_of_batch(&batch) {
             core.set_proposed_config(config, out);

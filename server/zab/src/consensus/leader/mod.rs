@@ -47,11 +47,14 @@ pub(super) struct Leader {
     last_proposed: Zxid,
     /// Oldest first.
     syncs: VecDeque<PendingSync>,
-    /// The last round of [`LeaderMessage::Confirm`].
+    /// The last round of pings.
     round: i64,
     counter_max: i64,
     /// When the current phase times out.
     deadline: NowMs,
+    /// How long the connected followers may be no quorum, until this leader serves.
+    quorum_timeout_ms: u64,
+    lacks_quorum_since: Option<NowMs>,
     next_ping: NowMs,
     next_check: NowMs,
     /// Set during a handover: nothing new is proposed, and pending proposals may commit until then.
@@ -59,7 +62,12 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    pub(super) fn new(core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> (Self, Next) {
+    pub(super) fn new(
+        core: &mut Core,
+        now: NowMs,
+        quorum_timeout_ms: u64,
+        out: &mut Vec<Output>,
+    ) -> (Self, Next) {
         let mut leader = Leader {
             progress: Progress::Discovery,
             epoch: core.accepted_epoch.next(),
@@ -74,6 +82,8 @@ impl Leader {
             round: 0,
             counter_max: core.settings.counter_max,
             deadline: now.plus(core.settings.init_limit_ms()),
+            quorum_timeout_ms,
+            lacks_quorum_since: None,
             next_ping: now,
             next_check: now,
             hand_over_deadline: None,
@@ -156,13 +166,6 @@ impl Leader {
                 self.epoch_acked(core, now, conn, last_logged, current_epoch, out)
             }
             LearnerMessage::Ack { zxid } => self.acked(core, now, conn, zxid, out),
-            LearnerMessage::Confirmed { round } => {
-                if let Some(learner) = self.learners.get_mut(conn) {
-                    learner.confirmed_round = round.min(self.round);
-                }
-                self.complete_confirmed_syncs(core, out);
-                Next::Stay
-            }
         }
     }
 
@@ -174,12 +177,14 @@ impl Leader {
         {
             self.progress = Progress::EpochProposed;
             self.deadline = now.plus(core.settings.init_limit_ms());
-            core.accept_epoch(self.epoch, out);
             self.electing.insert(me);
             let registered = self.learners.conns_in(|stage| stage == Stage::Registered);
             for conn in registered {
                 self.propose_epoch(core, conn, out);
             }
+            // After LEADERINFO, so that our disk and theirs work at the same time. No history of this
+            // epoch is sent before our file is durable.
+            core.accept_epoch(self.epoch, out);
         }
         if self.progress == Progress::EpochProposed
             && core.configs.is_quorum_of(|id| self.electing.contains(&id))
@@ -269,16 +274,14 @@ impl Leader {
                 self.following.len()
             ));
         }
-        // Repeated for followers that have joined since the last round.
-        if self.is_round_due() || now >= self.next_ping {
-            self.request_confirmations(core, out);
-        }
         if now >= self.next_ping {
-            // Twice a tick. Source: `Leader.java` lead.
-            self.next_ping = now.plus(core.settings.tick_ms / 2);
+            self.next_ping = now.plus(core.settings.ping_interval_ms());
             self.learners.disconnect_unresponsive(core, now, out);
-            self.learners.ping(now.0.cast_signed(), out);
+            self.start_round(core, true, out);
+        } else if self.is_round_due() {
+            self.start_round(core, false, out);
         }
+        self.check_connected_quorum(core, now);
         // A quorum could commit without our disk until our memory is full.
         if self.is_serving()
             && core.history.disk_lags()
@@ -298,6 +301,23 @@ impl Leader {
             }
         }
         Next::Stay
+    }
+
+    fn check_connected_quorum(&mut self, core: &Core, now: NowMs) {
+        let is_connected = |id| {
+            id == core.settings.me
+                || self.learners.values().any(|learner| learner.id == id && !learner.is_silent)
+        };
+        if self.is_broadcasting() || core.configs.is_quorum_of(is_connected) {
+            self.lacks_quorum_since = None;
+        } else {
+            self.lacks_quorum_since.get_or_insert(now);
+        }
+    }
+
+    /// Whether this leader must give up, because another quorum may need its vote or its followers.
+    pub(super) fn has_waited_for_quorum(&self, now: NowMs) -> bool {
+        self.lacks_quorum_since.is_some_and(|since| now >= since.plus(self.quorum_timeout_ms))
     }
 
     fn is_synchronising_voters(&self, core: &Core) -> bool {

@@ -1,12 +1,11 @@
 //! Decides when a client's sync is complete. Apache's leader waits only for its earlier proposals, so
 //! it also answers after it was replaced. This leader also waits until a quorum has followed it since
 //! the sync arrived, as Raft's ReadIndex does. The commit of a later proposal shows that, and so do
-//! the answers to a [`LeaderMessage::Confirm`].
+//! the answers to a round of pings. The same rounds confirm the members' leases.
 
 use super::Leader;
 use crate::consensus::learners::Stage;
-use crate::consensus::{Core, LeaderMessage, Output};
-use zk_protocol::dialect::Capability;
+use crate::consensus::{Core, LeaderMessage, LearnerConn, Output};
 use zk_protocol::ids::Zxid;
 
 pub(super) struct PendingSync {
@@ -26,32 +25,52 @@ impl Leader {
         self.syncs.back().is_some_and(|sync| sync.round > self.round)
     }
 
-    /// Starts one round for all pending syncs.
-    pub(super) fn request_confirmations(&mut self, core: &Core, out: &mut Vec<Output>) {
-        if self.syncs.is_empty() {
-            return;
-        }
+    /// Pings the synchronised voters, and with `wants_report` the observers too.
+    pub(in crate::consensus) fn start_round(
+        &mut self,
+        core: &Core,
+        wants_report: bool,
+        out: &mut Vec<Output>,
+    ) {
         self.round += 1;
         for (conn, learner) in self.learners.iter() {
-            if learner.stage == Stage::Synced && core.configs.is_voter(learner.id) {
-                let message = if learner.dialect.has(Capability::Confirmations) {
-                    LeaderMessage::Confirm { round: self.round }
-                } else {
-                    LeaderMessage::Ping { stamp: -self.round }
-                };
+            if learner.stage == Stage::Synced && (wants_report || core.configs.is_voter(learner.id))
+            {
+                let message = LeaderMessage::Ping { round: self.round, wants_report };
                 out.push(Output::ToLearner { conn, message });
             }
         }
     }
 
-    pub(super) fn complete_confirmed_syncs(&mut self, core: &Core, out: &mut Vec<Output>) {
-        let has_confirmed = |id, round| {
-            id == core.settings.me
-                || self.learners.values().any(|it| it.id == id && it.confirmed_round >= round)
+    pub(in crate::consensus) fn record_answer(
+        &mut self,
+        core: &Core,
+        conn: LearnerConn,
+        round: i64,
+        out: &mut Vec<Output>,
+    ) {
+        if let Some(learner) = self.learners.get_mut(conn) {
+            learner.confirmed_round = learner.confirmed_round.max(round.min(self.round));
+        }
+        self.complete_confirmed_syncs(core, out);
+    }
+
+    pub(in crate::consensus) fn round(&self) -> i64 {
+        self.round
+    }
+
+    /// Whether a quorum has answered this round of pings or a later one.
+    pub(in crate::consensus) fn is_confirmed(&self, core: &Core, round: i64) -> bool {
+        let has_answered = |id| {
+            let mut learners = self.learners.values();
+            learners.any(|learner| learner.id == id && learner.confirmed_round >= round)
         };
+        core.configs.is_quorum_of(|id| id == core.settings.me || has_answered(id))
+    }
+
+    pub(super) fn complete_confirmed_syncs(&mut self, core: &Core, out: &mut Vec<Output>) {
         let count = self.syncs.partition_point(|sync| {
-            sync.after <= core.history.committed()
-                && core.configs.is_quorum_of(|id| has_confirmed(id, sync.round))
+            sync.after <= core.history.committed() && self.is_confirmed(core, sync.round)
         });
         self.complete_syncs(count, out);
     }

@@ -103,7 +103,7 @@ impl Driver {
             return None;
         }
         // Long enough to wait for the next leader on this connection.
-        client.stream.set_read_timeout(Some(self.plan.lease() + self.plan.tick)).ok()?;
+        client.stream.set_read_timeout(Some(self.plan.sync_timeout() + self.plan.tick)).ok()?;
         Some(Connection::new(client, self.last_zxid))
     }
 

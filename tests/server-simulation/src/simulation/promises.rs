@@ -1,0 +1,29 @@
+//! The times that users are promised. Every bound of a check comes from here, and none from what the server
+//! does. `docs/use/clients.md` has the same rules, in the same words.
+
+use std::time::Duration;
+
+/// The default of `leaderTimeoutMs`.
+pub(super) const LEADER_TIMEOUT: Duration = Duration::from_millis(1_250);
+
+/// **A dead client's nodes go within its timeout and 4 s, plus any time without a quorum**, whichever
+/// members fail with it. The timeout counts 1 % longer, because clocks drift. If a new leader reaches no
+/// majority that has kept running since the last leader, all timeouts begin again.
+pub(super) fn expiry(timeout: Duration) -> Duration {
+    timeout + timeout / 100 + Duration::from_secs(4)
+}
+
+/// **A connected majority serves within 5 s and a synchronisation.** A majority is connected if one of its
+/// members reaches the others in both directions, and none of them has a newer history. A simulated tree
+/// is synchronised within a second.
+pub(super) const FAIL_OVER: Duration = Duration::from_secs(5 + 1);
+
+/// **Nobody waits for a minority.** A write takes no longer than on a healthy ensemble, which is this long
+/// on the slowest simulated machines.
+pub(super) const UNDISTURBED_WRITE: Duration = Duration::from_millis(400);
+
+/// **A member whose connections the others refuse lets its clients go within twice `leaderTimeoutMs`.**
+pub(super) const REFUSED_MEMBER: Duration = LEADER_TIMEOUT.saturating_mul(2);
+
+/// **If the others are only silent, it keeps its clients for `syncLimit`.** This is the operator's.
+pub(super) const SILENCED_MEMBER: Duration = Duration::from_secs(10);
