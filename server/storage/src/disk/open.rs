@@ -59,6 +59,7 @@ impl Disk {
     /// [`Disk::open`] does.
     pub fn reopen(&mut self) -> Result<DiskContent, StorageError> {
         self.log.stop();
+        let _history = self.directories.lock_history();
         let (content, log, damage) = read(&self.directories, &self.config)?;
         self.log = LogThread::start(log, Arc::clone(&self.sink), self.log.generation() + 1)?;
         self.damage = damage;
@@ -69,6 +70,7 @@ impl Disk {
 
     /// Reads only the tree, while the log stays open. Damage is an error.
     pub fn read_tree(&self) -> Result<Database, StorageError> {
+        let _history = self.directories.lock_history();
         Ok(recover(&self.directories, &self.config)?.ensure_undamaged()?.database)
     }
 

@@ -25,7 +25,11 @@ pub enum Truncation {
 impl Disk {
     /// Deletes all transactions after `to`, and the snapshots that have any of them.
     pub fn truncate(&mut self, to: Zxid) -> Result<Truncation, StorageError> {
+        let history = self.directories.lock_history();
         let prepared = self.snapshots.dir.prepare_truncation(to);
+        // The log thread may need the lock for an earlier job.
+        drop(history);
+
         match prepared.and_then(|()| self.log.replace_end(move |log| log.truncate(to).map(drop))) {
             Ok(()) => Ok(Truncation::Done),
             Err(problem)
@@ -75,6 +79,7 @@ impl Disk {
         let directories = Arc::clone(&self.directories);
         let (snapshots, notify) = (self.snapshots.dir.clone(), self.log.written_notifier());
         let install = move |log: &mut TxnLog| {
+            let _history = directories.lock_history();
             snapshots.mark_gap(zxid)?;
             if is_wanted {
                 // A snapshot of the old tree can have the same name.
@@ -111,5 +116,105 @@ impl Disk {
         self.snapshots.dir.mark_gap(zxid)?;
         self.snapshots.dir.save(zxid, tree)?;
         self.log.replace_end(move |log| log.continue_after_snapshot(zxid))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::open::lock_directories;
+    use crate::recovery::quarantine::QUARANTINE_DIR;
+    use crate::retention::{DiskStatus, MonitoredMember, WantedFiles};
+    use crate::snapshot::list_snapshots;
+    use crate::{DiskEvent, SnapshotOptions, save_snapshot};
+    use std::cell::Cell;
+    use std::sync::mpsc;
+    use std::time::{Duration, Instant};
+    use zk_config::{PurgeConfig, ServerConfig};
+    use zk_tree::Database;
+
+    /// Stalls its monitor between the decision to delete files and the deletion.
+    struct StallingMember {
+        since: Instant,
+        purge: PurgeConfig,
+        questions: Cell<u32>,
+        has_decided: mpsc::Sender<()>,
+        is_installed: mpsc::Receiver<()>,
+    }
+
+    impl MonitoredMember for StallingMember {
+        fn serving_since(&self) -> Option<Instant> {
+            Some(self.since)
+        }
+        fn freeze_if_changed(&self, _: Zxid) -> Option<FrozenDatabase> {
+            None
+        }
+        fn archived(&self) -> Option<Zxid> {
+            None
+        }
+        /// The monitor asks once for its plan, and again directly before it deletes.
+        fn syncing_from(&self) -> Option<Zxid> {
+            if self.questions.replace(self.questions.get() + 1) == 1 {
+                self.has_decided.send(()).unwrap();
+                let _installed_or_waiting = self.is_installed.recv_timeout(Duration::from_secs(1));
+            }
+            None
+        }
+        fn purge_config(&self) -> PurgeConfig {
+            self.purge.clone()
+        }
+        fn publish(&self, _: DiskStatus) {}
+        fn report(&self, _: bool, _: WantedFiles) -> bool {
+            false
+        }
+    }
+
+    fn tree_at(zxid: i64) -> FrozenDatabase {
+        let mut database = Database::new();
+        database.set_last_processed(Zxid(zxid));
+        database.freeze()
+    }
+
+    #[test]
+    fn a_leaders_snapshot_waits_for_a_deletion_that_has_begun() {
+        let temp = tempfile::tempdir().unwrap();
+        let mut config = ServerConfig::without_file(&[]).unwrap();
+        (config.data_dir, config.data_log_dir) = (temp.path().into(), temp.path().into());
+        config.purge.purge_interval = Duration::from_secs(1);
+        config.purge.retain_hours = 0;
+        config.storage.reserve_bytes_max = 0;
+        let dir = lock_directories(&config).unwrap().snapshots();
+        for zxid in 1..=5 {
+            save_snapshot(&dir, Zxid(zxid), &tree_at(zxid), SnapshotOptions::default()).unwrap();
+        }
+
+        let (installed, is_installed) = mpsc::channel();
+        let (written, is_written) = mpsc::channel();
+        let sink = move |event| {
+            if matches!(event, DiskEvent::Written { .. }) {
+                let _monitor_has_ended = installed.send(());
+                written.send(()).unwrap();
+            }
+        };
+        let (mut disk, _) = Disk::open(&config, Arc::new(sink)).unwrap();
+        let (has_decided, decision) = mpsc::channel();
+        let member = StallingMember {
+            since: Instant::now(),
+            purge: config.purge.clone(),
+            questions: Cell::new(0),
+            has_decided,
+            is_installed,
+        };
+        disk.start_monitor(Box::new(member)).unwrap();
+        decision.recv().unwrap();
+
+        let (tree, mut file) = (tree_at(9), disk.snapshot_dir().create(Zxid(9)).unwrap());
+        tree.write_snapshot(&mut file).unwrap();
+        disk.distrust_tree();
+        disk.install_snapshot(Zxid(9), file.complete(tree.digest()).unwrap()).unwrap();
+        is_written.recv().unwrap();
+
+        let kept_aside = list_snapshots(&dir.join(QUARANTINE_DIR)).unwrap();
+        assert_eq!(Vec::from_iter(kept_aside.iter().map(|file| file.zxid.0)), [5, 4, 3]);
     }
 }

@@ -4,6 +4,7 @@ use crate::error::StorageError;
 use crate::files;
 use crate::files::VERSION_DIR;
 use crate::files::free_space;
+use parking_lot::{Mutex, MutexGuard};
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, Write};
 use std::os::unix::fs::MetadataExt;
@@ -15,6 +16,7 @@ pub struct Directories {
     data_dir: PathBuf,
     log_dir: PathBuf,
     is_log_separate: bool,
+    history_lock: Mutex<()>,
     _locks: Vec<File>,
 }
 
@@ -68,6 +70,7 @@ impl Directories {
             data_dir: data_dir.to_owned(),
             log_dir: log_dir.to_owned(),
             is_log_separate: !is_same,
+            history_lock: Mutex::default(),
             _locks: locks,
         };
         directories.check_lacks(directories.logs(), "snapshot.", "snapshots, but is for logs")?;
@@ -80,8 +83,15 @@ impl Directories {
             data_dir: data_dir.to_owned(),
             log_dir: log_dir.to_owned(),
             is_log_separate: directory_id(data_dir).ok() != directory_id(log_dir).ok(),
+            history_lock: Mutex::default(),
             _locks: Vec::new(),
         }
+    }
+
+    /// To be held by a thread that removes snapshots or logs, or relies on a list of them. The disk's
+    /// monitor begins to delete only while the member serves, but it may finish later.
+    pub(crate) fn lock_history(&self) -> MutexGuard<'_, ()> {
+        self.history_lock.lock()
     }
 
     pub(crate) fn check_no_logs_in_data_dir(&self) -> Result<(), StorageError> {

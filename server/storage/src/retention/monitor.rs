@@ -12,6 +12,7 @@ use super::scrub_thread::{self, CheckEvent};
 use crate::files::gaps::{gaps_marked_from, mark_gap};
 use crate::recovery::quarantine::add_to_quarantine;
 use crate::{Directories, SnapshotDir, StorageError};
+use parking_lot::MutexGuard;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 use std::{io, mem, thread};
@@ -307,12 +308,10 @@ impl DiskMonitor {
         Ok(())
     }
 
-    /// Whether other files may be removed in favour of these snapshots: they are intact, and the
-    /// member has served without a pause.
-    fn can_rely_on<'a>(
+    /// Whether other files may be removed in favour of these snapshots.
+    fn are_intact<'a>(
         &mut self,
         snapshots: impl IntoIterator<Item = &'a StoredFile>,
-        since: Instant,
     ) -> Result<bool, StorageError> {
         let mut measured = Instant::now();
         for file in snapshots {
@@ -333,7 +332,13 @@ impl DiskMonitor {
                 return Ok(false);
             }
         }
-        Ok(self.member.serving_since() == Some(since))
+        Ok(true)
+    }
+
+    /// The right to remove files, if the member has served without a pause since the plan was made.
+    fn lock_history(&self, since: Instant) -> Option<MutexGuard<'_, ()>> {
+        let lock = self.directories.lock_history();
+        (self.member.serving_since() == Some(since)).then_some(lock)
     }
 
     /// Quarantines a damaged file, or else carries out the plan. Returns whether it did the latter.
@@ -348,7 +353,9 @@ impl DiskMonitor {
         let is_obsolete = |it: &&Finding| newest.is_some_and(|file| file.zxid >= it.obsolete_at);
         if let Some(finding) = self.damaged.iter().find(is_obsolete) {
             let paths = finding.unusable_files(files);
-            if self.can_rely_on(newest, since)? {
+            if self.are_intact(newest)?
+                && let Some(_history) = self.lock_history(since)
+            {
                 add_to_quarantine(&paths)?;
                 warn!(
                     files = paths.len(),
@@ -363,9 +370,12 @@ impl DiskMonitor {
             let kept = &plan.remaining.snapshots;
             let (older, newer) = kept.split_at(kept.len().saturating_sub(count));
             let new_base = older.first().filter(|base| Some(*base) != files.snapshots.first());
-            if !self.can_rely_on(newer.iter().chain(new_base), since)? {
+            if !self.are_intact(newer.iter().chain(new_base))? {
                 return Ok(false);
             }
+            let Some(history) = self.lock_history(since) else {
+                return Ok(false);
+            };
             let syncing_from = self.member.syncing_from();
             if syncing_from.is_some_and(|now| policy.syncing_from.is_none_or(|then| now < then)) {
                 return Ok(false);
@@ -373,6 +383,7 @@ impl DiskMonitor {
             // Measured directly before and after, because other programs use the volume, too.
             let deletion = Deletion::new(files, plan, &self.inventory()?);
             delete_planned(&self.directories, plan)?;
+            drop(history);
             let after = self.inventory()?;
             let deletion = deletion.filter(|it| it.is_worth_awaiting(&after, policy));
             self.deletion = deletion.map(|it| (it, Instant::now()));
