@@ -264,11 +264,17 @@ impl Kernel {
         if !peeks && let Some((peer, process)) = socket.peer {
             socket.received.drain(..count);
             self.processes[process].last_read_at = self.now;
-            if self.socket(peer).is_ok_and(|peer| std::mem::take(&mut peer.wants_space)) {
-                self.notify(peer);
-            }
+            self.announce_space(peer);
         }
         Ok(bytes)
+    }
+
+    /// Wakes a writer that waits for space, if there is some.
+    fn announce_space(&mut self, fd: Fd) {
+        let has_space = self.network.sockets.get(&fd).is_some_and(|it| self.free_bytes(it) > 0);
+        if has_space && self.socket(fd).is_ok_and(|it| std::mem::take(&mut it.wants_space)) {
+            self.notify(fd);
+        }
     }
 
     pub(crate) fn shut_down(&mut self, fd: Fd) -> Result {
@@ -441,16 +447,16 @@ impl Kernel {
             && let Ok(sender) = self.socket(from)
         {
             sender.unsent_bytes -= bytes.len();
-            if sender.wants_space && sender.options.unsent_bytes_max.is_some() {
-                self.notify(from);
-            }
         }
         let sender = (from, self.network.sockets[&from].process);
         let Ok(socket) = self.socket(to) else { return };
         match packet {
             Packet::Syn => self.add_connection(from, to),
             Packet::SynAck => (socket.state, socket.peer) = (State::Connected, Some(sender)),
-            Packet::Data(bytes) => socket.received.extend(bytes),
+            Packet::Data(bytes) => {
+                socket.received.extend(bytes);
+                self.announce_space(from);
+            }
             Packet::Keepalive => return,
             Packet::Fin => socket.has_received_fin = true,
             Packet::Reset => self.break_connection(to, libc::ECONNRESET),
