@@ -106,6 +106,11 @@ impl Learner {
         self.stage == Stage::Connecting
     }
 
+    /// Whether half of `leaderTimeoutMs` has passed without a connection.
+    pub(super) fn is_long_connecting(&self, core: &Core, now: NowMs) -> bool {
+        self.is_connecting() && now >= self.last_activity.plus(core.settings.leader_timeout_ms / 2)
+    }
+
     /// Whether this participant has waited long for LEADERINFO. An attempt to connect may end
     /// before initLimit, so half of that counts.
     pub(super) fn is_leader_stalled(&self, core: &Core, now: NowMs) -> bool {

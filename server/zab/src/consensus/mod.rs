@@ -350,14 +350,21 @@ impl Zab {
     }
 
     fn give_up_leader(&mut self, now: NowMs, is_refused: bool) -> Next {
-        let Phase::Learning(learner) = &self.phase else {
+        let Phase::Learning(_) = &self.phase else {
             return Next::Stay;
         };
+        self.avoid_leader(now, is_refused);
+        Next::Look("the leader can't be reached".into())
+    }
+
+    /// Makes this learner support other members for a while.
+    fn avoid_leader(&mut self, now: NowMs, is_refused: bool) {
         let reachability = &mut self.election.reachability;
-        if reachability.applies(&self.core) {
+        if let Phase::Learning(learner) = &self.phase
+            && reachability.applies(&self.core)
+        {
             reachability.record_unreachable_leader(&self.core, now, learner.leader(), is_refused);
         }
-        Next::Look("the leader can't be reached".into())
     }
 
     fn persisted(&mut self, now: NowMs, zxid: Zxid, out: &mut Vec<Output>) -> Next {
@@ -473,6 +480,11 @@ impl Zab {
             // Count this vote before the new round can have a result. Counted later, it would
             // change the vote that a new leader reports to late members.
             self.election.keep_for_next_round(now, from, notification);
+            // A winner gives up at about the time at which we would give up connecting to it.
+            if matches!(&self.phase, Phase::Learning(learner) if learner.is_long_connecting(&self.core, now))
+            {
+                self.avoid_leader(now, false);
+            }
             self.start_election(now, "the others elect another leader".into(), out);
         } else if state == PeerState::Looking {
             self.election.receive(&self.core, now, from, notification, out);

@@ -239,6 +239,36 @@ fn a_winner_whose_supporters_have_failed_joins_the_next_election() {
 }
 
 #[test]
+fn a_voter_avoids_a_winner_that_has_given_up_while_the_voter_could_not_connect() {
+    let mut out = Vec::new();
+    let mut voter = start(0, intact(Zxid::new(Epoch(1), 1)), &mut out);
+    let reach = Reach {
+        history: (Epoch(1), Zxid::new(Epoch(1), 1)),
+        can_follow: [id(0)].into(),
+        hears: [id(0)].into(),
+        can_lead: true,
+    };
+    let mut notification = vote_for(2, 1, Some(reach));
+    for from in [id(1), id(2)] {
+        let notification = notification.clone();
+        voter.step(NowMs(0), Input::Notification { from, notification }, &mut out);
+    }
+    voter.step(NowMs(200), Input::Tick, &mut out);
+    assert!(out.iter().any(|output| matches!(output, Output::ConnectToLeader { .. })));
+
+    // Just before the voter's own limit for connecting.
+    out.clear();
+    notification.vote.round += 1;
+    let gave_up_at = NowMs(200 + LEADER_TIMEOUT_MS - 10);
+    voter.step(gave_up_at, Input::Notification { from: id(2), notification }, &mut out);
+    let last_vote = out.iter().rev().find_map(|output| match output {
+        Output::Notify { notification, .. } => Some(notification.vote.leader),
+        _ => None,
+    });
+    assert_eq!(last_vote, Some(id(0)));
+}
+
+#[test]
 fn a_connected_majority_elects_a_leader_whichever_links_are_broken() {
     let own_links = (0..RUNNING).fold(0, |bits, member| bits | 1 << (member * RUNNING + member));
     let topologies = (0..=u16::MAX).filter(|bits| bits & own_links == 0).map(Broken);
