@@ -26,6 +26,8 @@ struct Topology {
     down: BTreeSet<usize>,
     /// Pairs of members between which some packets don't pass. The smaller index comes first.
     broken: BTreeSet<(usize, usize)>,
+    /// Members with a link that carries votes, but drops the packets of the quorum port.
+    half_connected: BTreeSet<usize>,
 }
 
 /// Call it when the voters that are `down` have the only faults. The caller repairs the topology afterwards.
@@ -53,7 +55,7 @@ pub(super) fn freeze_and_check(
             if served_at > start + LENGTH / 2 {
                 late_epochs.insert(epoch);
             }
-        } else if now() > served_at + promises::FAIL_OVER {
+        } else if now() > served_at + topology.fail_over_bound() {
             return match topology.find_connected_majority(plan, ensemble)? {
                 Some(majority) => Err(format!(
                     "no write succeeded from {served_at:?} to {:?}, although the members {:?} were a \
@@ -91,7 +93,8 @@ fn write(ensemble: &Ensemble) -> Option<i64> {
 
 impl Topology {
     fn freeze(plan: &Plan, ensemble: &Ensemble, down: BTreeSet<usize>, random: &mut Rng) -> Self {
-        let mut topology = Topology { down, broken: BTreeSet::new() };
+        let mut topology =
+            Topology { down, broken: BTreeSet::new(), half_connected: BTreeSet::new() };
         // The leader's links are the most interesting ones.
         let leader = ensemble.current_leader();
         let broken_percent = random.pick(&[10, 25, 40]);
@@ -100,11 +103,19 @@ impl Topology {
                 let has_leader = leader == Some(first) || leader == Some(second);
                 if random.chance(if has_leader { 50 } else { broken_percent }) {
                     topology.broken.insert((first, second));
-                    break_link(ensemble, [first, second], random);
+                    let link = break_link(ensemble, [first, second], random);
+                    if link.port == Some(QUORUM_PORT) && !link.is_refused {
+                        topology.half_connected.extend([first, second]);
+                    }
                 }
             }
         }
         topology
+    }
+
+    fn fail_over_bound(&self) -> Duration {
+        let candidates = self.half_connected.difference(&self.down);
+        promises::FAIL_OVER + candidates.map(|_| promises::FUTILE_ELECTION).sum::<Duration>()
     }
 
     /// A voter and those that it reaches, without newer histories, if they are a majority.
@@ -135,7 +146,7 @@ impl Topology {
     }
 }
 
-fn break_link(ensemble: &Ensemble, mut pair: [usize; 2], random: &mut Rng) {
+fn break_link(ensemble: &Ensemble, mut pair: [usize; 2], random: &mut Rng) -> Link {
     random.shuffle(&mut pair);
     let [one, other] = pair.map(|index| ensemble.members[index].host);
     let port = random.pick(&[None, None, None, None, Some(QUORUM_PORT), Some(ELECTION_PORT)]);
@@ -152,6 +163,7 @@ fn break_link(ensemble: &Ensemble, mut pair: [usize; 2], random: &mut Rng) {
     }
     let arrow = if is_mutual { "<->" } else { "->" };
     timeline::record(format_args!("FROZEN: {} {arrow} {}: {link:?}", one.name(), other.name()));
+    link
 }
 
 /// The epoch and the last zxid on a member's disk.

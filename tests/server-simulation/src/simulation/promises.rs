@@ -18,6 +18,10 @@ pub(super) fn expiry(timeout: Duration) -> Duration {
 /// is synchronised within a second.
 pub(super) const FAIL_OVER: Duration = Duration::from_secs(5 + 1);
 
+/// Votes don't show that a firewall drops only the packets of the quorum port. **Each member with such a link
+/// may win one election in vain, which adds 2 s.**
+pub(super) const FUTILE_ELECTION: Duration = Duration::from_secs(2);
+
 /// **Nobody waits for a minority.** A write takes no longer than on a healthy ensemble, which is this long
 /// on the slowest simulated machines.
 pub(super) const UNDISTURBED_WRITE: Duration = Duration::from_millis(400);
