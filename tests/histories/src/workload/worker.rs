@@ -353,7 +353,9 @@ impl Worker {
                 self.history.disconnected_at.insert(*index, self.shared.now());
             })?;
             if reply.xid != *xid {
-                let text = format!("expected the reply to {xid}, received that to {}", reply.xid);
+                let unanswered = &self.history.operations[*index];
+                let text =
+                    format!("expected the reply to {xid}, received {reply:?}: {unanswered:?}");
                 self.record_violation(text.clone());
                 return Err(io::Error::other(text));
             }
