@@ -311,6 +311,7 @@ impl Zab {
         };
         if serving {
             self.failed_leaderships = 0;
+            self.election.reachability.record_success();
             self.election.set_vote_epoch(self.core.current_epoch);
             self.core.clear_reported_config(out);
         }
@@ -505,6 +506,7 @@ impl Zab {
     }
 
     fn start_role(&mut self, now: NowMs, leader: ServerId, out: &mut Vec<Output>) {
+        self.election.reachability.end_election(now);
         if leader == self.core.settings.me {
             out.push(Output::Lead);
             let quorum_timeout_ms = self.quorum_timeout_ms();

@@ -14,6 +14,7 @@
 use super::notification::{Notification, PeerState, Reach, Vote};
 use super::{Core, NowMs};
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 
 /// A notification counts for `leaderTimeoutMs`, but at least this long: its sender may have other settings.
@@ -45,12 +46,31 @@ pub(super) struct Reachability {
     refusing: BTreeSet<ServerId>,
     /// Until then, this member presumes that it can lead.
     presumes_until: NowMs,
+    /// The members that this member avoided when the last election ended, until its winner serves.
+    passed_over: BTreeSet<ServerId>,
 }
 
 impl Reachability {
     /// This member has begun to look for a leader.
     pub(super) fn begin_election(&mut self, core: &Core, now: NowMs) {
         self.presumes_until = now.plus(2 * core.settings.reach_interval_ms());
+
+        // Otherwise two members that can't connect would win in turn, and a third one never.
+        for member in mem::take(&mut self.passed_over) {
+            let is_refused = self.is_refusing_leader(now, member);
+            self.record_unreachable_leader(core, now, member, is_refused);
+        }
+    }
+
+    /// An election has a winner.
+    pub(super) fn end_election(&mut self, now: NowMs) {
+        let avoided = self.unreachable.keys().filter(|member| self.is_unreachable(now, **member));
+        self.passed_over = avoided.copied().collect();
+    }
+
+    /// The winner serves.
+    pub(super) fn record_success(&mut self) {
+        self.passed_over.clear();
     }
 
     pub(super) fn record_notification(
@@ -91,6 +111,10 @@ impl Reachability {
 
     pub(super) fn is_unreachable(&self, now: NowMs, member: ServerId) -> bool {
         self.unreachable.get(&member).is_some_and(|unreachable| now < unreachable.until)
+    }
+
+    fn is_refusing_leader(&self, now: NowMs, member: ServerId) -> bool {
+        self.unreachable.get(&member).is_some_and(|failed| failed.is_refused && now < failed.until)
     }
 
     pub(super) fn has_apache_voter(&self, core: &Core) -> bool {
@@ -173,9 +197,7 @@ impl Reachability {
     /// See [`Zab::is_shut_out`](super::Zab::is_shut_out).
     pub(super) fn is_shut_out(&self, core: &Core, now: NowMs) -> bool {
         let refuses = |member: ServerId| {
-            let failed = self.unreachable.get(&member);
-            self.refusing.contains(&member)
-                || failed.is_some_and(|failed| failed.is_refused && now < failed.until)
+            self.refusing.contains(&member) || self.is_refusing_leader(now, member)
         };
         let has_refusing_leader = |(_, heard): (ServerId, &Heard)| {
             heard.state != PeerState::Looking && refuses(heard.vote.leader)

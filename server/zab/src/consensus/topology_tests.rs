@@ -10,6 +10,8 @@ const QUORUM: usize = 3;
 const LEADER_TIMEOUT_MS: u64 = 1_250;
 /// The promise is 5 s, of which noticing the loss of the last leader takes up to 2.25 s.
 const ELECTION_MS_MAX: u64 = 2_750;
+/// What each member adds that wins an election although its quorum port is blocked.
+const FUTILE_ELECTION_MS: u64 = 2_000;
 const STEP_MS: u64 = 25;
 
 /// Bit `from * RUNNING + to` is set if packets from one member don't reach the other.
@@ -69,6 +71,8 @@ fn start(member: usize, durable: DurableState, out: &mut Vec<Output>) -> Zab {
 struct Ensemble {
     members: Vec<Zab>,
     broken: Broken,
+    /// Links that carry only votes.
+    blocked: Broken,
     /// The outputs of each member that are not carried out yet.
     outputs: VecDeque<(usize, Output)>,
     /// Learners that try to connect to a leader, and when they give up.
@@ -133,7 +137,8 @@ impl Ensemble {
     fn dial(&mut self, now: NowMs) {
         for (learner, (leader, deadline)) in self.dialling.clone() {
             let leads = matches!(self.members[leader].state(), ZabState::Leading { .. });
-            if self.broken.connects(learner, leader) && leads {
+            let connects = |links: Broken| links.connects(learner, leader);
+            if connects(self.broken) && connects(self.blocked) && leads {
                 self.dialling.remove(&learner);
                 self.connected.insert(learner, leader);
                 self.step(now, learner, Input::LeaderConnected);
@@ -149,6 +154,7 @@ impl Ensemble {
         let mut ensemble = Ensemble {
             members: Vec::new(),
             broken,
+            blocked: Broken(0),
             outputs: VecDeque::new(),
             dialling: BTreeMap::new(),
             connected: BTreeMap::new(),
@@ -163,7 +169,10 @@ impl Ensemble {
 
     /// Returns the leader, if a quorum connects to it in time.
     fn elect(&mut self) -> Option<usize> {
-        for now in (0..=ELECTION_MS_MAX / STEP_MS).map(|step| NowMs(step * STEP_MS)) {
+        let is_blocked =
+            |one: &usize| (0..RUNNING).any(|other| !self.blocked.connects(*one, other));
+        let futile_ms = (0..RUNNING).filter(is_blocked).count() as u64 * FUTILE_ELECTION_MS;
+        for now in (0..=(ELECTION_MS_MAX + futile_ms) / STEP_MS).map(|step| NowMs(step * STEP_MS)) {
             if let Some(leader) = self.carry_out(now) {
                 return Some(leader);
             }
@@ -268,12 +277,11 @@ fn a_voter_avoids_a_winner_that_has_given_up_while_the_voter_could_not_connect()
     assert_eq!(last_vote, Some(id(0)));
 }
 
-#[test]
-fn a_connected_majority_elects_a_leader_whichever_links_are_broken() {
+/// The topologies and disks with which some member can lead.
+fn connected_majorities() -> Vec<(Broken, [Zxid; RUNNING])> {
     let own_links = (0..RUNNING).fold(0, |bits, member| bits | 1 << (member * RUNNING + member));
-    let topologies = (0..=u16::MAX).filter(|bits| bits & own_links == 0).map(Broken);
-    let mut elections = 0;
-    for broken in topologies {
+    let mut cases = Vec::new();
+    for broken in (0..=u16::MAX).filter(|bits| bits & own_links == 0).map(Broken) {
         for counters in [[1, 1, 1, 1], [1, 1, 1, 2], [3, 2, 1, 1], [2, 1, 2, 1]] {
             let ends = counters.map(|counter| Zxid::new(Epoch(1), counter));
             let can_lead = |leader: usize| {
@@ -281,14 +289,32 @@ fn a_connected_majority_elects_a_leader_whichever_links_are_broken() {
                     |voter: &usize| broken.connects(leader, *voter) && ends[*voter] <= ends[leader];
                 (0..RUNNING).filter(follows).count() >= QUORUM
             };
-            if !(0..RUNNING).any(can_lead) {
-                continue;
+            if (0..RUNNING).any(can_lead) {
+                cases.push((broken, ends));
             }
-
-            let elected = Ensemble::start(broken, ends.map(intact)).elect();
-            assert!(elected.is_some(), "no leader with {broken:x?} and the histories {counters:?}");
-            elections += 1;
         }
     }
-    assert!(elections > 4_000, "only {elections} topologies have a connected majority");
+    assert!(cases.len() > 4_000, "only {} topologies have a connected majority", cases.len());
+    cases
+}
+
+#[test]
+fn a_connected_majority_elects_a_leader_whichever_links_are_broken() {
+    for (broken, ends) in connected_majorities() {
+        let elected = Ensemble::start(broken, ends.map(intact)).elect();
+        assert!(elected.is_some(), "no leader with {broken:x?} and the histories {ends:?}");
+    }
+}
+
+#[test]
+fn a_connected_majority_elects_a_leader_whichever_links_carry_only_votes() {
+    // The direction does not matter to a connection.
+    let is_ascending =
+        |links: Broken| (0..RUNNING).all(|from| (0..from).all(|to| links.passes(from, to)));
+    for (blocked, ends) in
+        connected_majorities().into_iter().filter(|(links, _)| is_ascending(*links))
+    {
+        let elected = Ensemble { blocked, ..Ensemble::start(Broken(0), ends.map(intact)) }.elect();
+        assert!(elected.is_some(), "no leader with {blocked:x?} and the histories {ends:?}");
+    }
 }
