@@ -162,11 +162,17 @@ impl Ensemble {
         member.start()
     }
 
-    /// Starts the members that are stopped and resumes those that are paused. Fails if a member has
-    /// ended by itself.
+    /// Starts the members that are stopped and resumes those that are paused. Fails if one of our
+    /// members has ended by itself.
     pub fn start_all(&mut self) -> Outcome {
         for index in 0..self.members.len() {
-            self.members[index].check()?;
+            let member = &mut self.members[index];
+            // Apache's 3.9.5 sometimes exits when it loses its leader under load, also among its own kind.
+            if member.is_java() && member.check().is_err() {
+                println!("{member} has ended by itself, and starts again");
+                member.kill();
+            }
+            member.check()?;
             if !self.members[index].is_running() {
                 self.start_member(index)?;
             } else if self.paused.remove(&index) {
