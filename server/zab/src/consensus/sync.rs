@@ -74,7 +74,9 @@ impl LearnerSync<'_> {
         match (step, self.learner.stage) {
             (SyncEvent::Start(last_logged), _) => self.begin(last_logged, out),
             (SyncEvent::LogSearched(found), Stage::Searching { end }) => {
-                let plan = found.map_or(Plan::Snap, |before| plan_at_divergence(end, before));
+                let dialect = self.learner.dialect;
+                let plan =
+                    found.map_or(Plan::Snap, |before| plan_at_divergence(end, before, dialect));
                 self.carry_out(plan, out)
             }
             (SyncEvent::TransferSent(zxid), Stage::Sending) => {
@@ -263,7 +265,7 @@ fn plan(history: &History, learner_end: Option<Zxid>, dialect: Dialect) -> Plan 
         // learner can't truncate from there.
         if end.counter() == 0 { Plan::Snap } else { Plan::Trunc(committed) }
     } else if let Some(before) = history.last_committed_up_to(end) {
-        plan_at_divergence(end, before)
+        plan_at_divergence(end, before, dialect)
     } else if end >= history.log_from() {
         Plan::Search(end)
     } else {
@@ -272,9 +274,14 @@ fn plan(history: &History, learner_end: Option<Zxid>, dialect: Dialect) -> Plan 
 }
 
 /// How to continue a log that ends at `end`, when `before` is our last transaction up to there.
-fn plan_at_divergence(end: Zxid, before: Zxid) -> Plan {
+fn plan_at_divergence(end: Zxid, before: Zxid, dialect: Dialect) -> Plan {
     if before == end || end.counter() == 0 {
         Plan::Diff(end)
+    } else if dialect.is_apache() {
+        // Apache's server truncates only its log. If it has won an election in vain, it has a snapshot with
+        // the uncommitted transactions, and would load that. Its own leader sends a snapshot, too. Source:
+        // `LearnerHandler.java` queueCommittedProposals.
+        Plan::Snap
     } else if before.epoch() == end.epoch() {
         Plan::Trunc(before)
     } else {

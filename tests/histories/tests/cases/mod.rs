@@ -89,8 +89,12 @@ pub(crate) const LONG: &[Case] = &[
 ];
 
 /// Tests with Apache's servers, if `ZOOKEEPER_CLASSPATH` is set. They run only on
-/// request: some faults show how Java's server behaves, not ours.
+/// request: Apache's servers fail them by themselves, as the first one shows.
 pub(crate) const MIXED: &[Case] = &[
+    Case {
+        name: "three_java_servers_under_all_faults",
+        run: |environment| faults::run(environment, "JJJ", false),
+    },
     Case {
         name: "two_java_servers_and_one_of_ours_under_all_faults",
         run: |environment| faults::run(environment, "JSJ", false),

@@ -29,10 +29,9 @@ pub(super) fn cases() -> Vec<Case> {
                 Case::new(name, miss_layout, test).with_config(config).short_if(method == "SNAP"),
             );
         }
-        // Java sends no TRUNC once it has written in a later epoch.
-        let late_method = if leader == "Java" { "SNAP" } else { "TRUNC" };
+        // Once it has written in a later epoch, Java sends no TRUNC, and must get none.
         for (when, writes_later, method) in
-            [("", false, "TRUNC"), (" after a later epoch began", true, late_method)]
+            [("", false, "TRUNC"), (" after a later epoch began", true, "SNAP")]
         {
             let name =
                 format!("catch-up: {learner} discards uncommitted transactions for {leader}{when}");
