@@ -24,6 +24,8 @@ pub(super) struct Term {
     unconfirmed: VecDeque<UnconfirmedGrant>,
     /// Clients wait for this round of pings.
     urgent_round: i64,
+    /// The last round of pings that a quorum has answered.
+    confirmed_round: i64,
 }
 
 /// What a learner has not been sent yet.
@@ -59,6 +61,7 @@ impl Term {
             links: BTreeMap::new(),
             unconfirmed: VecDeque::new(),
             urgent_round: 0,
+            confirmed_round: zab.round(),
         }
     }
 
@@ -259,17 +262,25 @@ impl Sessions {
         term.urgent_round > zab.round()
     }
 
-    /// Answers the reports whose leases a quorum remembers.
+    /// Lets the session clock run on with each round that a quorum has answered, and answers the reports
+    /// whose leases it remembers.
     pub(crate) fn grant_confirmed(&mut self, mode: &Mode) {
         let Some(zab) = mode.zab() else {
             return;
         };
+        while let Some(term) = &mut self.term
+            && term.confirmed_round < zab.round()
+            && zab.is_confirmed(term.confirmed_round + 1)
+        {
+            term.confirmed_round += 1;
+            self.clock.run_on();
+        }
+
         let mut learners = BTreeSet::new();
         while let Some(term) = &mut self.term
             && let Some(confirmed) =
                 term.unconfirmed.pop_front_if(|next| zab.is_confirmed(next.round))
         {
-            self.clock.run_on();
             match confirmed.to {
                 Grantee::Own(report) => self.use_grant(mode, &report, confirmed.grant),
                 Grantee::Learner(conn) => {
