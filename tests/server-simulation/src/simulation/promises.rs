@@ -8,7 +8,8 @@ pub(super) const LEADER_TIMEOUT: Duration = Duration::from_millis(1_250);
 
 /// **A dead client's nodes go within its timeout and 4 s, plus any time without a quorum**, whichever
 /// members fail with it. The timeout counts 1 % longer, because clocks drift. If a new leader reaches no
-/// majority that has kept running since the last leader, all timeouts begin again.
+/// majority that has kept running since the last leader, all timeouts begin again. They also do when a
+/// standalone server resumes after a full disk.
 pub(super) fn expiry(timeout: Duration) -> Duration {
     timeout + timeout / 100 + Duration::from_secs(4)
 }

@@ -2,7 +2,7 @@
 
 use super::clients::Write;
 use super::ensemble::Ensemble;
-use super::nemesis::Nemesis;
+use super::nemesis::{Fault, Nemesis};
 use super::plan::Plan;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -39,7 +39,7 @@ impl Terms {
             let Some(zxid) = write.zxid else { continue };
             let epoch = match plan.voters {
                 // A standalone server keeps its epoch.
-                1 => ensemble.members[0].starts.partition_point(|at| *at < write.sent_at) as i64,
+                1 => count_loads(ensemble, nemesis, write.sent_at),
                 _ => zxid >> 32,
             };
             let term = terms.entry(epoch).or_insert_with(|| Term {
@@ -100,6 +100,18 @@ impl Terms {
     }
 }
 
+/// How often the only voter has loaded its data before this time.
+fn count_loads(ensemble: &Ensemble, nemesis: &Nemesis, before: Duration) -> i64 {
+    let starts = ensemble.members[0].starts.iter().copied();
+    let is_standalone = ensemble.members.len() == 1;
+    let full_disks = nemesis
+        .injections
+        .iter()
+        .filter(|injection| is_standalone && injection.fault == Fault::FullDisk);
+    let loads = starts.chain(full_disks.map(|injection| injection.repaired_at));
+    loads.filter(|at| *at < before).count() as i64
+}
+
 impl Term {
     fn find_majority_with_memory(
         &self,
@@ -108,6 +120,9 @@ impl Term {
         nemesis: &Nemesis,
         earlier: &[Term],
     ) -> Option<Duration> {
+        if ensemble.members.len() == 1 {
+            return None;
+        }
         let last = earlier.last()?;
         let between = *last.replies.last()?..*self.replies.first()?;
         let overlaps =
