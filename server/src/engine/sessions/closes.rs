@@ -31,6 +31,7 @@ use crate::engine::consensus::Mode;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
+use tracing::field::display;
 use tracing::{debug, info};
 use zk_metrics::{METRICS, ms};
 use zk_protocol::client::OpCode;
@@ -202,7 +203,8 @@ impl Sessions {
                 PendingClose::Requested(request, owner) => return Some((request, owner)),
                 PendingClose::Expired(session) => {
                     if self.tracker.close_if_expired(session, self.clock.now_ms()) {
-                        debug!(%session, "session expired");
+                        let epoch = self.term.as_ref().map(|term| display(term.epoch));
+                        debug!(%session, epoch, "session expired");
                         return Some((close_request(session), self.me));
                     }
                 }

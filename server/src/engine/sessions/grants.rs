@@ -16,7 +16,7 @@ use zk_zab::{LeaderMessage, LearnerConn, Zab};
 
 /// What a leader has from its first service until the end of its role.
 pub(super) struct Term {
-    epoch: Epoch,
+    pub(super) epoch: Epoch,
     /// The version of the configuration at the last round of pings.
     config_version: Zxid,
     links: BTreeMap<LearnerConn, Link>,

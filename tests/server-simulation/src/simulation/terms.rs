@@ -2,8 +2,9 @@
 
 use super::clients::Write;
 use super::ensemble::Ensemble;
-use super::nemesis::{Fault, Nemesis};
+use super::nemesis::Nemesis;
 use super::plan::Plan;
+use super::timeline;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -39,7 +40,7 @@ impl Terms {
             let Some(zxid) = write.zxid else { continue };
             let epoch = match plan.voters {
                 // A standalone server keeps its epoch.
-                1 => count_loads(ensemble, nemesis, write.sent_at),
+                1 => count_loads(ensemble, write.sent_at),
                 _ => zxid >> 32,
             };
             let term = terms.entry(epoch).or_insert_with(|| Term {
@@ -101,15 +102,12 @@ impl Terms {
 }
 
 /// How often the only voter has loaded its data before this time.
-fn count_loads(ensemble: &Ensemble, nemesis: &Nemesis, before: Duration) -> i64 {
-    let starts = ensemble.members[0].starts.iter().copied();
-    let is_standalone = ensemble.members.len() == 1;
-    let full_disks = nemesis
-        .injections
-        .iter()
-        .filter(|injection| is_standalone && injection.fault == Fault::FullDisk);
-    let loads = starts.chain(full_disks.map(|injection| injection.repaired_at));
-    loads.filter(|at| *at < before).count() as i64
+fn count_loads(ensemble: &Ensemble, before: Duration) -> i64 {
+    let mut loads = ensemble.members[0].starts.clone();
+    if ensemble.members.len() == 1 {
+        loads.extend(timeline::recoveries());
+    }
+    loads.iter().filter(|at| **at < before).count() as i64
 }
 
 impl Term {

@@ -5,6 +5,7 @@ use histories::checks::expiry::Expiries;
 use histories::history::unix_ms;
 use parking_lot::Mutex;
 use simulated_linux::Host;
+use std::collections::BTreeMap;
 use std::fmt::{Debug, Display, Write as _};
 use std::time::Duration;
 use tracing::field::Field;
@@ -16,8 +17,18 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 static LINES: Mutex<String> = Mutex::new(String::new());
 static ERRORS: Mutex<Vec<(Host, String)>> = Mutex::new(Vec::new());
 static HOLD_ENDS: Mutex<Vec<(Host, Duration)>> = Mutex::new(Vec::new());
+static RECOVERIES: Mutex<Vec<Duration>> = Mutex::new(Vec::new());
 static COPIES: Mutex<Vec<(Host, usize)>> = Mutex::new(Vec::new());
-static EXPIRIES: Mutex<Expiries> = Mutex::new(Expiries::new());
+static EXPIRIES: Mutex<BTreeMap<i64, ProposedExpiry>> = Mutex::new(BTreeMap::new());
+
+/// Of two proposals for a session, only the greater one can have been committed. A leader that wakes
+/// from a pause proposes later than its successor, but in an older epoch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ProposedExpiry {
+    /// `None` on a standalone server.
+    epoch: Option<u32>,
+    unix_ms: u64,
+}
 
 /// Adds the members' log lines up to `level` from now on.
 pub(super) fn start(level: Level) {
@@ -36,10 +47,9 @@ pub(super) fn print() {
     print!("{}", LINES.lock());
 }
 
-/// When a leader last proposed to close each session that has expired. If there were earlier
-/// proposals, they were not committed.
+/// When a leader proposed to close each session that has expired.
 pub(super) fn expiries() -> Expiries {
-    EXPIRIES.lock().clone()
+    EXPIRIES.lock().iter().map(|(session, proposed)| (*session, proposed.unix_ms)).collect()
 }
 
 /// The members' log lines of the level ERROR.
@@ -50,6 +60,11 @@ pub(super) fn errors() -> Vec<(Host, String)> {
 /// When members continued on connections that they had held without a leader.
 pub(super) fn hold_ends() -> Vec<(Host, Duration)> {
     HOLD_ENDS.lock().clone()
+}
+
+/// When members stopped serving because their disks were full.
+pub(super) fn recoveries() -> Vec<Duration> {
+    RECOVERIES.lock().clone()
 }
 
 /// Whether the member with this id got the leader's snapshot since that leader's election.
@@ -78,13 +93,20 @@ impl<S: Subscriber> Layer<S> for Logs {
                 name => write!(text, " {name}={value:?}"),
             };
         });
-        let expired = text.strip_prefix("session expired session=0x");
+        let expired = first_field(&text, "session expired session=0x");
         if let Some(session) = expired.and_then(|id| u64::from_str_radix(id, 16).ok()) {
-            EXPIRIES.lock().insert(session.cast_signed(), unix_ms());
+            let epoch = text.split_once(" epoch=").and_then(|(_, epoch)| epoch.parse().ok());
+            let proposed = ProposedExpiry { epoch, unix_ms: unix_ms() };
+            let mut expiries = EXPIRIES.lock();
+            let known = expiries.entry(session.cast_signed()).or_insert(proposed);
+            *known = proposed.max(*known);
         }
         let changed = first_field(&text, "the state has changed transition=");
         if let Some(transition) = changed {
             coverage::count_transition(transition);
+        }
+        if changed == Some("Recover") {
+            RECOVERIES.lock().push(simulated_linux::now());
         }
         if level <= self.0 || expired.is_some() || (changed.is_some() && self.0 >= Level::INFO) {
             record(format_args!("{level:5} {text}"));
