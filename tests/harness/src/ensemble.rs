@@ -99,10 +99,16 @@ impl Ensemble {
         let indexes = 0..self.members.len();
         let voters = indexes.filter(|index| !self.members[*index].is_observer).collect::<Vec<_>>();
         let last = *voters.last().ok_or("the ensemble has no voter")?;
-        // Of the first quorum, the voter with the highest id wins.
-        for index in voters[..voters.len() / 2].iter().copied().chain([last]) {
-            self.members[index].start()?;
+        // The highest id wins among the voters that reach a quorum. So the last voter completes the
+        // first quorum: if it had to wait for another one, a third could reach that one first.
+        let others = &voters[..voters.len() / 2];
+        for index in others {
+            self.members[*index].start()?;
         }
+        for member in others.iter().map(|index| &self.members[*index]) {
+            wait_for(&format!("{member} to listen"), PATIENCE, || member.ask("srvr"))?;
+        }
+        self.members[last].start()?;
         let leader = self.leader()?;
         if leader != last {
             let (expected, found) = (&self.members[last], &self.members[leader]);
