@@ -275,10 +275,11 @@ async fn dial(
     let (mut total_limit, mut refusal_limit) =
         (settings.total_dial_timeout, settings.total_dial_timeout);
     if settings.first_heartbeat_timeout.is_some() {
+        let delay = destinations.first().map_or(Duration::ZERO, |leader| leader.delay);
         limits.connect = limit.min(settings.heartbeat_timeout);
-        total_limit = total_limit.min(settings.heartbeat_timeout);
+        total_limit = delay + total_limit.min(settings.heartbeat_timeout);
         // Only so that the leader can move its port after a reconfiguration.
-        refusal_limit = heartbeat_interval(settings.heartbeat_timeout);
+        refusal_limit = delay + heartbeat_interval(settings.heartbeat_timeout);
     }
 
     let begun = Instant::now();

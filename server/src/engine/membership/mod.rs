@@ -238,9 +238,9 @@ impl Peers {
             return LeaderLink::without_address(&self.runtime, link, sink);
         };
         info!(%leader, at = %first.address, "following");
-        // An observer may try several members.
-        let expects_heartbeats =
-            dialect.is_some_and(|dialect| dialect.has(Capability::Heartbeats)) && !observes;
+        // With several destinations, an observer first waits for the followers to serve it.
+        let expects_heartbeats = destinations.len() == 1
+            && dialect.is_some_and(|dialect| dialect.has(Capability::Heartbeats));
         let LinkSettings { heartbeat_timeout, init_limit, .. } = self.link_settings;
         let timeout = self
             .unanswered_links

@@ -2,7 +2,7 @@
 //! three probes, which never reconnect: one writes, one syncs and watches, and one pings.
 
 use super::checks::expired_at;
-use super::ensemble::{Ensemble, Member};
+use super::ensemble::{Ensemble, Member, QUORUM_PORT};
 use super::nemesis::repair;
 use super::plan::Plan;
 use super::{promises, timeline};
@@ -32,10 +32,11 @@ pub(super) enum Expected {
 /// length in seconds; and the fault. The leader is the first member.
 ///
 /// A member `i` has no writes in flight. A sync would wait for those, so it could not be stale.
+/// A member `o` is an observer, and is checked like `+`. Observers are last.
 type Scenario = (&'static str, &'static str, Expected, u64, fn(&[Member]));
 
 /// After 18 s, the shortest sessions of a cut-off member have expired.
-pub(super) const ALL: [Scenario; 25] = [
+pub(super) const ALL: [Scenario; 26] = [
     ("leader-stops", "-++", NewLeader(2_000), 8, |all| stop(all, 0)),
     ("leader-hands-over", "+++", NewLeader(2_000), 3, hand_over_slowly),
     ("leader-killed", "-++", NewLeader(2_000), 3, |all| all[0].process.kill()),
@@ -69,6 +70,11 @@ pub(super) const ALL: [Scenario; 25] = [
     ("leader-reaches-one-of-three", "++++-", NewLeader(5_000), 12, |all| {
         all[4].process.kill();
         cut(&all[..1], &all[2..4]);
+    }),
+    ("leader-port-blocked", "-++o", NewLeader(5_000), 12, |all| {
+        let blocked = Link { port: Some(QUORUM_PORT), ..CUT };
+        link(&all[..1], all, blocked);
+        link(all, &all[..1], blocked);
     }),
     // Without writes in flight, the follower with the highest id is the successor.
     ("successor-frozen", "i+++-", NewLeader(5_000), 12, |all| {
@@ -147,9 +153,12 @@ fn until_next_requests() -> Duration {
 }
 
 pub(super) fn run((name, layout, expected, seconds, inject): Scenario, seed: u64) -> Outcome {
-    let mut ensemble = Ensemble::start(&Plan::with_defaults(seed, layout.len()))?;
+    let voters = layout.trim_end_matches('o').len();
+    let mut plan = Plan::with_defaults(seed, layout.len());
+    plan.voters = voters;
+    let mut ensemble = Ensemble::start(&plan)?;
     let leader = ensemble.wait_until_all_serve()?;
-    ensemble.members.rotate_left(leader);
+    ensemble.members[..voters].rotate_left(leader);
     let mut probes = Vec::new();
     // The watches are set before the first write.
     for (op, seconds) in [(op::SYNC, 10), (op::PING, 4), (op::SET_DATA, 10)] {
@@ -181,7 +190,7 @@ pub(super) fn run((name, layout, expected, seconds, inject): Scenario, seed: u64
     let mut violations = Vec::new();
     for probe in &probes {
         let mut found = Vec::from_iter(probe.check_guarantees(&writes));
-        if layout[probe.member..].starts_with('+') {
+        if layout[probe.member..].starts_with(['+', 'o']) {
             found.extend(probe.check_service(expected, start));
         }
         if stopped == Some(probe.member) && probe.op == op::SET_DATA {
