@@ -18,6 +18,9 @@ import org.junit.platform.launcher.core.LauncherFactory;
 
 /** Runs Curator's tests for run.py: `Suite prepare DIRECTORY`, `Suite list JAR` or `Suite run CLASS REPORT`. */
 public class Suite {
+    /** More ports than any test needs. */
+    private static final int PORTS_PER_TEST = 50;
+
     private static int portsTried;
 
     public static void main(String[] arguments) throws Exception {
@@ -95,6 +98,17 @@ public class Suite {
         throw new BindException("all ports of this JVM are in use");
     }
 
+    /**
+     * Makes the ports of the next test ascend. TestReconfiguration waits for the first change of its connect string,
+     * which Curator sorts by port. If that changes the order, the test goes on before the members have changed.
+     */
+    private static synchronized void avoidWrappingPorts() {
+        int count = Integer.getInteger("suite.ports");
+        if (portsTried % count > count - PORTS_PER_TEST) {
+            portsTried = 0;
+        }
+    }
+
     /** Prints a line for each class: its name and its tests. */
     private static void list(Path jar) {
         var selectors = DiscoverySelectors.selectClasspathRoots(Set.of(jar));
@@ -113,6 +127,7 @@ public class Suite {
         LauncherFactory.create().execute(request, new TestExecutionListener() {
             @Override
             public void executionStarted(TestIdentifier test) {
+                avoidWrappingPorts();
                 System.out.println("STARTED " + name(test));
             }
 
