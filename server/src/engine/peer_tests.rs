@@ -15,7 +15,6 @@ use std::collections::VecDeque;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -263,15 +262,15 @@ impl Leader {
     }
 
     fn grant_lease(&mut self) {
+        self.grant_lease_of(600_000);
+    }
+
+    fn grant_lease_of(&mut self, length_ms: i64) {
         self.receive(|message| match message {
             FromLearner::Heartbeat(heartbeat) => heartbeat.report.as_ref().map(drop),
             _ => None,
         });
-        self.send_heartbeat(
-            None,
-            Zxid::ZERO,
-            vec![Grant { length_ms: 600_000, refused: Vec::new() }],
-        );
+        self.send_heartbeat(None, Zxid::ZERO, vec![Grant { length_ms, refused: Vec::new() }]);
     }
 
     fn send_heartbeat(&self, ping: Option<Ping>, committed: Zxid, grants: Vec<Grant>) {
@@ -314,25 +313,19 @@ impl Leader {
     }
 }
 
-/// A learner of the member under test. It answers every ping, unless it is mute.
+/// A learner of the member under test. It answers every ping.
 struct Learner {
     link: Arc<LeaderLink>,
-    is_mute: Arc<AtomicBool>,
     events: mpsc::Receiver<PeerEvent>,
     unread: RefCell<VecDeque<FromLeader>>,
     /// For a snapshot of the leader.
     _dir: tempfile::TempDir,
 }
 
-fn answering_pings(
-    sink: PeerSink,
-    link: Arc<OnceLock<Weak<LeaderLink>>>,
-    is_mute: Arc<AtomicBool>,
-) -> PeerSink {
+fn answering_pings(sink: PeerSink, link: Arc<OnceLock<Weak<LeaderLink>>>) -> PeerSink {
     Arc::new(move |event| {
         if let (PeerEvent::FromLeader { messages, .. }, Some(link)) =
             (&event, link.get().and_then(Weak::upgrade))
-            && !is_mute.load(Ordering::SeqCst)
         {
             for message in messages {
                 if let FromLeader::Heartbeat(heartbeat) = message
@@ -373,11 +366,11 @@ impl Learner {
             delay: Duration::ZERO,
         };
         let runtime = Handle::current();
-        let (own_link, is_mute) = (Arc::new(OnceLock::new()), Arc::new(AtomicBool::new(false)));
-        let sink = answering_pings(sink, Arc::clone(&own_link), Arc::clone(&is_mute));
+        let own_link = Arc::new(OnceLock::new());
+        let sink = answering_pings(sink, Arc::clone(&own_link));
         let link = Arc::new(LeaderLink::start(&runtime, 1, vec![destination], settings, sink));
         own_link.set(Arc::downgrade(&link)).unwrap();
-        let learner = Learner { link, is_mute, events, unread: RefCell::default(), _dir: dir };
+        let learner = Learner { link, events, unread: RefCell::default(), _dir: dir };
         let connected = learner.events.recv_timeout(PATIENCE);
         assert!(matches!(connected, Ok(PeerEvent::LeaderConnected { .. })));
         let dialect = match id {
@@ -909,17 +902,43 @@ async fn a_follower_asks_its_leader_to_finish_closing_a_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_without_answers_to_its_pings_refuses_new_clients_and_keeps_the_others() {
-    let (leader, learners) = TestMember::leading().await;
-    let client = leader.client(&learners);
-    learners.iter().for_each(|learner| learner.is_mute.store(true, Ordering::SeqCst));
-    leader.wait_for("the end of the lease", |frontend| frontend.serving_with_lease().is_none());
-    let refusal = || Client::connect(&leader.frontend, SessionId(0)).closed();
-    assert_eq!(refusal(), Some(CloseReason::NotServing));
+async fn a_follower_whose_reports_are_too_old_for_a_lease_opens_sessions() {
+    let (follower, mut leader) = TestMember::connecting().await;
+    leader.synchronise(Epoch(1), Dialect::OWN, &[session_creation(SESSION, 30_000)]);
+    leader.send_heartbeat(Some(Ping { round: 1, wants_report: true }), Zxid::ZERO, Vec::new());
+    leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
+    leader.grant_lease_of(0);
+    follower.wait_for("the frontend", |frontend| frontend.serving_with_lease().is_some());
 
-    learners[0].is_mute.store(false, Ordering::SeqCst);
-    leader.wait_for("the lease", |_| refusal().is_none());
+    let client = Client::connect(&follower.frontend, SESSION);
+    leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
+    leader.send(FromLeader::Revalidated { session: SESSION, valid: true, marker: Zxid::ZERO });
+    client.await_replies(1);
     assert_eq!(client.closed(), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_without_grants_for_sync_limit_refuses_new_clients() {
+    let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
+    let (follower, mut leader) = TestMember::connecting_with(&settings).await;
+    leader.synchronise(Epoch(1), Dialect::OWN, &[]);
+    leader.send_heartbeat(Some(Ping { round: 1, wants_report: true }), Zxid::ZERO, Vec::new());
+    leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
+    leader.grant_lease();
+    follower.wait_for("the frontend", |frontend| frontend.serving_with_lease().is_some());
+
+    // These heartbeats keep the member a follower.
+    follower.wait_for("the end of the lease", |frontend| {
+        leader.send_heartbeat(None, Zxid::ZERO, Vec::new());
+        frontend.serving_with_lease().is_none()
+    });
+    assert!(follower.frontend.serving().is_some());
+    let refused = Client::connect(&follower.frontend, SessionId(0));
+    assert_eq!(refused.closed(), Some(CloseReason::NotServing));
+
+    leader.send_heartbeat(Some(Ping { round: 2, wants_report: true }), Zxid::ZERO, Vec::new());
+    leader.grant_lease();
+    follower.wait_for("the lease", |frontend| frontend.serving_with_lease().is_some());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,9 +12,10 @@
 //! `docs/inside/sessions.md` has the whole argument. `zk_tree::sessions::SessionTracker` says when a
 //! session expires.
 //!
-//! This file has the lease of the member itself, which counts from its last granted report. Without it,
-//! the member opens no sessions, and is not ready. Apache's leader grants no leases: under it, a learner
-//! answers for `syncLimit` after the last message.
+//! This file has the lease of the member itself. Without it, the member opens no sessions, and is not
+//! ready. No session's safety depends on it, so it lasts for `syncLimit`, as long as Apache's member serves
+//! without its leader. It counts from the last report that the leader has answered. Apache's leader answers
+//! no reports: under it, the lease counts from the last message.
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
@@ -62,14 +63,14 @@ impl Lease {
         i64::try_from(self.sync_limit.as_millis()).unwrap_or(i64::MAX).min(LEASE_MS_MAX)
     }
 
-    /// The longest one that it accepts. A follower passes on the leases of Apache's leader.
+    /// The longest one that it accepts for a session. A follower passes on the leases of Apache's leader.
     pub(super) fn length_max(&self) -> Duration {
         self.sync_limit.max(Duration::from_millis(LEASE_MS_MAX.unsigned_abs()))
     }
 
-    pub(super) fn extend(&mut self, contact: Instant, length: Duration) {
+    pub(super) fn extend(&mut self, contact: Instant) {
         self.last_contact = self.last_contact.max(contact);
-        self.end = self.end.max(contact + length);
+        self.end = self.last_contact + self.sync_limit;
     }
 
     /// Notes what the leader has committed, and what this learner has of it.
@@ -90,14 +91,14 @@ impl Lease {
     pub(super) fn assert_invariants(&self) {
         assert!(self.last_contact <= Instant::now(), "the last contact is in the future");
         let length = self.end - self.last_contact;
-        assert!(length <= self.length_max(), "this member's lease lasts for {length:?}");
+        assert!(length <= self.sync_limit, "this member's lease lasts for {length:?}");
     }
 }
 
 impl Sessions {
     /// Call this after a message from Apache's leader.
     pub(crate) fn renew_lease_without_grant(&mut self) {
-        self.lease.extend(Instant::now(), self.lease.sync_limit);
+        self.lease.extend(Instant::now());
     }
 
     /// `syncLimit` as a time, but at least two ticks.
@@ -149,9 +150,11 @@ impl Sessions {
         let has_ended = has_role && self.is_lease_expired();
         match (std::mem::replace(&mut self.lease.is_end_logged, has_ended), has_ended) {
             (false, true) => warn!(
-                "the lease has ended, so clients wait and new ones are refused: check the network, and the load of this member and the leader"
+                "the leader has confirmed no contact for syncLimit, so clients wait and new ones are refused: check the network, and the load of this member and the leader"
             ),
-            (true, false) if has_role => info!("the lease is renewed: serving clients again"),
+            (true, false) if has_role => {
+                info!("the leader has confirmed contact: serving clients again")
+            }
             _ => {}
         }
     }

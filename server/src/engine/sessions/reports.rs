@@ -233,7 +233,7 @@ impl Sessions {
         let length_ms = u64::try_from(at_most_ms(grant.length_ms)).unwrap_or(0);
         let length = Duration::from_millis(length_ms).min(self.lease.length_max());
         self.reports.has_grant = true;
-        self.lease.extend(report.made_at, length);
+        self.lease.extend(report.made_at);
         // Before a client gets its answer, and finds this member not ready.
         if self.frontend.serving().is_some() {
             self.publish_lease(mode);
