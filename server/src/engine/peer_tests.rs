@@ -13,8 +13,9 @@ use harness::free_ports;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -38,7 +39,7 @@ use zk_zab::wire::{
     FromLeader, FromLearner, Grant, Hello, LeaderHeartbeat, LearnerHeartbeat, Leases, Ping,
 };
 use zk_zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
-use zk_zab::{Input, Notification, Output, PeerState, Vote};
+use zk_zab::{Input, Notification, Output, PeerState, Reach, Vote};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const SESSION: SessionId = SessionId(77);
@@ -47,6 +48,15 @@ const DATA_MAX: usize = 1 << 20;
 const ME: ServerId = ServerId(3);
 /// A learner with this id connects like Apache's server. It has no vote.
 const APACHE: ServerId = ServerId(9);
+/// A lease that outlasts every test.
+const LONG_LEASE_MS: i64 = 600_000;
+/// `syncLimit` is 2 s, and the other limits outlast a test.
+const SHORT_SYNC_LIMIT: [(&str, &str); 4] = [
+    ("tickTime", "100"),
+    ("syncLimit", "20"),
+    ("initLimit", "600"),
+    ("maxSessionTimeout", "60000"),
+];
 
 struct TestMember {
     status: Arc<SharedStatus>,
@@ -102,6 +112,11 @@ fn config(dir: &Path, ports: &[u16], more: &[(&str, &str)]) -> ServerConfig {
 
 /// The two other members have elected `leader`, or vote for it.
 fn elect(leader: ServerId, events: &EventSender) {
+    elect_with_reach(leader, None, events);
+}
+
+/// Without a [`Reach`], the member follows Apache's rules for elections.
+fn elect_with_reach(leader: ServerId, reach: Option<&Reach>, events: &EventSender) {
     for from in [1, 2].map(ServerId) {
         let state = match leader {
             ME => PeerState::Looking,
@@ -113,7 +128,7 @@ fn elect(leader: ServerId, events: &EventSender) {
             vote: Vote { leader, zxid: Zxid::ZERO, peer_epoch: Epoch(0), round: 1 },
             config_text: String::new(),
             proposed_text: String::new(),
-            reach: None,
+            reach: reach.cloned(),
         };
         let event =
             PeerEvent::Notification { from, dialect: Dialect::OWN, notification, permit: None };
@@ -169,16 +184,24 @@ impl TestMember {
 
     /// Starts a follower of a leader that runs Zabra, with a client that has resumed [`SESSION`].
     async fn with_client() -> (Self, Leader, Client) {
-        let (member, mut leader) = Self::connecting().await;
+        Self::with_client_and_lease(&[], LONG_LEASE_MS).await
+    }
+
+    async fn with_client_and_lease(
+        settings: &[(&str, &str)],
+        lease_ms: i64,
+    ) -> (Self, Leader, Client) {
+        let (member, mut leader) = Self::connecting_with(settings).await;
         leader.synchronise(Epoch(1), Dialect::OWN, &[session_creation(SESSION, 30_000)]);
         leader.send_heartbeat(Some(Ping { round: 1, wants_report: true }), Zxid::ZERO, Vec::new());
         leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
-        leader.grant_lease();
-        member.wait_for("the frontend", |frontend| frontend.serving().is_some());
+        leader.grant_lease(lease_ms);
+        member.wait_for("the frontend", |frontend| frontend.serving_with_lease().is_some());
+
         let client = Client::connect(&member.frontend, SESSION);
-        leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
+        leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
         leader.send(FromLeader::Revalidated { session: SESSION, valid: true, marker: Zxid::ZERO });
-        leader.grant_lease();
+        leader.grant_lease(lease_ms);
         client.await_replies(1);
         (member, leader, client)
     }
@@ -207,8 +230,13 @@ impl TestMember {
         };
         let net = LearnerNet::start(port.unwrap(), settings, PeerSecurity::plain(), sink);
         net.set_leading(true);
+        let _election_ports =
+            [ports[1], ports[3]].map(|port| TcpListener::bind(("127.0.0.1", port)).unwrap());
         let member = Self::start(ServerId(1), &ports, member_settings).await;
-        (member, Leader { net, events, unread: VecDeque::new(), conn: LearnerConn(0) })
+        (
+            member,
+            Leader { net, events, unread: VecDeque::new(), conn: LearnerConn(0), _election_ports },
+        )
     }
 
     fn wait_for(&self, what: &str, done: impl Fn(&Frontend) -> bool) {
@@ -236,13 +264,15 @@ struct Leader {
     events: mpsc::Receiver<PeerEvent>,
     unread: VecDeque<FromLearner>,
     conn: LearnerConn,
+    /// A member closes its clients' connections if the other voters refuse its own.
+    _election_ports: [TcpListener; 2],
 }
 
 impl Leader {
     /// Continues until the member has acknowledged NEWLEADER.
     fn synchronise(&mut self, epoch: Epoch, dialect: Dialect, entries: &[TxnEntry<'_>]) {
-        self.receive(|it| {
-            matches!(it, FromLearner::Zab(LearnerMessage::Info { .. })).then_some(())
+        self.receive(|message| {
+            matches!(message, FromLearner::Zab(LearnerMessage::Info { .. })).then_some(())
         });
         self.send(FromLeader::Zab(LeaderMessage::Info { epoch, dialect }));
         let is_zab = |message: &FromLearner| matches!(message, FromLearner::Zab(_)).then_some(());
@@ -261,11 +291,7 @@ impl Leader {
         self.send(FromLeader::Zab(LeaderMessage::Commit { zxid }));
     }
 
-    fn grant_lease(&mut self) {
-        self.grant_lease_of(600_000);
-    }
-
-    fn grant_lease_of(&mut self, length_ms: i64) {
+    fn grant_lease(&mut self, length_ms: i64) {
         self.receive(|message| match message {
             FromLearner::Heartbeat(heartbeat) => heartbeat.report.as_ref().map(drop),
             _ => None,
@@ -316,13 +342,19 @@ impl Leader {
 /// A learner of the member under test. It answers every ping.
 struct Learner {
     link: Arc<LeaderLink>,
+    /// Its answers name an old round, so they keep the link alive and confirm nothing.
+    is_lagging: Arc<AtomicBool>,
     events: mpsc::Receiver<PeerEvent>,
     unread: RefCell<VecDeque<FromLeader>>,
     /// For a snapshot of the leader.
     _dir: tempfile::TempDir,
 }
 
-fn answering_pings(sink: PeerSink, link: Arc<OnceLock<Weak<LeaderLink>>>) -> PeerSink {
+fn answering_pings(
+    sink: PeerSink,
+    link: Arc<OnceLock<Weak<LeaderLink>>>,
+    is_lagging: Arc<AtomicBool>,
+) -> PeerSink {
     Arc::new(move |event| {
         if let (PeerEvent::FromLeader { messages, .. }, Some(link)) =
             (&event, link.get().and_then(Weak::upgrade))
@@ -331,6 +363,7 @@ fn answering_pings(sink: PeerSink, link: Arc<OnceLock<Weak<LeaderLink>>>) -> Pee
                 if let FromLeader::Heartbeat(heartbeat) = message
                     && let Some(Ping { round, .. }) = heartbeat.ping
                 {
+                    let round = if is_lagging.load(Ordering::SeqCst) { 0 } else { round };
                     let answer =
                         LearnerHeartbeat { round, committed: heartbeat.committed, report: None };
                     link.queue(FromLearner::Heartbeat(Box::new(answer)));
@@ -367,10 +400,11 @@ impl Learner {
         };
         let runtime = Handle::current();
         let own_link = Arc::new(OnceLock::new());
-        let sink = answering_pings(sink, Arc::clone(&own_link));
+        let is_lagging = Arc::new(AtomicBool::new(false));
+        let sink = answering_pings(sink, Arc::clone(&own_link), Arc::clone(&is_lagging));
         let link = Arc::new(LeaderLink::start(&runtime, 1, vec![destination], settings, sink));
         own_link.set(Arc::downgrade(&link)).unwrap();
-        let learner = Learner { link, events, unread: RefCell::default(), _dir: dir };
+        let learner = Learner { link, is_lagging, events, unread: RefCell::default(), _dir: dir };
         let connected = learner.events.recv_timeout(PATIENCE);
         assert!(matches!(connected, Ok(PeerEvent::LeaderConnected { .. })));
         let dialect = match id {
@@ -533,7 +567,7 @@ async fn a_member_that_shuts_down_repeats_no_vote_on_a_new_election_connection()
     let ports = free_ports(7);
     drop(TestMember::start(ME, &ports, &[]).await);
     // The member's tasks still run, and still try to reach the first member.
-    let listener = std::net::TcpListener::bind(("127.0.0.1", ports[1])).unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", ports[1])).unwrap();
     let (mut stream, _) = listener.accept().unwrap();
     let mut received = Vec::new();
     while Hello::decode(&received).unwrap().is_none() {
@@ -803,7 +837,7 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
 
     // The session moves to the follower itself, and loses that connection too.
     let client = Client::connect(&follower.frontend, session);
-    leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
+    leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
     leader.send(revalidated);
     assert_eq!(two.next(), moved);
     drop(client);
@@ -818,7 +852,7 @@ async fn a_session_stays_with_its_newest_revalidation_and_a_local_one_does_not_m
     let [one, two] = [4, 5].map(|id| Learner::join(&follower, ServerId(id), Role::Observer));
     for (observer, session) in [(&one, session), (&two, session), (&two, local)] {
         observer.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
-        leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
+        leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
     }
     let revalidated = FromLeader::Revalidated { session, valid: true, marker: Zxid::ZERO };
     leader.send(revalidated.clone());
@@ -903,29 +937,52 @@ async fn a_follower_asks_its_leader_to_finish_closing_a_session() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_whose_reports_are_too_old_for_a_lease_opens_sessions() {
-    let (follower, mut leader) = TestMember::connecting().await;
-    leader.synchronise(Epoch(1), Dialect::OWN, &[session_creation(SESSION, 30_000)]);
-    leader.send_heartbeat(Some(Ping { round: 1, wants_report: true }), Zxid::ZERO, Vec::new());
-    leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
-    leader.grant_lease_of(0);
-    follower.wait_for("the frontend", |frontend| frontend.serving_with_lease().is_some());
-
-    let client = Client::connect(&follower.frontend, SESSION);
-    leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
-    leader.send(FromLeader::Revalidated { session: SESSION, valid: true, marker: Zxid::ZERO });
-    client.await_replies(1);
+    let (_follower, _leader, client) = TestMember::with_client_and_lease(&[], 0).await;
     assert_eq!(client.closed(), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_without_grants_for_sync_limit_refuses_new_clients() {
-    let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
-    let (follower, mut leader) = TestMember::connecting_with(&settings).await;
-    leader.synchronise(Epoch(1), Dialect::OWN, &[]);
-    leader.send_heartbeat(Some(Ping { round: 1, wants_report: true }), Zxid::ZERO, Vec::new());
-    leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
-    leader.grant_lease();
-    follower.wait_for("the frontend", |frontend| frontend.serving_with_lease().is_some());
+async fn a_leader_that_no_quorum_confirms_refuses_new_clients_and_keeps_the_others() {
+    let (leader, learners) = TestMember::leading_with(&SHORT_SYNC_LIMIT).await;
+    let client = leader.client(&learners);
+
+    learners.iter().for_each(|learner| learner.is_lagging.store(true, Ordering::SeqCst));
+    leader.wait_for("the end of the lease", |frontend| frontend.serving_with_lease().is_none());
+    let refused = Client::connect(&leader.frontend, SessionId(0));
+    assert_eq!(refused.closed(), Some(CloseReason::NotServing));
+
+    learners[0].is_lagging.store(false, Ordering::SeqCst);
+    leader.wait_for("the lease", |frontend| frontend.serving_with_lease().is_some());
+    client.send(&[sync(1)]);
+    assert_eq!(client.await_replies(1), [(1, ErrorCode::OK)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_lets_its_clients_go_if_a_proxy_closes_each_link_to_the_leader() {
+    let (follower, leader, client) = TestMember::with_client().await;
+    let reach = Reach {
+        history: (Epoch(1), Epoch(1).start()),
+        can_follow: [ME].into(),
+        hears: [ME].into(),
+        can_lead: true,
+    };
+    follower.reconnect(&leader);
+
+    follower.wait_for("the end of the connection", |_| {
+        for event in leader.events.try_iter() {
+            if let PeerEvent::FromLearner { conn, .. } = event {
+                leader.net.close(conn, "the proxy can't reach the leader");
+            }
+        }
+        elect_with_reach(ServerId(1), Some(&reach), &follower.events);
+        client.closed().is_some()
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_without_grants_for_sync_limit_refuses_new_clients_and_keeps_the_others() {
+    let (follower, mut leader, client) =
+        TestMember::with_client_and_lease(&SHORT_SYNC_LIMIT, LONG_LEASE_MS).await;
 
     // These heartbeats keep the member a follower.
     follower.wait_for("the end of the lease", |frontend| {
@@ -937,14 +994,14 @@ async fn a_follower_without_grants_for_sync_limit_refuses_new_clients() {
     assert_eq!(refused.closed(), Some(CloseReason::NotServing));
 
     leader.send_heartbeat(Some(Ping { round: 2, wants_report: true }), Zxid::ZERO, Vec::new());
-    leader.grant_lease();
+    leader.grant_lease(LONG_LEASE_MS);
     follower.wait_for("the lease", |frontend| frontend.serving_with_lease().is_some());
+    assert_eq!(client.closed(), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_that_is_sync_limit_behind_closes_its_connections_although_heartbeats_arrive() {
-    let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
-    let (follower, mut leader) = TestMember::connecting_with(&settings).await;
+    let (follower, mut leader) = TestMember::connecting_with(&SHORT_SYNC_LIMIT).await;
     leader.synchronise(Epoch(1), Dialect::OWN, &[]);
     leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
     let missing = session_creation(SESSION, 30_000);
@@ -961,7 +1018,7 @@ async fn a_follower_that_is_sync_limit_behind_closes_its_connections_although_he
                 committed,
                 Vec::new(),
             );
-            leader.grant_lease();
+            leader.grant_lease(LONG_LEASE_MS);
         }
     };
     renew_until(true, Zxid::ZERO);

@@ -122,7 +122,7 @@ impl Engine {
     }
 
     /// Waits for events or periodic work, and processes them.
-    fn run_batch(&mut self) -> Result<(), EngineError> {
+    pub(super) fn run_batch(&mut self) -> Result<(), EngineError> {
         let wait = self.next_deadline().saturating_duration_since(Instant::now());
         let mut first = self.events.wait(wait.min(HEARTBEAT));
         self.step_down_if_lease_expired()?;

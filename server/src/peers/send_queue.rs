@@ -363,6 +363,7 @@ impl<W> State<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peers::liveness::empty_heartbeat;
     use tokio::io::{AsyncReadExt as _, duplex};
 
     #[tokio::test]
@@ -385,5 +386,14 @@ mod tests {
         let (read, ()) = tokio::join!(other.read_exact(&mut received), sending);
         read.unwrap();
         assert_eq!(received, bytes);
+    }
+
+    /// The caller closes a link whose queue is too long.
+    #[test]
+    fn heartbeats_that_a_member_does_not_read_count_as_queued() {
+        let (socket, _other) = duplex(1);
+        let queue = SendQueue::new(socket);
+        let counts = [(); 3].map(|()| queue.push_heartbeat(&empty_heartbeat(None)));
+        assert_eq!(counts, [1, 2, 3].map(|heartbeats| heartbeats * PACKET_BYTES));
     }
 }

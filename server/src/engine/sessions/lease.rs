@@ -36,9 +36,9 @@ const LEASE_TICKS_MIN: i32 = 2;
 pub(super) struct Lease {
     /// syncLimit.
     sync_limit: Duration,
-    pub(super) end: Instant,
+    started: Instant,
     /// Until then, this member has certainly had contact to its leader, or to a quorum.
-    last_contact: Instant,
+    last_contact: Option<Instant>,
     /// What the leader had committed when its heartbeats arrived, if this learner still lacks it.
     missing: VecDeque<(Instant, Zxid)>,
     /// The log says that the lease has ended.
@@ -51,8 +51,8 @@ impl Lease {
         let tick = Duration::from_millis(config.tick_time_ms.unsigned_abs().into());
         Lease {
             sync_limit: tick * ticks.unsigned_abs(),
-            end: started,
-            last_contact: started,
+            started,
+            last_contact: None,
             missing: VecDeque::new(),
             is_end_logged: false,
         }
@@ -69,8 +69,11 @@ impl Lease {
     }
 
     pub(super) fn extend(&mut self, contact: Instant) {
-        self.last_contact = self.last_contact.max(contact);
-        self.end = self.last_contact + self.sync_limit;
+        self.last_contact = self.last_contact.max(Some(contact));
+    }
+
+    pub(super) fn end(&self) -> Instant {
+        self.last_contact.map_or(self.started, |contact| contact + self.sync_limit)
     }
 
     /// Notes what the leader has committed, and what this learner has of it.
@@ -89,9 +92,7 @@ impl Lease {
 
     /// A lease counts from a contact in the past.
     pub(super) fn assert_invariants(&self) {
-        assert!(self.last_contact <= Instant::now(), "the last contact is in the future");
-        let length = self.end - self.last_contact;
-        assert!(length <= self.sync_limit, "this member's lease lasts for {length:?}");
+        assert!(self.last_contact <= Some(Instant::now()), "the last contact is in the future");
     }
 }
 
@@ -106,8 +107,9 @@ impl Sessions {
         self.lease.sync_limit
     }
 
+    /// Before the first contact, this is the start of the server.
     pub(crate) fn last_contact(&self) -> Instant {
-        self.lease.last_contact
+        self.lease.last_contact.unwrap_or(self.lease.started)
     }
 
     /// No connection has a lease that lasts longer.
@@ -116,7 +118,7 @@ impl Sessions {
     }
 
     pub(crate) fn is_lease_expired(&self) -> bool {
-        self.lease.end <= Instant::now()
+        self.lease.end() <= Instant::now()
     }
 
     /// Whether this learner lacks a transaction that was committed `syncLimit` ago. Heartbeats overtake
@@ -131,7 +133,7 @@ impl Sessions {
             return 0;
         }
         let complete_until = self.lease.missing.front().map(|(since, _)| *since);
-        let last = complete_until.into_iter().fold(self.lease.last_contact, Instant::min);
+        let last = complete_until.into_iter().fold(self.last_contact(), Instant::min);
         i64::try_from(last.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
@@ -139,7 +141,7 @@ impl Sessions {
     pub(crate) fn publish_lease(&mut self, mode: &Mode) {
         // No other server can expire the sessions of a standalone server.
         if mode.member().is_some() {
-            self.frontend.answer_until(self.lease.end);
+            self.frontend.answer_until(self.lease.end());
             self.log_lease_change();
         }
     }

@@ -179,7 +179,7 @@ impl Sessions {
             active.extract_if(.., |active| local.touch(active.session, active.timeout_ms, now_ms))
         {
             if has_lease {
-                connections.grant_leases([(activity.conn, self.lease.end)]);
+                connections.grant_leases([(activity.conn, self.lease.end())]);
             } else {
                 connections.report_again(activity.conn);
             }

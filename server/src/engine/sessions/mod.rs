@@ -14,6 +14,8 @@ mod local_sessions;
 mod passwords;
 mod reports;
 mod revalidation;
+#[cfg(test)]
+mod tests;
 
 #[cfg(test)]
 pub(super) use closes::IN_FLIGHT_MAX;

@@ -203,7 +203,7 @@ impl Sessions {
 
         let round = self.reports.answered_round;
         mode.send_to_leader(FromLearner::Ping { round, sessions: report.sessions });
-        let end = self.lease.end;
+        let end = self.lease.end();
         match origin {
             ReportOrigin::Own(own) => {
                 let leases = own.active.iter().map(|activity| (activity.conn, end));

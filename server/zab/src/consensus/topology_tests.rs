@@ -1,5 +1,6 @@
 //! Elections of five voters, of which one is down, with every set of broken links between the others.
 
+use super::reachability::Reachability;
 use super::*;
 use std::collections::{BTreeMap, VecDeque};
 use zk_protocol::dialect::Dialect;
@@ -275,6 +276,36 @@ fn a_voter_avoids_a_winner_that_has_given_up_while_the_voter_could_not_connect()
         _ => None,
     });
     assert_eq!(last_vote, Some(id(0)));
+}
+
+fn with_leader_timeout(timeout_ms: u64) -> Core {
+    let mut core = start(0, intact(Zxid::new(Epoch(1), 1)), &mut Vec::new()).core;
+    core.settings.leader_timeout_ms = timeout_ms;
+    core
+}
+
+#[test]
+fn a_leader_with_the_longest_timeout_still_renews_leases_four_times_a_second() {
+    assert_eq!(with_leader_timeout(3_600_000).settings.ping_interval_ms(), 250);
+}
+
+#[test]
+fn a_voter_with_the_longest_timeout_tries_an_unreachable_winner_again_within_seconds() {
+    let mut reachability = Reachability::default();
+    reachability.record_unreachable_leader(&with_leader_timeout(3_600_000), NowMs(0), id(1), false);
+    assert!(reachability.is_unreachable(NowMs(1), id(1)));
+    assert!(!reachability.is_unreachable(NowMs(5_000), id(1)));
+}
+
+#[test]
+fn a_voter_with_the_shortest_timeout_keeps_hearing_one_with_the_default() {
+    let (hasty, other) = (with_leader_timeout(100), with_leader_timeout(LEADER_TIMEOUT_MS));
+    let notification = vote_for(1, 1, Some(Reachability::default().own(&other, NowMs(0))));
+    let mut reachability = Reachability::default();
+    reachability.record_notification(&hasty, NowMs(0), id(1), &notification);
+
+    let repeated_at = NowMs(other.settings.reach_interval_ms());
+    assert_eq!(reachability.recent_peers(&hasty, repeated_at), [id(1)]);
 }
 
 /// The topologies and disks with which some member can lead.

@@ -1,7 +1,7 @@
 //! With the default timing, a half-broken member makes a lock end neither early nor late.
 
 use harness::wire::{Encoder, code, create_mode, op};
-use harness::{Client, Connect, Context as _, Outcome};
+use harness::{Client, Connect, Context as _, Outcome, PATIENCE, wait_for};
 use histories::ensemble::Ensemble;
 use histories::environment::Environment;
 use std::io;
@@ -69,6 +69,47 @@ pub(crate) fn follower_of_old_leader(environment: &Environment) -> Outcome<Strin
     let follower = (leader + 1) % 5;
     let stays = |member| member == leader || member == follower;
     contend(&ensemble, follower, (leader + 2) % 5, |from, to| !stays(from) && stays(to))
+}
+
+/// A leader without a quorum can't end a session, so it must not say that it has.
+pub(crate) fn cut_off_leader(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
+    if reports_expiry_without_quorum(&ensemble, ensemble.leader()?)? {
+        return Err(format!(
+            "the leader reported an expiry\n{}",
+            ensemble.explain("cut-off-leader")
+        ));
+    }
+    Ok("the leader reported no expiry".to_owned())
+}
+
+/// The control of [`cut_off_leader`]. It shows why a mixed ensemble can have the nodes of an expired session.
+pub(crate) fn cut_off_apache_leader(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start_with_tick(environment, "JJJ", TICK)?;
+    let leader = ensemble.leader()?;
+    if !reports_expiry_without_quorum(&ensemble, leader)? {
+        return Err("Apache's leader reported no expiry: correct the book".to_owned());
+    }
+
+    let successor = ensemble.leader_except(leader)?;
+    let mut reader = wait_for("a session", PATIENCE, || {
+        connect(&ensemble, successor, &Connect::default()).ok()
+    })?;
+    confirm_lock(&mut reader).context("the next leader")?;
+    Ok("the leader reported an expiry, and its successor still had the lock".to_owned())
+}
+
+/// Cuts the leader off, and resumes a session with the lock there after its timeout, but before `syncLimit`.
+fn reports_expiry_without_quorum(ensemble: &Ensemble, leader: usize) -> Outcome<bool> {
+    const TIMEOUT: Duration = Duration::from_secs(4);
+    let resume = Connect::resume(&lock_at(ensemble, leader, TIMEOUT)?.session);
+    ensemble
+        .network
+        .set_faults(&ensemble.partition(|from, to| from == leader || to == leader), 0)?;
+
+    // Apache's leader rounds a session's end up to the next tick.
+    sleep(TIMEOUT + TICK + TICK / 2);
+    Ok(connect(ensemble, leader, &resume).is_ok_and(|client| client.session.id == 0))
 }
 
 /// Resets connections while a client has the lock. Another client must get the lock only after the

@@ -49,6 +49,7 @@ pub(crate) const LONG: &[Case] = &[
         name: "half_broken_follower_that_keeps_restarting_does_not_extend_its_former_client",
         run: |environment| leases::restarting_follower(environment, true),
     },
+    Case { name: "cut_off_leader_reports_no_expiry", run: leases::cut_off_leader },
     Case {
         name: "half_broken_connection_of_a_follower_gives_no_lock_to_two_clients",
         run: leases::reset_at_leader,
@@ -91,6 +92,10 @@ pub(crate) const LONG: &[Case] = &[
 /// Tests with Apache's servers, if `ZOOKEEPER_CLASSPATH` is set. They run only on
 /// request: Apache's servers fail them by themselves, as the first one shows.
 pub(crate) const MIXED: &[Case] = &[
+    Case {
+        name: "cut_off_apache_leader_reports_an_expiry_in_vain",
+        run: leases::cut_off_apache_leader,
+    },
     Case {
         name: "three_java_servers_under_all_faults",
         run: |environment| faults::run(environment, "JJJ", false),
