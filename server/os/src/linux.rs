@@ -35,6 +35,12 @@ pub fn set_tcp_user_timeout(stream: &impl AsFd, timeout: Duration) -> io::Result
     SockRef::from(stream).set_tcp_user_timeout(Some(timeout))
 }
 
+/// Makes the kernel repeat a lost packet six times at the same interval before it doubles the interval. That
+/// applies only while fewer than four packets are in flight. Source: Linux's `networking/tcp-thin.rst`.
+pub fn set_tcp_linear_timeouts(stream: &impl AsFd) -> io::Result<()> {
+    SockRef::from(stream).set_tcp_thin_linear_timeouts(true)
+}
+
 /// Makes the kernel accept more data only while less than `bytes` wait to be sent. Data that is sent
 /// and not acknowledged does not count.
 pub fn limit_unsent_bytes(stream: &impl AsFd, bytes: u32) -> io::Result<()> {

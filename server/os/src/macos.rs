@@ -35,6 +35,11 @@ pub fn set_tcp_user_timeout(_: &impl AsFd, _: Duration) -> io::Result<()> {
     Ok(())
 }
 
+/// Does nothing, so each retransmission waits twice as long as the last one.
+pub fn set_tcp_linear_timeouts(_: &impl AsFd) -> io::Result<()> {
+    Ok(())
+}
+
 /// Does nothing, so the size of the socket's buffer is the limit.
 pub fn limit_unsent_bytes(_: &impl AsFd, _: u32) -> io::Result<()> {
     Ok(())

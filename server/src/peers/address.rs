@@ -8,13 +8,16 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
+use tracing::debug;
 use zk_frontend::listen::{BACKLOG, listen_on};
 use zk_protocol::server_list::{HostPort, HostScope};
 use zk_tls::HandshakeError;
 
 /// Timeout for a peer's recent IP address, before its name is resolved.
 const RECENT_IP_TIMEOUT: Duration = Duration::from_millis(300);
+/// The time between attempts to connect to an address that does not answer. Source: RFC 8305, section 5.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// How long the steps of an attempt to connect may take.
 #[derive(Clone, Copy)]
@@ -61,8 +64,9 @@ async fn connect_to_any(addresses: &[SocketAddr], limit: Duration) -> io::Result
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     for address in addresses {
         let share = limit / u32::try_from(addresses.len()).unwrap_or(u32::MAX);
-        match within(share, "connect", TcpStream::connect(address)).await {
-            Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
+        match within(share, "connect", repeat_until_answered(|| TcpStream::connect(address))).await
+        {
+            Ok(stream) => return reduce_latency(&stream).map(|()| stream),
             Err(error) if error.kind() == io::ErrorKind::TimedOut => {
                 last = io::Error::new(io::ErrorKind::HostUnreachable, error);
             }
@@ -70,6 +74,35 @@ async fn connect_to_any(addresses: &[SocketAddr], limit: Duration) -> io::Result
         }
     }
     Err(last)
+}
+
+/// Configures either end of a connection between members.
+pub(super) fn reduce_latency(stream: &TcpStream) -> io::Result<()> {
+    // With TCP's usual backoff, a heartbeat that is lost three times would already end a leadership.
+    if let Err(error) = zk_os::set_tcp_linear_timeouts(stream) {
+        debug!(%error, "can't shorten the retransmissions of a connection between members");
+    }
+    stream.set_nodelay(true)
+}
+
+/// Returns the first result of any attempt.
+///
+/// TCP repeats a lost SYN only after a second, so two lost packets would make a leader count as unreachable. The
+/// first attempt continues beside the later ones, because the round trip may just be long.
+async fn repeat_until_answered<F: Future>(attempt: impl Fn() -> F) -> F::Output {
+    let later_attempts = async {
+        sleep(ATTEMPT_DELAY).await;
+        loop {
+            if let Ok(result) = timeout(ATTEMPT_DELAY, attempt()).await {
+                return result;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        result = attempt() => result,
+        result = later_attempts => result,
+    }
 }
 
 async fn within<T>(
@@ -126,6 +159,25 @@ pub async fn listen(bind: &BindAddress) -> io::Result<TcpListener> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::time::Instant;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_is_made_soon_after_packets_pass_again() {
+        let healed_at = Instant::now() + Duration::from_millis(1_100);
+        let attempt = || async {
+            while Instant::now() < healed_at {
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        repeat_until_answered(attempt).await;
+        assert!(healed_at.elapsed() <= Duration::from_millis(250), "{:?}", healed_at.elapsed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_trip_may_take_longer_than_the_time_between_attempts() {
+        let connected = repeat_until_answered(|| sleep(ATTEMPT_DELAY * 3));
+        assert!(timeout(ATTEMPT_DELAY * 4, connected).await.is_ok());
+    }
 
     #[cfg(target_os = "linux")]
     #[tokio::test]
@@ -137,6 +189,15 @@ mod tests {
             DialLimits { connect: Duration::from_secs(4), other_steps: Duration::from_secs(4) };
         let stream = connect(&listed, Some(peer.ip()), limits).await;
         assert_eq!(stream.unwrap().peer_addr().unwrap(), peer);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_connection_repeats_a_lost_heartbeat_without_backoff() {
+        let listener = listen_on((Ipv4Addr::LOCALHOST, 0).into(), BACKLOG).unwrap();
+        let addresses = [listener.local_addr().unwrap()];
+        let stream = connect_to_any(&addresses, Duration::from_secs(30)).await.unwrap();
+        assert!(socket2::SockRef::from(&stream).tcp_thin_linear_timeouts().unwrap());
     }
 
     #[tokio::test]

@@ -99,7 +99,7 @@ impl PeerSecurity {
         from: SocketAddr,
         limit: Duration,
     ) -> Result<PeerStream, HandshakeError> {
-        stream.set_nodelay(true)?;
+        address::reduce_latency(&stream)?;
         let Some(tls) = self.tls.as_ref().filter(|_| self.accepts_tls) else {
             return Ok(PeerStream::plain(stream));
         };

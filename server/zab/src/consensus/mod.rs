@@ -221,12 +221,7 @@ impl Zab {
                 }
                 Next::Stay
             }
-            Input::LearnerDisconnected { conn } => {
-                if let Some(learners) = self.learners_mut() {
-                    learners.remove(conn);
-                }
-                Next::Stay
-            }
+            Input::LearnerDisconnected { conn } => self.remove_learner(conn),
             Input::TransferSent { conn, zxid } => {
                 self.synchronise(now, conn, SyncEvent::TransferSent(zxid), out);
                 Next::Stay
@@ -347,6 +342,17 @@ impl Zab {
                 out.push(Output::CloseLearner { conn, reason: DisconnectReason::NotLeading });
                 Next::Stay
             }
+        }
+    }
+
+    fn remove_learner(&mut self, conn: LearnerConn) -> Next {
+        match &mut self.phase {
+            Phase::Leading(leader) => leader.remove_learner(&self.core, conn),
+            Phase::Learning(learner) => {
+                learner.observer_master_mut().observers_mut().remove(conn);
+                Next::Stay
+            }
+            Phase::Looking => Next::Stay,
         }
     }
 

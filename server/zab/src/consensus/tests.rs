@@ -481,6 +481,20 @@ fn the_round_of_a_sync_is_sent_before_the_next_proposal() {
     assert_eq!(out[0], Output::ToLearner { conn: CONN, message });
 }
 
+/// After a pause of its process, a leader reads the ends of its links just after its overdue tick.
+#[test]
+fn a_leader_steps_down_as_soon_as_the_last_follower_of_its_quorum_disconnects() {
+    let (mut member, second) = (Member::leading(), LearnerConn(8));
+    member.add_follower(second, LEADER);
+    member.now = member.now.plus(2_000);
+    member.step(Input::Tick);
+
+    member.step(Input::LearnerDisconnected { conn: CONN });
+    assert_eq!(member.state(), ZabState::Leading { serving: true });
+    member.step(Input::LearnerDisconnected { conn: second });
+    assert_eq!(member.state(), ZabState::Looking);
+}
+
 #[test]
 fn a_member_is_shut_out_if_too_many_voters_or_their_leader_refuse_it() {
     let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));

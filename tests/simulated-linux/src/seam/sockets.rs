@@ -137,7 +137,8 @@ replace! {
                 let interval = *options.keepalive_interval.insert(Duration::from_secs(number()));
                 kernel.schedule(now + interval, Event::Keepalive(fd));
             }
-            // The others have no effect on this network.
+            // The others have no effect on this network. That includes `TCP_THIN_LINEAR_TIMEOUTS`: the promises
+            // must also hold on a busy link, where Linux ignores it.
             _ => {}
         }
         Ok(0)

@@ -16,6 +16,8 @@ use syncs::PendingSync;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
+const NO_QUORUM_LEFT: &str = "too few followers are left for a quorum";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     /// Collecting accepted epochs from a quorum.
@@ -297,18 +299,35 @@ impl Leader {
             let me = core.settings.me;
             let is_synced = |id| self.synced_followers().any(|(synced, _)| synced == id);
             if !core.configs.is_quorum_of(|id| id == me || is_synced(id)) {
-                return Next::Look("too few followers are left for a quorum".into());
+                return Next::Look(NO_QUORUM_LEFT.into());
             }
         }
         Next::Stay
     }
 
-    fn check_connected_quorum(&mut self, core: &Core, now: NowMs) {
-        let is_connected = |id| {
+    /// A follower that has closed its link looks for another leader. If no quorum is left, waiting for the next
+    /// check would only delay this member's clients.
+    pub(super) fn remove_learner(&mut self, core: &Core, conn: LearnerConn) -> Next {
+        // A member whose role a reconfiguration has changed connects again without an election.
+        let was_follower = self.learners.role(conn) == Some(Role::Participant)
+            && self.learners.id(conn).is_some_and(|id| core.configs.is_voter(id));
+        self.learners.remove(conn);
+
+        if was_follower && self.is_serving() && !self.is_quorum_connected(core) {
+            return Next::Look(NO_QUORUM_LEFT.into());
+        }
+        Next::Stay
+    }
+
+    fn is_quorum_connected(&self, core: &Core) -> bool {
+        core.configs.is_quorum_of(|id| {
             id == core.settings.me
                 || self.learners.values().any(|learner| learner.id == id && !learner.is_silent)
-        };
-        if self.is_broadcasting() || core.configs.is_quorum_of(is_connected) {
+        })
+    }
+
+    fn check_connected_quorum(&mut self, core: &Core, now: NowMs) {
+        if self.is_broadcasting() || self.is_quorum_connected(core) {
             self.lacks_quorum_since = None;
         } else {
             self.lacks_quorum_since.get_or_insert(now);
