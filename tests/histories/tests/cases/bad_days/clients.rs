@@ -1,8 +1,9 @@
 //! Clients that behave as Apache's Java client does, and note what an application would see. Source:
 //! `ClientCnxn.java` SendThread.
 
-use harness::wire::{Encoder, code, op};
+use harness::wire::{Encoder, code, op, xid};
 use harness::{Client, Connect};
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -154,4 +155,29 @@ impl RetryingClient {
             self.seen
         })
     }
+
+    /// Only pings, like the holder of a lock, until it has to stop.
+    pub(super) fn stay_idle(mut self) -> JoinHandle<Seen> {
+        spawn(move || {
+            while !self.must_stop.load(Relaxed) {
+                let Some(connection) = &mut self.connection else {
+                    self.connect();
+                    continue;
+                };
+                if wait_and_ping(connection, self.timeout / 3).is_err() {
+                    self.seen.closed_connections += 1;
+                    self.move_on();
+                }
+            }
+            self.seen
+        })
+    }
+}
+
+/// Pings after `interval`, and waits as long for the answer. Fails at once if the member closes the connection.
+fn wait_and_ping(connection: &mut Client, interval: Duration) -> io::Result<()> {
+    connection.stream.set_read_timeout(Some(interval))?;
+    let _timed_out_or_closed = connection.stream.peek(&mut [0]);
+    connection.send_as(xid::PING, op::PING, &[])?;
+    connection.receive().map(drop)
 }

@@ -38,6 +38,7 @@ pub(super) struct Day {
     moves: Arc<AtomicUsize>,
     writers: Vec<JoinHandle<Seen>>,
     readers: Vec<JoinHandle<Seen>>,
+    idle: Vec<JoinHandle<Seen>>,
     /// What the clients of a burst have seen.
     burst: Seen,
     /// Returns how long the lock has stayed.
@@ -45,7 +46,7 @@ pub(super) struct Day {
 }
 
 impl Day {
-    /// Starts the members of `layout`. Each gets one client that writes, and one that reads.
+    /// Starts the members of `layout`. Each gets one client that writes, one that reads, and an idle one.
     pub(super) fn start(environment: &Environment, layout: &str) -> Outcome<Self> {
         let ensemble = Ensemble::start_with_tick(environment, layout, TICK)?;
         let mut day = Day {
@@ -55,6 +56,7 @@ impl Day {
             moves: Arc::default(),
             writers: Vec::new(),
             readers: Vec::new(),
+            idle: Vec::new(),
             burst: Seen::default(),
             rival: None,
         };
@@ -65,6 +67,7 @@ impl Day {
             day.writers.push(day.client(member, TIMEOUT).keep_writing(PAUSE));
             day.readers
                 .push(day.client(member, TIMEOUT).keep_reading(PAUSE, Arc::clone(&day.moves)));
+            day.idle.push(day.client(member, TIMEOUT).stay_idle());
         }
         sleep(TICK);
         Ok(day)
@@ -180,7 +183,8 @@ impl Day {
 
         let writers = join(self.writers.drain(..))?.combine(self.burst);
         let readers = join(self.readers.drain(..))?;
-        let Seen { closed_connections, lost_sessions, .. } = writers.combine(readers);
+        let idle = join(self.idle.drain(..))?;
+        let Seen { closed_connections, lost_sessions, .. } = writers.combine(readers).combine(idle);
         Ok(Observed {
             write_wait: writers.longest_wait,
             read_wait: readers.longest_wait,

@@ -10,6 +10,7 @@ use day::{Day, LOCK_PATIENCE, Observed, TIMEOUT};
 use harness::Outcome;
 use histories::ensemble::HUNG;
 use histories::environment::Environment;
+use histories::network::Partition;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -36,7 +37,13 @@ const MOVE_FROM_SILENT_MEMBER: Duration = TIMEOUT.saturating_add(MARGIN);
 const LOCK_MAX: Duration = TIMEOUT.saturating_add(seconds(4 + 4)).saturating_add(MARGIN);
 
 pub(crate) const ALL: &[BadDay] = &[
-    BadDay { name: "a_client_dies", members: 3, run: client_dies, holds: None },
+    BadDay {
+        name: "a_client_dies_and_packets_are_lost",
+        members: 3,
+        run: packets_are_lost,
+        holds: None,
+    },
+    BadDay { name: "the_leader_keeps_pausing", members: 3, run: leader_keeps_pausing, holds: None },
     BadDay {
         name: "a_client_dies_with_its_follower",
         members: 3,
@@ -107,8 +114,21 @@ pub(crate) const ALL: &[BadDay] = &[
     },
 ];
 
-fn client_dies(day: &mut Day) -> Outcome {
-    day.lose_lock_holder(day.followers()[0])
+fn packets_are_lost(day: &mut Day) -> Outcome {
+    day.lose_lock_holder(day.followers()[0])?;
+    day.ensemble.network.set_faults(&Partition::new(), 20)?;
+    sleep(seconds(30));
+    Ok(())
+}
+
+fn leader_keeps_pausing(day: &mut Day) -> Outcome {
+    for _ in 0..3 {
+        day.ensemble.pause(day.ensemble.leader()?)?;
+        sleep(seconds(2));
+        day.ensemble.start_all()?;
+        sleep(seconds(4));
+    }
+    Ok(())
 }
 
 fn machine_dies(day: &mut Day, member: usize) -> Outcome {
