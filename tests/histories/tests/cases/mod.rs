@@ -90,7 +90,7 @@ pub(crate) const LONG: &[Case] = &[
 ];
 
 /// Tests with Apache's servers, if `ZOOKEEPER_CLASSPATH` is set. They run only on
-/// request: Apache's servers fail them by themselves, as the first one shows.
+/// request: Apache's servers fail the random ones by themselves, as `three_java_servers_under_all_faults` shows.
 pub(crate) const MIXED: &[Case] = &[
     Case {
         name: "cut_off_apache_leader_reports_an_expiry_in_vain",
