@@ -183,26 +183,16 @@ spec:
                     - keytabRef
                     - realm
                     type: object
-                  maxNamespaceBytes:
+                  namespaceQuota:
                     description: |-
-                      Size of the nodes of each namespace, including those of deleted ZooKeeperUsers. A change
-                      restarts no member. Defaults to an equal share of a quarter of the memory limit in
-                      `pod.resources`, or else of the memory request.
-                    nullable: true
-                    x-kubernetes-int-or-string: true
-                    x-kubernetes-validations:
-                    - message: write the size as a Kubernetes quantity above zero, such as 10Gi
-                      rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
-                  maxUserQuota:
-                    description: |-
-                      Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
-                      quota. A change restarts no member. Defaults to none.
+                      Limits for each of these namespaces, which all its ZooKeeperUsers share. A change restarts no
+                      member. Defaults to equal shares of memory and disk, without rates.
                     nullable: true
                     properties:
                       bytes:
                         description: |-
-                          Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
-                          the namespace.
+                          Size of all nodes, including those of deleted ZooKeeperUsers. Defaults to an equal share of a
+                          quarter of the memory limit in `pod.resources`, or else of the memory request.
                         nullable: true
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -217,14 +207,18 @@ spec:
                         x-kubernetes-validations:
                         - message: write the size as a Kubernetes quantity above zero, such as 10Gi
                           rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
-                      nodes:
-                        description: Number of nodes, including the user's own node. Defaults to no limit.
-                        format: int64
-                        minimum: 1.0
+                      logBytesPerDay:
+                        description: |-
+                          Bytes of writes per day. Beyond them, writes of more than 1 KiB fail, so that the log keeps the
+                          other namespaces' undo. Defaults to an equal share of half of the log's volume for each
+                          `autopurge.retainHours`.
                         nullable: true
-                        type: integer
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero, such as 10Gi
+                          rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
                       requestsPerSecond:
-                        description: Requests that each member accepts per second. Defaults to no limit.
+                        description: Requests that each member accepts per second. Faster ones wait. Defaults to no limit.
                         format: int64
                         minimum: 1.0
                         nullable: true

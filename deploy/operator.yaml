@@ -214,27 +214,16 @@ spec:
                     - keytabRef
                     - realm
                     type: object
-                  maxNamespaceBytes:
+                  namespaceQuota:
                     description: |-
-                      Size of the nodes of each namespace, including those of deleted ZooKeeperUsers. A change
-                      restarts no member. Defaults to an equal share of a quarter of the memory limit in
-                      `pod.resources`, or else of the memory request.
-                    nullable: true
-                    x-kubernetes-int-or-string: true
-                    x-kubernetes-validations:
-                    - message: write the size as a Kubernetes quantity above zero,
-                        such as 10Gi
-                      rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
-                  maxUserQuota:
-                    description: |-
-                      Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
-                      quota. A change restarts no member. Defaults to none.
+                      Limits for each of these namespaces, which all its ZooKeeperUsers share. A change restarts no
+                      member. Defaults to equal shares of memory and disk, without rates.
                     nullable: true
                     properties:
                       bytes:
                         description: |-
-                          Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
-                          the namespace.
+                          Size of all nodes, including those of deleted ZooKeeperUsers. Defaults to an equal share of a
+                          quarter of the memory limit in `pod.resources`, or else of the memory request.
                         nullable: true
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -253,16 +242,21 @@ spec:
                             such as 10Gi
                           rule: 'type(self) == int ? self > 0 : isQuantity(self) &&
                             quantity(self).isGreaterThan(quantity(''0''))'
-                      nodes:
-                        description: Number of nodes, including the user's own node.
-                          Defaults to no limit.
-                        format: int64
-                        minimum: 1
+                      logBytesPerDay:
+                        description: |-
+                          Bytes of writes per day. Beyond them, writes of more than 1 KiB fail, so that the log keeps the
+                          other namespaces' undo. Defaults to an equal share of half of the log's volume for each
+                          `autopurge.retainHours`.
                         nullable: true
-                        type: integer
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero,
+                            such as 10Gi
+                          rule: 'type(self) == int ? self > 0 : isQuantity(self) &&
+                            quantity(self).isGreaterThan(quantity(''0''))'
                       requestsPerSecond:
                         description: Requests that each member accepts per second.
-                          Defaults to no limit.
+                          Faster ones wait. Defaults to no limit.
                         format: int64
                         minimum: 1
                         nullable: true
@@ -4918,7 +4912,7 @@ spec:
               quota:
                 description: |-
                   Limits for the user's nodes and requests. A change restarts no member. The cluster's
-                  `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
+                  `spec.auth.namespaceQuota` applies too. Defaults to none.
                 nullable: true
                 properties:
                   bytes:
@@ -5790,6 +5784,11 @@ spec:
       '') + '', you need the right to delete statefulsets.apps in the namespace ''
       + request.namespace'
     reason: Forbidden
+  - expression: size(variables.delete_zookeeperclusters) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperclusters').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_zookeeperclusters.join('',
+      '') + '', you need the right to delete zookeeperclusters.zookeeper.ensemble.dev
+      in the namespace '' + request.namespace'
+    reason: Forbidden
   - expression: size(variables.get_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
     messageExpression: '''to set or change '' + variables.get_secrets.join('', '')
       + '', you need the right to get secrets in the namespace '' + request.namespace'
@@ -5926,6 +5925,11 @@ spec:
     name: delete_statefulsets
   - expression: |-
       [
+      object.?metadata.?ownerReferences.orValue(null) != variables.old.?metadata.?ownerReferences.orValue(null) ? 'metadata.ownerReferences' : ''
+      ].filter(field, field != '')
+    name: delete_zookeeperclusters
+  - expression: |-
+      [
       object.?metadata.?name.orValue(null) != variables.old.?metadata.?name.orValue(null) ? 'metadata.name' : '',
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?auth.orValue(null) != variables.old.?spec.?auth.orValue(null) ? 'spec.auth' : '',
@@ -6012,6 +6016,11 @@ spec:
     messageExpression: '''to set or change '' + variables.create_secrets.join('',
       '') + '', you need the right to create secrets in the namespace '' + request.namespace'
     reason: Forbidden
+  - expression: size(variables.delete_zookeeperusers) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperusers').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_zookeeperusers.join('',
+      '') + '', you need the right to delete zookeeperusers.zookeeper.ensemble.dev
+      in the namespace '' + request.namespace'
+    reason: Forbidden
   - expression: size(variables.get_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
     messageExpression: '''to set or change '' + variables.get_secrets.join('', '')
       + '', you need the right to get secrets in the namespace '' + request.namespace'
@@ -6024,6 +6033,11 @@ spec:
       object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : ''
       ].filter(field, field != '')
     name: create_secrets
+  - expression: |-
+      [
+      object.?metadata.?ownerReferences.orValue(null) != variables.old.?metadata.?ownerReferences.orValue(null) ? 'metadata.ownerReferences' : ''
+      ].filter(field, field != '')
+    name: delete_zookeeperusers
   - expression: |-
       [
       object.?spec.?grants.orValue(null) != variables.old.?spec.?grants.orValue(null) ? 'spec.grants' : '',
@@ -6060,6 +6074,11 @@ spec:
       - zookeeperbackups
       scope: '*'
   validations:
+  - expression: size(variables.delete_zookeeperbackups) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperbackups').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_zookeeperbackups.join('',
+      '') + '', you need the right to delete zookeeperbackups.zookeeper.ensemble.dev
+      in the namespace '' + request.namespace'
+    reason: Forbidden
   - expression: size(variables.get_zookeeperclusters) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperclusters').namespace(request.namespace).check('get').allowed()
     messageExpression: '''to set or change '' + variables.get_zookeeperclusters.join('',
       '') + '', you need the right to get zookeeperclusters.zookeeper.ensemble.dev
@@ -6068,6 +6087,11 @@ spec:
   variables:
   - expression: 'oldObject == null ? dyn({}) : oldObject'
     name: old
+  - expression: |-
+      [
+      object.?metadata.?ownerReferences.orValue(null) != variables.old.?metadata.?ownerReferences.orValue(null) ? 'metadata.ownerReferences' : ''
+      ].filter(field, field != '')
+    name: delete_zookeeperbackups
   - expression: |-
       [
       object.?spec.?clusterRef.orValue(null) != variables.old.?spec.?clusterRef.orValue(null) ? 'spec.clusterRef' : ''

@@ -234,6 +234,8 @@ named_enum! {
         PrincipalsMissing,
         /// A disk will be full within a day.
         DiskFillingUp,
+        /// Members have deleted logs for space before `autopurge.retainHours` had passed.
+        UndoShortened,
         /// A volume has not grown as its claim requests.
         ExpansionStalled,
         /// Volumes differ from the spec, and are kept.

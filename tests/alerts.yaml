@@ -175,6 +175,41 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperMemberNearLimit", name="bad", severity="warning"}', value: 1}
+  - name: MemberNearLimit if another one fails
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'process_open_fds{job="zookeeper-members", name="bad"}', values: '72x60'}
+      - {series: 'process_max_fds{job="zookeeper-members", name="bad"}', values: '100x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperMemberNearLimit", name="bad", severity="warning"}', value: 1}
+  - name: ClientsOverLimit
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'connections_over_limit{job="zookeeper-members", name="good"}', values: '0x25 9x35'}
+      - {series: 'requests_over_limit{job="zookeeper-members", name="good"}', values: '0x60'}
+      - {series: 'connections_over_limit{job="zookeeper-members", name="bad"}', values: '0+9x60'}
+      - {series: 'requests_over_limit{job="zookeeper-members", name="bad"}', values: '0x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperClientsOverLimit", name="bad", severity="warning"}', value: 1}
+  - name: UndoShortened
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'undo_shortened{job="zookeeper-members", name="good"}', values: '0x60'}
+      - {series: 'undo_shortened{job="zookeeper-members", name="bad"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperUndoShortened", name="bad", severity="warning"}', value: 1}
   - name: CertificateExpiring
     interval: 1m
     input_series:

@@ -175,18 +175,16 @@ impl Run {
     fn watch(&mut self, fields: &[&str]) {
         let conn = ConnId(fields[1].parse().expect("a number"));
         let path = text(fields[3]);
-        let added = match fields[2] {
+        match fields[2] {
             "0" => self.watches.add_data(&path, conn),
             "1" if self.db.tree.get(&path).is_some() => self.watches.add_child(&path, conn),
-            "1" => Ok(()),
+            "1" => {}
             "2" => self.watches.add(&path, conn, WatchMode::Persistent),
             "3" => self.watches.add(&path, conn, WatchMode::PersistentRecursive),
             _ => {
                 self.watches.remove(&path, conn, WatcherType::Any);
-                Ok(())
             }
-        };
-        added.expect("no limit");
+        }
     }
 
     fn apply(&mut self, fields: &[&str], events: &[String], at: &str) {

@@ -13,7 +13,7 @@ use super::policy::{binding, policy};
 use Field::{Annotation, Label, Path, WithIssuer};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use zk_admin_api::api_group::CLUSTERS;
+use zk_admin_api::api_group::{BACKUPS, CLUSTERS, USERS};
 
 /// A verb and a resource, as `kubectl auth can-i` takes them.
 type Right = (&'static str, &'static str);
@@ -58,6 +58,7 @@ const CLUSTER: Rules = &[
     // A new cluster takes over the retained Secrets and data of its name. A policy cannot see whether
     // there are any.
     (Path("metadata.name"), &[READ_SECRETS]),
+    (Path(OWNERS), &[("delete", CLUSTERS)]),
     (Annotation(ANNOTATION_ALLOW_VERSION), &[PODS]),
     (Annotation(ANNOTATION_BOOTSTRAP), &[DELETE_DATA]),
     (Annotation(ANNOTATION_OPERATOR), &[PODS]),
@@ -116,9 +117,12 @@ const CLUSTER: Rules = &[
     (WithIssuer("spec.services"), &[CERTIFICATES]),
 ];
 
+/// Kubernetes deletes an object whose owners don't exist. So whoever sets them can delete it.
+const OWNERS: &str = "metadata.ownerReferences";
 const ISSUER: &str = "spec.tls.clients.issuerRef";
 
 const USER: Rules = &[
+    (Path(OWNERS), &[("delete", USERS)]),
     // The cluster's owner consents by `spec.auth.userNamespaces`.
     (Path("spec.clusterRef"), &[]),
     // A grant gives away what the user's Secret protects.
@@ -128,14 +132,15 @@ const USER: Rules = &[
 ];
 
 // The status repeats the cluster's destination.
-const BACKUP: Rules = &[(Path("spec.clusterRef"), &[("get", CLUSTERS)])];
+const BACKUP: Rules =
+    &[(Path(OWNERS), &[("delete", BACKUPS)]), (Path("spec.clusterRef"), &[("get", CLUSTERS)])];
 
 /// The operator is the author of the ZooKeeperCluster that serves this resource, so only these rules
 /// apply to a person. The Solr operator has all their rights.
 const PRAVEGA: Rules = &[
     (Path("metadata.name"), &[PODS, READ_SECRETS]),
     // The ZooKeeperCluster is deleted with these owners.
-    (Path("metadata.ownerReferences"), &[DELETE_PODS]),
+    (Path(OWNERS), &[DELETE_PODS]),
     (Path("spec"), &[PODS, READ_SECRETS, SECRETS, SERVICES, CONFIG_MAPS]),
     (Path("spec.persistence.reclaimPolicy"), &[DELETE_DATA, ("delete", "secrets")]),
 ];

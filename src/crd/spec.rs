@@ -14,7 +14,7 @@ use super::common::{Metadata, NameRef, SecretKeyRef, any_object};
 use super::kerberos::Kerberos;
 use super::rules;
 use super::status::ZooKeeperClusterStatus;
-use super::user::UserQuota;
+use super::user::NamespaceQuota;
 use k8s_openapi::api::core::v1::{
     Affinity, LocalObjectReference, ResourceRequirements, Toleration, TopologySpreadConstraint,
 };
@@ -571,17 +571,10 @@ pub struct Auth {
     #[x_kube(merge_strategy = ListMerge::Set)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_namespaces: Option<Vec<String>>,
-    /// Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
-    /// quota. A change restarts no member. Defaults to none.
+    /// Limits for each of these namespaces, which all its ZooKeeperUsers share. A change restarts no
+    /// member. Defaults to equal shares of memory and disk, without rates.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub max_user_quota: Option<UserQuota>,
-    /// Size of the nodes of each namespace, including those of deleted ZooKeeperUsers. A change
-    /// restarts no member. Defaults to an equal share of a quarter of the memory limit in
-    /// `pod.resources`, or else of the memory request.
-    #[schemars(length(max = 32))]
-    #[x_kube(validation = rules::size_is_a_quantity())]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub max_namespace_bytes: Option<Quantity>,
+    pub namespace_quota: Option<NamespaceQuota>,
     /// Serves only clients that have logged in by Kerberos, as one of the users or as the
     /// superuser. A change restarts the members one at a time. Defaults to false.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -67,7 +67,7 @@ custom_resource! {
         #[serde(skip_serializing_if = "Option::is_none")]
         pub metadata: Option<Metadata>,
         /// Limits for the user's nodes and requests. A change restarts no member. The cluster's
-        /// `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
+        /// `spec.auth.namespaceQuota` applies too. Defaults to none.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub quota: Option<UserQuota>,
         /// Nodes of this user that other users may use, if their access lists allow it too. Defaults to
@@ -141,6 +141,35 @@ pub struct UserQuota {
     #[x_kube(validation = rules::size_is_a_quantity())]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<Quantity>,
+}
+
+/// Limits for all users of a namespace together.
+#[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NamespaceQuota {
+    /// Size of all nodes, including those of deleted ZooKeeperUsers. Defaults to an equal share of a
+    /// quarter of the memory limit in `pod.resources`, or else of the memory request.
+    #[schemars(length(max = 32))]
+    #[x_kube(validation = rules::size_is_a_quantity())]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<Quantity>,
+    /// Requests that each member accepts per second. Faster ones wait. Defaults to no limit.
+    #[schemars(range(min = 1))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests_per_second: Option<i64>,
+    /// Bytes of requests and of replies to reads, per second and member, such as 10Mi. Defaults to no
+    /// limit.
+    #[schemars(length(max = 32))]
+    #[x_kube(validation = rules::size_is_a_quantity())]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<Quantity>,
+    /// Bytes of writes per day. Beyond them, writes of more than 1 KiB fail, so that the log keeps the
+    /// other namespaces' undo. Defaults to an equal share of half of the log's volume for each
+    /// `autopurge.retainHours`.
+    #[schemars(length(max = 32))]
+    #[x_kube(validation = rules::size_is_a_quantity())]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_bytes_per_day: Option<Quantity>,
 }
 
 /// Observed state of the login.

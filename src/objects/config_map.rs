@@ -1,6 +1,7 @@
 //! The ConfigMap with zoo.cfg and the files for `zabra init`.
 
 use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
+use super::pod::{has_memory_limits, smallest_memory_bytes};
 use super::secrets::{DIGEST_FILE, USERS_FILE};
 use super::{BuildContext, Kind, archive, kerberos, metadata};
 use crate::certificates::CertificateUse;
@@ -134,6 +135,7 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
         kerberos::write_settings(settings, &mut line);
     }
     tls_settings(cluster, &mut line);
+    shared_budgets(cluster, &mut line);
     if cluster.authentication_required {
         line("enforce.auth.enabled", &true);
         // `super` admits the operator, which logs in as the superuser.
@@ -155,6 +157,25 @@ pub fn peer_tls_in(zoo_cfg: &str) -> PeerTlsMode {
         (true, false) => PeerTlsMode::Accepted,
         (true, true) => PeerTlsMode::Used,
         (false, true) => PeerTlsMode::Required,
+    }
+}
+
+/// Without a memory limit, a member derives its budgets from the size of its Kubernetes node. A tenant's
+/// shares would then exceed all that the pod has requested.
+fn shared_budgets(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
+    if cluster.user_namespaces.is_empty() || has_memory_limits(cluster) {
+        return;
+    }
+    let eighth = smallest_memory_bytes(cluster).unwrap_or(0) / 8;
+    // The least that the server's own defaults are.
+    for (key, bytes_min) in [
+        ("commitLogMaxBytes", 4 << 20),
+        ("connectionMemoryMaxBytes", 32 << 20),
+        ("watchMaxBytes", 16 << 20),
+    ] {
+        if !cluster.config.contains_key(key) {
+            line(key, &eighth.max(bytes_min));
+        }
     }
 }
 

@@ -30,7 +30,7 @@ pub use config_map::{peer_tls_in, zoo_cfg};
 pub(crate) use hash::short_hash;
 pub(crate) use kerberos::stored_keytab;
 pub(crate) use network_policy::NetworkAccess;
-pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH, resources};
+pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH, smallest_memory_bytes};
 pub(crate) use rendered::RenderedConfig;
 pub(crate) use secrets::{
     ADOPTION_FILE, LoginVersions, adoption_secret, connection_entries, is_known_login, known_users,

@@ -9,6 +9,7 @@ use crate::crd::names::{
 };
 use crate::crd::rules::OBSERVER_ID_OFFSET;
 use crate::crd::spec::{ImagePullPolicy, PodOptions};
+use crate::quantity::parse_bytes;
 use crate::spec::{DATA_VOLUME, EffectiveCluster, FileOwner, MemberGroup, ValidCluster};
 use k8s_openapi::api::core::v1::{
     Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource,
@@ -348,6 +349,27 @@ pub(crate) fn resources(options: &PodOptions) -> ResourceRequirements {
         }
     }
     resources
+}
+
+/// The resources of the voters, and of the observers if there are any.
+fn resources_in_use(cluster: &ValidCluster) -> impl Iterator<Item = ResourceRequirements> {
+    let observers = (cluster.observers.count > 0).then_some(&cluster.observers);
+    observers.into_iter().chain([&cluster.voters]).map(|group| resources(&group.pod))
+}
+
+/// The memory that every member can rely on: its limit, or else its request.
+pub(crate) fn smallest_memory_bytes(cluster: &ValidCluster) -> Option<i64> {
+    let memory = |resources: ResourceRequirements| {
+        let mut amounts = resources.limits.iter().chain(&resources.requests);
+        amounts.find_map(|amounts| parse_bytes(&amounts.get("memory")?.0))
+    };
+    resources_in_use(cluster).filter_map(memory).min()
+}
+
+/// Whether every member has a memory limit.
+pub(super) fn has_memory_limits(cluster: &ValidCluster) -> bool {
+    resources_in_use(cluster)
+        .all(|resources| resources.limits.unwrap_or_default().contains_key("memory"))
 }
 
 /// The spec's affinity. By default, members of a role prefer separate nodes.

@@ -2,8 +2,10 @@
 
 use super::apache;
 use crate::crd::names::{PORT_ADMIN, PORT_CLIENT};
+use crate::crd::rules::{OBSERVERS_MAX, REPLICAS_MAX};
 use crate::members::http::send_request;
 use crate::members::tls::OperatorTls;
+use crate::plan::membership::Membership;
 use crate::plan::observed::{PodView, ReportError};
 use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use futures::future::{BoxFuture, join_all};
@@ -17,6 +19,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, lookup_host};
 use zk_admin_api::member::MemberReport;
 use zk_client::http::{Method, Response};
+use zk_protocol::server_list::Role;
 
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBER_BODY_BYTES_MAX: usize = 64 * 1024;
@@ -167,6 +170,15 @@ fn check_identity(
             member.pod, report.server_id, member.id
         )));
     }
+    let listed = Membership::parse(&report.config).unwrap_or_default().roles.into_keys();
+    if let Some(excess) =
+        listed.filter_map(|id| cluster.member_with_id(id)).find(|listed| !is_possible(listed))
+    {
+        return Err(ReportError::WrongMember(format!(
+            "{} reports server {}, which no spec can ask for",
+            member.pod, excess.id
+        )));
+    }
     match &report.cluster_id {
         Some(id) if *id != cluster.cluster_id => Err(ReportError::WrongMember(format!(
             "the disk of {} belongs to cluster {id} instead of {}",
@@ -174,6 +186,15 @@ fn check_identity(
         ))),
         _ => Ok(report),
     }
+}
+
+/// The operator creates pods and Services for reported members, so a forged report must not name hundreds.
+fn is_possible(member: &ClusterMember) -> bool {
+    let count_max = match member.role {
+        Role::Participant => REPLICAS_MAX,
+        Role::Observer => OBSERVERS_MAX,
+    };
+    i32::from(member.ordinal) < count_max
 }
 
 #[cfg(test)]

@@ -135,7 +135,13 @@ impl Roster {
             && written.keys().filter(|id| voters.contains(id)).count() < majority(voters.len());
         if (observed.cluster_id.is_none() || lists_no_quorum) && !may_bootstrap(cluster, observed) {
             for (id, role) in reported.roles {
-                written.entry(id).or_insert(role);
+                // One report proves nothing, and only a member with a volume helps the quorum.
+                if cluster
+                    .member_with_id(id)
+                    .is_some_and(|member| observed.has_bound_claim(&member.pod))
+                {
+                    written.entry(id).or_insert(role);
+                }
             }
         }
         Self::from_roles(cluster, &written, |role| observed.objects.pod_count(role).unwrap_or(0))

@@ -173,8 +173,9 @@ impl Grant<'_> {
     /// # Errors
     /// Why not.
     pub(crate) fn confirm(&mut self, stored: Option<TenantSettings>) -> Result<(), UserProblem> {
-        // Only the cluster's pass knows the memory that an adopted cluster has inherited.
-        self.nodes.settings.namespace_bytes = stored.as_ref().and_then(|it| it.namespace_bytes);
+        // Only the cluster's pass knows the memory and volumes that an adopted cluster has inherited.
+        self.nodes.settings.namespace =
+            stored.as_ref().map(|stored| stored.namespace).unwrap_or_default();
         if stored.is_none_or(|stored| stored != self.nodes.settings) {
             let message = "the ensemble does not have the user's node, limits and grants yet";
             return Err(UserProblem::new(UserReason::WaitingForCluster, message));

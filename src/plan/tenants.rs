@@ -3,13 +3,14 @@
 use crate::crd::user::{
     GRANT_PATH_LENGTH_MAX, GRANTS_MAX, GrantAccess, UserGrant, ZooKeeperUserSpec,
 };
-use crate::objects::resources;
+use crate::objects::smallest_memory_bytes;
 use crate::quantity::parse_bytes;
-use crate::spec::{MemberGroup, ValidCluster, is_user_name, parse_quota};
+use crate::spec::{ValidCluster, is_user_name, parse_quota};
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use zk_protocol::client::{Acl, Id, Perms};
 use zk_protocol::paths;
-use zk_protocol::tenant::{Access, Grant, Tenant, TenantSettings};
+use zk_protocol::tenant::{Access, Grant, NamespaceQuota, Tenant, TenantSettings};
 
 /// What a user gets in the tree.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -40,15 +41,15 @@ impl UserNodes {
                 )),
             }
         }
-        let most = &cluster.max_user_quota;
-        let settings = TenantSettings {
-            nodes: lower(own.nodes, most.nodes),
-            bytes: lower(own.bytes, most.bytes),
-            namespace_bytes: most.namespace_bytes.or_else(|| default_namespace_bytes(cluster)),
-            requests_per_second: lower(own.requests_per_second, most.requests_per_second),
-            bytes_per_second: lower(own.bytes_per_second, most.bytes_per_second),
-            grants,
+        let quota = cluster.namespace_quota;
+        let namespace = NamespaceQuota {
+            bytes: quota.bytes.or_else(|| default_namespace_bytes(cluster)),
+            log_bytes_per_day: quota
+                .log_bytes_per_day
+                .or_else(|| default_log_bytes_per_day(cluster)),
+            ..quota
         };
+        let settings = TenantSettings { namespace, grants, ..own };
         let (namespace, name) = (tenant.namespace.to_owned(), tenant.name.to_owned());
         (Self { namespace, name, settings }, mistakes)
     }
@@ -82,10 +83,6 @@ impl UserNodes {
     }
 }
 
-fn lower<T: Ord>(own: Option<T>, most: Option<T>) -> Option<T> {
-    own.into_iter().chain(most).min()
-}
-
 /// None if the server would refuse the grant, or an access list with its user.
 fn parse_grant(UserGrant { user, path, access }: &UserGrant) -> Option<Grant> {
     let is_valid = is_user_name(user)
@@ -100,14 +97,22 @@ fn parse_grant(UserGrant { user, path, access }: &UserGrant) -> Option<Grant> {
 }
 
 /// An equal share of a quarter of the smallest member's memory. The rest is for watches, replies,
-/// and the nodes that change during a snapshot. Without a limit, only the request is guaranteed.
+/// and the nodes that change during a snapshot.
 fn default_namespace_bytes(cluster: &ValidCluster) -> Option<i64> {
-    let memory = |group: &MemberGroup| {
-        let resources = resources(&group.pod);
-        let mut amounts = resources.limits.iter().chain(&resources.requests);
-        amounts.find_map(|amounts| parse_bytes(&amounts.get("memory")?.0))
-    };
-    let observers = memory(&cluster.observers).filter(|_| cluster.observers.count > 0);
     let namespaces = i64::try_from(cluster.user_namespaces.len()).ok()?;
-    lower(memory(&cluster.voters), observers)?.checked_div(4 * namespaces)
+    smallest_memory_bytes(cluster)?.checked_div(4 * namespaces)
+}
+
+/// An equal share of half of the log's volume, for the time that undo should reach back. The rest is for
+/// snapshots, the reserve and the owner's writes.
+fn default_log_bytes_per_day(cluster: &ValidCluster) -> Option<NonZeroU64> {
+    const HOURS_PER_DAY: u64 = 24;
+    let volume = cluster.voters.log.as_ref().or(cluster.voters.data.as_ref())?;
+    let volume_bytes = u64::try_from(parse_bytes(&volume.size)?).ok()?;
+    let hours = match cluster.config.get("autopurge.retainHours") {
+        Some(hours) => hours.parse().ok()?,
+        None => HOURS_PER_DAY,
+    };
+    let share_bytes = volume_bytes.checked_div(2 * cluster.user_namespaces.len() as u64)?;
+    NonZeroU64::new(share_bytes.saturating_mul(HOURS_PER_DAY).checked_div(hours)?)
 }

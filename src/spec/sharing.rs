@@ -5,19 +5,27 @@ use crate::crd::rules::NO_TENANT_NAMES;
 use crate::crd::spec::Auth;
 use crate::crd::user::UserQuota;
 use crate::quantity::parse_bytes;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use std::num::NonZeroU64;
-use zk_protocol::tenant::{Tenant, TenantSettings};
+use zk_protocol::tenant::{NamespaceQuota, Tenant, TenantSettings};
 
-/// Checks that the ensemble can be shared, and returns the owner's limits for each user.
-pub(super) fn parse(auth: &Auth) -> Result<TenantSettings, InvalidSpec> {
+/// Checks that the ensemble can be shared, and returns the owner's limits for each namespace.
+pub(super) fn parse(auth: &Auth) -> Result<NamespaceQuota, InvalidSpec> {
     let is_shared = auth.user_namespaces.iter().any(|namespaces| !namespaces.is_empty());
     if is_shared && auth.users.iter().flatten().any(|user| Tenant::of_user(&user.name).is_some()) {
         return Err(invalid(NO_TENANT_NAMES));
     }
-    let (mut limits, mut mistakes) = parse_quota("auth.maxUserQuota", auth.max_user_quota.as_ref());
-    if let Some(size) = &auth.max_namespace_bytes {
-        limits.namespace_bytes = parse_size("auth.maxNamespaceBytes", &size.0, &mut mistakes);
-    }
+
+    let (quota, mut mistakes) = (auth.namespace_quota.clone().unwrap_or_default(), Vec::new());
+    let mut size = |name: &str, size: Option<Quantity>| {
+        parse_size(&format!("auth.namespaceQuota.{name}"), &size?.0, &mut mistakes)
+    };
+    let limits = NamespaceQuota {
+        bytes: size("bytes", quota.bytes),
+        requests_per_second: rate(quota.requests_per_second),
+        bytes_per_second: rate(size("bytesPerSecond", quota.bytes_per_second)),
+        log_bytes_per_day: rate(size("logBytesPerDay", quota.log_bytes_per_day)),
+    };
     if mistakes.is_empty() { Ok(limits) } else { Err(invalid(mistakes.join("; "))) }
 }
 
@@ -27,7 +35,6 @@ pub(crate) fn parse_quota(field: &str, quota: Option<&UserQuota>) -> (TenantSett
     let [bytes, bytes_per_second] =
         [("bytes", quota.bytes), ("bytesPerSecond", quota.bytes_per_second)]
             .map(|(name, size)| parse_size(&format!("{field}.{name}"), &size?.0, &mut mistakes));
-    let rate = |rate: Option<i64>| NonZeroU64::new(rate?.try_into().ok()?);
     let limits = TenantSettings {
         nodes: quota.nodes,
         bytes,
@@ -36,6 +43,10 @@ pub(crate) fn parse_quota(field: &str, quota: Option<&UserQuota>) -> (TenantSett
         ..TenantSettings::default()
     };
     (limits, mistakes)
+}
+
+fn rate(number: Option<i64>) -> Option<NonZeroU64> {
+    NonZeroU64::new(number?.try_into().ok()?)
 }
 
 fn parse_size(field: &str, text: &str, mistakes: &mut Vec<String>) -> Option<i64> {

@@ -59,6 +59,14 @@ pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
     Some(format!("disk space on {pods} will run out within a day: {}", remedy(observed, plan)))
 }
 
+pub(super) fn undo_warning(observed: &Observed, plan: &Plan) -> Option<String> {
+    let pods = list_pods(observed, plan, |disk| disk.undo_shortened)?;
+    Some(format!(
+        "undo on {pods} reaches less far than autopurge.retainHours, because logs were deleted for \
+         space: increase the size in spec.storage, or limit the writers that `kubectl zk top` shows"
+    ))
+}
+
 const MEMORY_REMEDY: &str = "increase the memory limit in spec.pod.resources, or delete nodes";
 
 fn pods_with_low_memory(observed: &Observed, plan: &Plan) -> Option<String> {

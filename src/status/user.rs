@@ -20,12 +20,18 @@ pub(crate) fn user_status(
             let name = grant.user.secret.clone();
             let mut message = format!("clients connect with the files in the Secret {name}");
             let quota = &grant.nodes.settings;
+            let all = quota.namespace;
             let limits = [
-                quota.nodes.map(|it| format!("{it} nodes")),
-                quota.bytes.map(|it| format!("{it} bytes")),
-                quota.namespace_bytes.map(|it| format!("{it} bytes in the namespace")),
-                quota.requests_per_second.map(|it| format!("{it} requests per second")),
-                quota.bytes_per_second.map(|it| format!("{it} bytes per second")),
+                quota.nodes.map(|max| format!("{max} nodes")),
+                quota.bytes.map(|max| format!("{max} bytes")),
+                quota.requests_per_second.map(|max| format!("{max} requests per second")),
+                quota.bytes_per_second.map(|max| format!("{max} bytes per second")),
+                all.bytes.map(|max| format!("{max} bytes in the namespace")),
+                all.requests_per_second
+                    .map(|max| format!("{max} requests per second in the namespace")),
+                all.bytes_per_second.map(|max| format!("{max} bytes per second in the namespace")),
+                all.log_bytes_per_day
+                    .map(|max| format!("{max} bytes of writes per day in the namespace")),
             ];
             message.extend(limits.iter().flatten().map(|limit| format!("; at most {limit}")));
             status.binding = Some(Binding { name });

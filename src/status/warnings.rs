@@ -39,6 +39,7 @@ pub(super) fn warnings(
     );
     add(WarningReason::PrincipalsMissing, &mut kerberos::warning(observed, plan).into_iter());
     add(WarningReason::DiskFillingUp, &mut disks::warning(observed, plan).into_iter());
+    add(WarningReason::UndoShortened, &mut disks::undo_warning(observed, plan).into_iter());
     add(WarningReason::MemoryLow, &mut disks::memory_warning(observed, plan).into_iter());
     add(
         WarningReason::ExpansionStalled,

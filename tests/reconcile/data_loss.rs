@@ -1,6 +1,6 @@
 //! Lost disks: too few are left for a quorum, and only a person may give up their data.
 
-use crate::reconcile::fake_api::{CREATED, pod_path};
+use crate::reconcile::fake_api::{CREATED, STATEFUL_SET, pod_path};
 use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::json;
 
@@ -137,4 +137,17 @@ async fn a_consent_names_an_observer_whose_newer_data_would_be_lost() {
     let message = cluster.assert_degraded("QuorumLost");
     assert!(message.contains("demo-observer-1 does not answer"), "{message}");
     assert!(message.contains(":demo-0,demo-1,demo-observer-1:"), "{message}");
+}
+
+#[tokio::test]
+async fn members_that_only_a_forged_report_names_get_no_pods() {
+    for voters in [15, 255] {
+        let cluster = TestCluster::ready(size(3, 0)).await;
+        let lines =
+            (1..=voters).map(|id| format!("server.{id}=forged-{id}:2888:3888:participant\n"));
+        cluster.state().ensemble.forged_config =
+            Some(lines.collect::<String>() + "version=fffffffff");
+        cluster.run(3).await;
+        assert_eq!(cluster.object(STATEFUL_SET)["spec"]["replicas"], 3, "{voters}");
+    }
 }

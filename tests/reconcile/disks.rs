@@ -76,3 +76,12 @@ async fn a_problem_that_returns_on_another_member_gets_an_event_that_names_it() 
     let pods: Vec<_> = events.iter().filter_map(|it| it.get(..6)).collect();
     assert_eq!(pods, ["demo-0", "demo-1"]);
 }
+
+#[tokio::test]
+async fn a_shortened_undo_is_a_warning() {
+    let cluster = TestCluster::ready(size(1, 0)).await;
+    cluster.state().disks.insert(1, json!({"undoShortened": true}));
+    cluster.run(1).await;
+    assert!(cluster.warning("UndoShortened").is_some());
+    cluster.assert_ready();
+}

@@ -1,6 +1,6 @@
 //! ZooKeeperUsers: logins for other namespaces.
 
-use crate::reconcile::fake_api::pod_path;
+use crate::reconcile::fake_api::{CONFIG_MAP, pod_path};
 use crate::reconcile::test_cluster::TestCluster;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -362,27 +362,53 @@ async fn the_removal_of_the_last_namespaces_settings_is_retried() {
 }
 
 #[tokio::test]
-async fn the_owners_limits_replace_larger_missing_and_invalid_ones() {
+async fn the_owners_limits_apply_to_the_namespace_whatever_a_user_asks_for() {
     let mut cluster = shared_cluster().await;
-    let quota = |count: i64, size: &str| json!({"nodes": count, "requestsPerSecond": count, "bytes": size, "bytesPerSecond": size});
-    cluster.edit(|resource| resource["spec"]["auth"]["maxUserQuota"] = quota(500, "1Ki"));
+    let owners = json!({"bytes": "1Ki", "requestsPerSecond": 5, "bytesPerSecond": "1k", "logBytesPerDay": "1M"});
+    cluster.edit(|resource| resource["spec"]["auth"]["namespaceQuota"] = owners);
     provide_login(&mut cluster).await;
-    for (quota, count, size, reason) in [
-        (quota(100, "1Mi"), 100, 1024, "LoginAvailable"),
-        (quota(900, "1k"), 500, 1000, "LoginAvailable"),
-        (Value::Null, 500, 1024, "LoginAvailable"),
-        (quota(7, "1Ei"), 7, 1024, "InvalidField"),
-        (quota(8, "1m"), 8, 1024, "InvalidField"),
+    let expected = json!({"bytes": 1024, "requestsPerSecond": 5, "bytesPerSecond": 1000, "logBytesPerDay": 1_000_000});
+    for (count, size, bytes, reason) in [
+        (100, "1Mi", Some(1 << 20), "LoginAvailable"),
+        (7, "1Ei", None, "InvalidField"),
+        (8, "1m", None, "InvalidField"),
     ] {
+        let quota = json!({"nodes": count, "requestsPerSecond": count, "bytes": size, "bytesPerSecond": size});
         cluster.edit_object(USER, |user| user["spec"]["quota"] = quota);
         assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
         cluster.run(1).await;
         assert_eq!(reconcile_user(&cluster).await.0, reason);
-        let it = settings(&cluster);
-        let limits = json!([it.nodes, it.requests_per_second, it.bytes, it.bytes_per_second]);
-        assert_eq!(limits, json!([count, count, size, size]));
+        let own = settings(&cluster);
+        let limits = json!([own.nodes, own.requests_per_second, own.bytes, own.bytes_per_second]);
+        assert_eq!(limits, json!([count, count, bytes, bytes]));
+        assert_eq!(json!(own.namespace), expected);
     }
     cluster.assert_restarts(0);
+}
+
+#[tokio::test]
+async fn without_a_memory_limit_the_shares_follow_from_the_request() {
+    let mut cluster = shared_cluster().await;
+    for (kind, has_budgets) in [("requests", true), ("limits", false)] {
+        cluster.set("pod", json!({"resources": {kind: {"memory": "1Gi"}}}));
+        cluster.settle_ready().await;
+        let config = cluster.object(CONFIG_MAP).to_string();
+        for key in ["watchMaxBytes", "connectionMemoryMaxBytes", "commitLogMaxBytes"] {
+            assert_eq!(config.contains(&format!("{key}={}", 128 << 20)), has_budgets, "{key}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn namespaces_share_half_of_the_logs_volume_for_the_time_of_undo() {
+    let mut cluster = shared_cluster().await;
+    cluster.set("auth", json!({"userNamespaces": ["team-a", "team-b"]}));
+    cluster.set("storage", json!({"data": {"size": "40Gi"}}));
+    for (hours, expected) in [("24", Some(10 << 30)), ("48", Some(5 << 30)), ("0", None)] {
+        cluster.set("config", json!({"autopurge.retainHours": hours}));
+        cluster.settle_ready().await;
+        assert_eq!(settings(&cluster).namespace.log_bytes_per_day.map(u64::from), expected);
+    }
 }
 
 #[tokio::test]
@@ -405,11 +431,11 @@ async fn namespaces_share_a_quarter_of_the_memory_unless_the_owner_sets_their_si
     for (field, value, mebibytes) in [
         ("auth", json!({"userNamespaces": ["team-a", "team-b"]}), 32),
         ("pod", json!({"resources": {"limits": {"memory": "1Gi"}}}), 128),
-        ("auth", json!({"userNamespaces": ["team-a"], "maxNamespaceBytes": "5Mi"}), 5),
+        ("auth", json!({"userNamespaces": ["team-a"], "namespaceQuota": {"bytes": "5Mi"}}), 5),
     ] {
         cluster.set(field, value);
         cluster.settle_ready().await;
-        assert_eq!(settings(&cluster).namespace_bytes, Some(mebibytes << 20));
+        assert_eq!(settings(&cluster).namespace.bytes, Some(mebibytes << 20));
     }
 }
 
@@ -433,14 +459,14 @@ async fn a_user_that_takes_over_its_secret_escapes_neither_a_quota_nor_its_delet
         cluster.edit_object(SECRET, |secret| {
             secret["metadata"][field] = value;
         });
-        cluster.edit(|resource| resource["spec"]["auth"]["maxUserQuota"] = json!({"nodes": 5}));
+        cluster.edit(|resource| resource["spec"]["auth"]["namespaceQuota"] = json!({"bytes": "5"}));
         cluster.settle_ready().await;
         assert_eq!(reconcile_user(&cluster).await.0, "SecretExists");
-        let nodes_max = settings(&cluster).nodes;
+        let bytes_max = settings(&cluster).namespace.bytes;
         assert_eq!(has_login(&cluster), field == "managedFields");
         cluster.state().objects.remove(USER);
         cluster.settle_ready().await;
-        assert_eq!((nodes_max, has_login(&cluster)), (Some(5), false));
+        assert_eq!((bytes_max, has_login(&cluster)), (Some(5), false));
     }
 }
 

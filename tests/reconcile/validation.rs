@@ -130,8 +130,8 @@ async fn a_shared_ensemble_refuses_users_with_a_tenants_name_and_invalid_limits(
     assert_eq!(validation_error("auth", &json!({"users": users})).await, None);
     for (field, value) in [
         ("users", users),
-        ("maxUserQuota", json!({"bytesPerSecond": "1m"})),
-        ("maxNamespaceBytes", json!("much")),
+        ("namespaceQuota", json!({"bytesPerSecond": "1m"})),
+        ("namespaceQuota", json!({"logBytesPerDay": "much"})),
     ] {
         let auth = json!({"userNamespaces": ["team-a"], field: value});
         let error = validation_error("auth", &auth).await;

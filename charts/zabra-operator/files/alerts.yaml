@@ -212,16 +212,35 @@ groups:
       - alert: ZooKeeperMemberNearLimit
         expr: |-
           max by (namespace, name, pod) (
-            connection_memory_bytes{job="zookeeper-members"} / (connection_memory_limit_bytes > 0) > 0.8
+            connection_memory_bytes{job="zookeeper-members"} / (connection_memory_limit_bytes > 0) > 0.5
             or watch_memory_bytes{job="zookeeper-members"} / (watch_memory_limit_bytes > 0) > 0.8
-            or process_open_fds{job="zookeeper-members"} / process_max_fds > 0.8
+            or process_open_fds{job="zookeeper-members"} / process_max_fds > 0.5
           )
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of a limit for connections, watches or open files"
-          description: "At the limit, it refuses or disconnects clients. Run `kubectl zk top -n {{ $labels.namespace }} {{ $labels.name }}`."
+          description: "At the limit, it refuses or disconnects clients. If a member fails, the others get its clients. Run `kubectl zk top -n {{ $labels.namespace }} {{ $labels.name }}`."
+      - alert: ZooKeeperClientsOverLimit
+        expr: |-
+          sum by (namespace, name) (
+            increase(connections_over_limit{job="zookeeper-members"}[5m]) + increase(requests_over_limit[5m])
+          ) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A limit of {{ $labels.namespace }}/{{ $labels.name }} keeps closing connections or refusing requests"
+          description: "The members' logs name the limit and the session. Run `kubectl zk doctor -n {{ $labels.namespace }} {{ $labels.name }}`."
+      - alert: ZooKeeperUndoShortened
+        expr: min by (namespace, name) (undo_shortened{job="zookeeper-members"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Undo of {{ $labels.namespace }}/{{ $labels.name }} reaches less far than it should"
+          description: "All members have deleted logs for space. Enlarge the volumes, or find the writer with `kubectl zk top -n {{ $labels.namespace }} {{ $labels.name }}`."
       - alert: ZooKeeperCertificateExpiring
         expr: |-
           min by (namespace, name, port) (

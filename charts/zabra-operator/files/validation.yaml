@@ -115,6 +115,9 @@ spec:
   - expression: size(variables.delete_statefulsets) == 0 || authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('delete').allowed()
     messageExpression: '''to set or change '' + variables.delete_statefulsets.join('', '') + '', you need the right to delete statefulsets.apps in the namespace '' + request.namespace'
     reason: Forbidden
+  - expression: size(variables.delete_zookeeperclusters) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperclusters').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_zookeeperclusters.join('', '') + '', you need the right to delete zookeeperclusters.zookeeper.ensemble.dev in the namespace '' + request.namespace'
+    reason: Forbidden
   - expression: size(variables.get_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
     messageExpression: '''to set or change '' + variables.get_secrets.join('', '') + '', you need the right to get secrets in the namespace '' + request.namespace'
     reason: Forbidden
@@ -237,6 +240,11 @@ spec:
     name: delete_statefulsets
   - expression: |-
       [
+      object.?metadata.?ownerReferences.orValue(null) != variables.old.?metadata.?ownerReferences.orValue(null) ? 'metadata.ownerReferences' : ''
+      ].filter(field, field != '')
+    name: delete_zookeeperclusters
+  - expression: |-
+      [
       object.?metadata.?name.orValue(null) != variables.old.?metadata.?name.orValue(null) ? 'metadata.name' : '',
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?auth.orValue(null) != variables.old.?spec.?auth.orValue(null) ? 'spec.auth' : '',
@@ -323,6 +331,9 @@ spec:
   - expression: size(variables.create_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('create').allowed()
     messageExpression: '''to set or change '' + variables.create_secrets.join('', '') + '', you need the right to create secrets in the namespace '' + request.namespace'
     reason: Forbidden
+  - expression: size(variables.delete_zookeeperusers) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperusers').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_zookeeperusers.join('', '') + '', you need the right to delete zookeeperusers.zookeeper.ensemble.dev in the namespace '' + request.namespace'
+    reason: Forbidden
   - expression: size(variables.get_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
     messageExpression: '''to set or change '' + variables.get_secrets.join('', '') + '', you need the right to get secrets in the namespace '' + request.namespace'
     reason: Forbidden
@@ -334,6 +345,11 @@ spec:
       object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : ''
       ].filter(field, field != '')
     name: create_secrets
+  - expression: |-
+      [
+      object.?metadata.?ownerReferences.orValue(null) != variables.old.?metadata.?ownerReferences.orValue(null) ? 'metadata.ownerReferences' : ''
+      ].filter(field, field != '')
+    name: delete_zookeeperusers
   - expression: |-
       [
       object.?spec.?grants.orValue(null) != variables.old.?spec.?grants.orValue(null) ? 'spec.grants' : '',
@@ -371,12 +387,20 @@ spec:
       - zookeeperbackups
       scope: '*'
   validations:
+  - expression: size(variables.delete_zookeeperbackups) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperbackups').namespace(request.namespace).check('delete').allowed()
+    messageExpression: '''to set or change '' + variables.delete_zookeeperbackups.join('', '') + '', you need the right to delete zookeeperbackups.zookeeper.ensemble.dev in the namespace '' + request.namespace'
+    reason: Forbidden
   - expression: size(variables.get_zookeeperclusters) == 0 || authorizer.group('zookeeper.ensemble.dev').resource('zookeeperclusters').namespace(request.namespace).check('get').allowed()
     messageExpression: '''to set or change '' + variables.get_zookeeperclusters.join('', '') + '', you need the right to get zookeeperclusters.zookeeper.ensemble.dev in the namespace '' + request.namespace'
     reason: Forbidden
   variables:
   - expression: 'oldObject == null ? dyn({}) : oldObject'
     name: old
+  - expression: |-
+      [
+      object.?metadata.?ownerReferences.orValue(null) != variables.old.?metadata.?ownerReferences.orValue(null) ? 'metadata.ownerReferences' : ''
+      ].filter(field, field != '')
+    name: delete_zookeeperbackups
   - expression: |-
       [
       object.?spec.?clusterRef.orValue(null) != variables.old.?spec.?clusterRef.orValue(null) ? 'spec.clusterRef' : ''

@@ -122,7 +122,7 @@ spec:
               quota:
                 description: |-
                   Limits for the user's nodes and requests. A change restarts no member. The cluster's
-                  `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
+                  `spec.auth.namespaceQuota` applies too. Defaults to none.
                 nullable: true
                 properties:
                   bytes:

@@ -9,6 +9,12 @@ macro_rules! define_api_group {
         /// The ZooKeeperCluster resource, as kubectl and RBAC name it.
         pub const CLUSTERS: &str = concat!("zookeeperclusters.", $group);
 
+        /// The same for ZooKeeperUser.
+        pub const USERS: &str = concat!("zookeeperusers.", $group);
+
+        /// The same for ZooKeeperBackup.
+        pub const BACKUPS: &str = concat!("zookeeperbackups.", $group);
+
         /// `GROUP/name` as a constant: the key of a label or an annotation, or an `apiVersion`.
         #[macro_export]
         macro_rules! in_api_group {

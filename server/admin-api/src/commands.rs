@@ -73,3 +73,13 @@ pub struct NodeSize {
     /// The number of its children.
     pub children: usize,
 }
+
+/// The query of `GET /proof`, with the tool's proof, and its response, with the member's.
+/// `zk_auth::member_proof` computes both.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Proof {
+    /// The tool's random number.
+    pub nonce: u64,
+    /// The sender's proof.
+    pub proof: String,
+}

@@ -10,6 +10,8 @@ use zk_protocol::moment::Position;
 pub struct DiskReport {
     /// The oldest snapshot from which the logs lead to the present.
     pub undo_from: Option<Position>,
+    /// Whether that is less than `autopurge.retainHours` ago, because files were deleted for space.
+    pub undo_shortened: bool,
     /// The volume's free space.
     pub free_bytes: u64,
     /// The volume's size.

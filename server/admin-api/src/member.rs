@@ -267,7 +267,8 @@ mod tests {
             "learners": [{"id": 2, "role": "observer", "synced": true, "zxid": "0x0"}],
             "connections": 2, "plaintextClients": 1, "fault": null, "sessionPasswords": "keyed",
             "disk": {
-                "undoFrom": position, "freeBytes": 2, "sizeBytes": 3, "reserveBytes": 1, "low": false,
+                "undoFrom": position, "undoShortened": false,
+                "freeBytes": 2, "sizeBytes": 3, "reserveBytes": 1, "low": false,
                 "fullAt": time, "refusingWrites": false, "lastCheck": null,
                 "lastDamage": {"time": time, "problem": "checksum", "repaired": true},
             },

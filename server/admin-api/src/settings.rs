@@ -14,7 +14,7 @@ pub const LIVE_KEYS: &[&str] = &[
     "autopurge.purgeInterval",
     "autopurge.retainHours",
     "autopurge.snapRetainCount",
-    "connection_throttle_*",
+    "connectionMemoryMaxBytes",
     "enforceQuota",
     "globalOutstandingLimit",
     "limit.*",
@@ -24,9 +24,7 @@ pub const LIVE_KEYS: &[&str] = &[
     "maxSessionTimeout",
     "memoryLimitBytes",
     "minSessionTimeout",
-    "request_throttle_max_requests",
     "sessionWatchMaxBytes",
-    "throttled_op_wait_time",
     "watchMaxBytes",
 ];
 

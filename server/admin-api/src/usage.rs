@@ -64,8 +64,8 @@ pub struct Counts {
     pub watches: u64,
     /// Nanoseconds spent on answering reads, and on receiving and applying writes.
     pub time_ns: u64,
-    /// Requests that a limit or a quota has refused.
-    pub refused: u64,
+    /// Requests that a limit or a quota has delayed or refused.
+    pub limited: u64,
 }
 
 /// A field of [`Counts`].
@@ -76,13 +76,13 @@ pub enum Measure {
     Bytes,
     Watches,
     Time,
-    Refused,
+    Limited,
 }
 
 impl Measure {
     /// In the order of the fields.
     pub const ALL: [Self; 5] =
-        [Self::Requests, Self::Bytes, Self::Watches, Self::Time, Self::Refused];
+        [Self::Requests, Self::Bytes, Self::Watches, Self::Time, Self::Limited];
 }
 
 impl fmt::Display for Window {
@@ -113,7 +113,7 @@ impl Counts {
             Measure::Bytes => &mut self.bytes,
             Measure::Watches => &mut self.watches,
             Measure::Time => &mut self.time_ns,
-            Measure::Refused => &mut self.refused,
+            Measure::Limited => &mut self.limited,
         }
     }
 

@@ -4,7 +4,7 @@ use crate::catalog::{Catalog, Object};
 use crate::objects::Objects;
 use crate::read::Secret;
 use crate::status::{Status, Task};
-use crate::{ArchiveError, BackupRefused, Location, Result};
+use crate::{ArchiveError, BackupRefused, Location, Origin, Result};
 use parking_lot::{Condvar, Mutex};
 use std::fs::File;
 use std::io::Seek;
@@ -15,7 +15,7 @@ use zk_config::{ArchiveConfig, ServerConfig};
 use zk_os::now;
 use zk_protocol::ids::{WallMs, Zxid};
 use zk_protocol::moment::Position;
-use zk_storage::{StorageError, VERSION_DIR, files};
+use zk_storage::{StorageError, VERSION_DIR, files, read_cluster_id};
 use zk_tree::FrozenDatabase;
 
 /// In dataDir while a command overrides `archive.standby`: `true` or `false`.
@@ -79,6 +79,8 @@ impl LocalSnapshot {
 
 /// Ships one member's transactions and snapshots, on threads of its own.
 pub struct Archiver {
+    /// What it records about its ensemble.
+    pub origin: Origin,
     location: Location,
     pub(crate) config: ArchiveConfig,
     /// `archive.retainDays` and `archive.retainCount`, as they are in effect.
@@ -108,7 +110,18 @@ impl Archiver {
     ) -> Self {
         let command = files::read_text(&config.data_dir.join(ACTIVE_FILE)).unwrap_or_default();
         let is_active = command.map_or(!config.archive.standby, |text| text == "true");
+        let origin = Origin {
+            url: location.url.clone(),
+            cluster_id: read_cluster_id(&config.data_dir).unwrap_or_default(),
+            hosts: config
+                .ensemble
+                .members
+                .values()
+                .map(|member| member.address().host.clone())
+                .collect(),
+        };
         let archiver = Archiver {
+            origin,
             location,
             config: config.archive.clone(),
             retention: Mutex::new((config.archive.retain_days, config.archive.retain_count)),

@@ -1,7 +1,7 @@
 //! Archives a data directory, or copies an archive, once.
 
 use crate::objects::Connection;
-use crate::{Archive, ArchiveError, Location, Result};
+use crate::{Archive, ArchiveError, Location, Origin, Result};
 use zk_protocol::moment::Position;
 use zk_storage::snapshot::scan;
 use zk_storage::timeline::{HistoryError, Source};
@@ -59,7 +59,11 @@ pub fn import(
     // A loss at the end must not look like the end of the history.
     source.transactions(zxid)?.next().transpose()?;
     check_unused()?;
-    objects
-        .publish(&snapshots, Position { zxid, time: source.complete_until().unwrap_or(time) })?;
+    let origin = Origin { url: location.url.clone(), ..Origin::default() };
+    objects.publish(
+        origin,
+        &snapshots,
+        Position { zxid, time: source.complete_until().unwrap_or(time) },
+    )?;
     Archive::list(objects)
 }

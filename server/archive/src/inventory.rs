@@ -3,6 +3,7 @@
 //! list, because each names its predecessor.
 
 use crate::catalog::Object;
+use crate::origin::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use zk_protocol::ids::WallMs;
@@ -11,6 +12,7 @@ pub(crate) const INVENTORY: &str = "inventory.json";
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Inventory {
+    pub(crate) origin: Origin,
     snapshots: Vec<String>,
     /// The snapshots whose loss an archiver has reported.
     pub(crate) lost: BTreeSet<String>,
@@ -25,9 +27,13 @@ pub(crate) struct Journal {
 }
 
 impl Inventory {
-    pub(crate) fn of<'a>(objects: impl IntoIterator<Item = &'a Object>) -> Self {
+    pub(crate) fn of<'a>(origin: Origin, objects: impl IntoIterator<Item = &'a Object>) -> Self {
         let snapshots = objects.into_iter().filter(|it| it.is_snapshot());
-        Inventory { snapshots: snapshots.map(Object::name).collect(), ..Inventory::default() }
+        Inventory {
+            origin,
+            snapshots: snapshots.map(Object::name).collect(),
+            ..Inventory::default()
+        }
     }
 
     /// Their sizes are 0.

@@ -3,6 +3,7 @@
 use crate::catalog::{Catalog, DAMAGED_SUFFIX, Kind, Object};
 use crate::encryption::{CHUNK_BYTES, Cipher, SALT_BYTES, TAG_BYTES, random, read_key};
 use crate::inventory::{INVENTORY, Inventory, Journal};
+use crate::origin::Origin;
 use crate::store::{Body, Credentials, Location, Store};
 use crate::{ArchiveError, Result, StorageFault};
 use bytes::{Buf, BytesMut};
@@ -128,8 +129,13 @@ impl Objects {
     }
 
     /// Makes a new history the archive of its URL.
-    pub(crate) fn publish(&self, snapshots: &[Object], end: Position) -> Result<()> {
-        self.put_inventory(&Inventory::of(snapshots))?;
+    pub(crate) fn publish(
+        &self,
+        origin: Origin,
+        snapshots: &[Object],
+        end: Position,
+    ) -> Result<()> {
+        self.put_inventory(&Inventory::of(origin, snapshots))?;
         self.put_heartbeat(end)?;
         self.put_manifest()
     }

@@ -3,7 +3,7 @@
 use crate::catalog::{Catalog, Object, total_bytes};
 use crate::inventory::Inventory;
 use crate::objects::{Connection, Objects};
-use crate::{ArchiveError, Location, Result};
+use crate::{ArchiveError, Location, Origin, Result};
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Display;
@@ -82,6 +82,24 @@ impl Archive {
         }
         catalog.damaged.extend(&missing);
         Ok(Archive { objects, catalog, has_manifest: true, inventory, missing })
+    }
+
+    /// The ensemble that has written it. `None` if the inventory is missing or damaged.
+    #[must_use]
+    pub fn origin(&self) -> Option<&Origin> {
+        self.inventory.as_ref().map(|inventory| &inventory.origin)
+    }
+
+    /// Why it may be another archive than its URL suggests.
+    #[must_use]
+    pub fn doubt_about_origin(&self) -> Option<String> {
+        match self.origin() {
+            Some(origin) => origin.doubt_about(&self.objects.store.url),
+            None => Some(
+                "the archive's ensemble is unknown, because its inventory is missing or damaged"
+                    .to_owned(),
+            ),
+        }
     }
 
     /// Its objects.

@@ -302,7 +302,7 @@ impl Shipper<'_> {
             return Err(self.foreign("another archiver has started to use it"));
         }
         self.store_proof(&objects)?;
-        objects.publish(&[snapshot], snapshot.end())?;
+        objects.publish(self.archiver.origin.clone(), &[snapshot], snapshot.end())?;
         *self.archiver.catalog.lock() = (objects.history.clone(), Catalog::default());
         self.archiver.update_catalog(&objects, |catalog| catalog.insert(snapshot));
         Ok(Some((objects, snapshot.last)))

@@ -220,7 +220,8 @@ fn expire(
         journal.bytes = journal.bytes.max(known.bytes);
     }
     let snapshots = catalog.snapshots.iter().chain(&catalog.damaged);
-    let mut kept = Inventory::of(snapshots.filter(|it| !expired.contains(it)));
+    let mut kept =
+        Inventory::of(archiver.origin.clone(), snapshots.filter(|it| !expired.contains(it)));
     kept.lost = missing.iter().map(Object::name).collect();
     (journals, kept.journals) = journals.into_iter().partition(|(_, journal)| {
         base.is_some_and(|base| journal.uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS)

@@ -31,6 +31,7 @@
 
 pub mod digest_md5;
 pub mod jaas;
+pub mod member_proof;
 pub mod password_hash;
 pub mod person;
 pub mod serial;

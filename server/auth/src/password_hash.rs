@@ -23,6 +23,10 @@ pub enum PasswordHash {
 }
 
 impl PasswordHash {
+    /// All algorithms, the most common ones first.
+    pub const ALL: [Self; 6] =
+        [Self::Sha1, Self::Sha256, Self::Sha512, Self::Sha384, Self::Sha224, Self::Md5];
+
     /// Finds an algorithm by its name in Java's `MessageDigest`, ignoring case.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {

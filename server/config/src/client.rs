@@ -2,8 +2,7 @@
 
 use crate::error::ConfigError;
 use crate::key::{
-    COUNT_MAX, Key, computed, eighth_of_memory, flag, fraction, number, protection, section, text,
-    words,
+    COUNT_MAX, Key, computed, eighth_of_memory, flag, number, protection, section, text, words,
 };
 use crate::settings::RawSettings;
 use zk_protocol::server_list::HostPort;
@@ -67,26 +66,12 @@ section! {
         jute_buffer_bytes_max: usize = number("jute.maxbuffer", 1024, 1 << 30, 0xf_ffff);
         /// Four-letter words that the server answers. `*` allows all; `srvr` is always allowed.
         four_letter_words: Vec<String> = words("4lw.commands.whitelist", &["srvr"]);
-        /// Changes in progress on all connections. Above it, further ones wait. 0 sets no limit.
-        request_throttle_max_requests: u32 =
-            number("request_throttle_max_requests", 0, COUNT_MAX, 0);
-        /// Milliseconds after which a request that waits for `request_throttle_max_requests` is
-        /// refused. 0 sets no limit.
-        throttled_op_wait_ms: i32 = number("throttled_op_wait_time", -1, i32::MAX, 0);
-        /// How many sessions clients may open in a period.
-        connection_throttle: ConnectionThrottleConfig =
-            computed(ConnectionThrottleConfig::default());
-        /// Bytes of large requests in progress. The server closes the connection that exceeds it.
-        large_request_bytes_max: i64 = number("largeRequestMaxBytes", 1, i64::MAX, 100 << 20);
-        /// Length in bytes from which a request is large. -1: no request is.
-        large_request_threshold_bytes: i64 =
-            number("largeRequestThreshold", -1, i64::MAX, -1).with_synonyms(&["0"], "-1");
         /// Bytes of unanswered requests and unread replies of all connections. Above it, the server
         /// closes the connections that hold most.
         connection_bytes_max: usize =
             number("connectionMemoryMaxBytes", 1 << 20, usize::MAX, eighth_of_memory(32 << 20))
                 .default_text("an eighth of the memory").only_here();
-        /// Bytes of all watches.
+        /// Bytes of all watches. A member takes twice as many for the clients of a failed member.
         watch_bytes_max: usize =
             number("watchMaxBytes", 1 << 10, usize::MAX, eighth_of_memory(16 << 20))
                 .default_text("an eighth of the memory").only_here();
@@ -106,45 +91,6 @@ section! {
     }
 }
 
-section! {
-    /// Limits how many sessions clients may open in a period: a bucket of tokens, and a random
-    /// refusal whose probability grows while the bucket is empty. Source: `BlueThrottle.java`.
-    pub struct ConnectionThrottleConfig {
-        /// Tokens that the bucket holds. 0 sets no limit.
-        tokens_max: i32 = number("connection_throttle_tokens", 0, i32::MAX, 0);
-        /// Milliseconds between two refills.
-        fill_time_ms: i32 = number("connection_throttle_fill_time", 1, i32::MAX, 1);
-        /// Tokens that one refill adds.
-        fill_count: i32 = number("connection_throttle_fill_count", 0, i32::MAX, 1);
-        /// Milliseconds between two changes of the probability. -1: there is no random refusal.
-        freeze_time_ms: i32 = number("connection_throttle_freeze_time", -1, i32::MAX, -1);
-        /// What the probability grows by while the bucket is empty.
-        drop_increase: f64 = fraction("connection_throttle_drop_increase", 0.0, 1.0, 0.02);
-        /// What it shrinks by while the bucket is full enough.
-        drop_decrease: f64 = fraction("connection_throttle_drop_decrease", 0.0, 1.0, 0.002);
-        /// Share of the bucket that may be missing for the probability to shrink.
-        decrease_ratio: f64 = fraction("connection_throttle_decrease_ratio", 0.0, 1.0, 0.0);
-        /// Tokens that a new session takes.
-        new_session_weight: i32 = computed(1);
-        /// Tokens that a reconnecting session takes.
-        renewed_session_weight: i32 = computed(1);
-    }
-}
-
-section! {
-    /// The tokens that each kind of session takes. By default, every session takes one.
-    struct SessionWeights {
-        /// Makes sessions take the tokens of the following keys.
-        enabled: bool = flag("connection_throttle_weight_enabled", false);
-        /// Tokens that a global session takes.
-        global: i32 = number("connection_throttle_global_session_weight", i32::MIN, i32::MAX, 3);
-        /// Tokens that a local session takes.
-        local: i32 = number("connection_throttle_local_session_weight", i32::MIN, i32::MAX, 1);
-        /// Tokens that a reconnecting session takes.
-        renewed: i32 = number("connection_throttle_renew_session_weight", i32::MIN, i32::MAX, 2);
-    }
-}
-
 type Result<T> = std::result::Result<T, ConfigError>;
 
 /// Reads the client sections. Session timeouts depend on the length of a tick.
@@ -161,7 +107,6 @@ pub(crate) fn read(settings: &mut RawSettings, tick_time_ms: i32) -> Result<Clie
         ));
     }
     client.limits = crate::limits::read(settings)?;
-    client.connection_throttle = connection_throttle(settings, client.local_sessions_enabled)?;
     for (port, port_key, address, address_key) in [
         (ports.port, "clientPort", &ports.address, "clientPortAddress"),
         (ports.secure_port, "secureClientPort", &ports.secure_address, "secureClientPortAddress"),
@@ -183,11 +128,6 @@ pub(crate) fn read(settings: &mut RawSettings, tick_time_ms: i32) -> Result<Clie
 /// Documents the keys of clients and sessions.
 pub(crate) fn keys() -> Vec<crate::KeyInfo> {
     [ClientPorts::keys(), ClientConfig::keys()].concat()
-}
-
-/// Documents the keys of the limit on new sessions.
-pub(crate) fn throttle_keys() -> Vec<crate::KeyInfo> {
-    [ConnectionThrottleConfig::keys(), SessionWeights::keys()].concat()
 }
 
 impl ClientConfig {
@@ -227,61 +167,5 @@ impl ClientConfig {
     pub fn allows_word(&self, word: &str) -> bool {
         let mut allowed = self.four_letter_words.iter();
         word == "srvr" || allowed.any(|allowed| allowed == "*" || allowed == word)
-    }
-}
-
-/// Reads the limit on new sessions. With weights, the configured numbers of tokens are numbers of
-/// global sessions. Source: `BlueThrottle.java`.
-fn connection_throttle(
-    settings: &mut RawSettings,
-    local_sessions: bool,
-) -> Result<ConnectionThrottleConfig> {
-    let mut throttle = ConnectionThrottleConfig::read(settings)?;
-    let weights = SessionWeights::read(settings)?;
-    let corrected = weights.corrected();
-    if corrected != weights {
-        settings.warnings.push(format!(
-            "connection_throttle_*_session_weight: global {}, local {}, renew {} are used",
-            corrected.global, corrected.local, corrected.renewed
-        ));
-    }
-    if corrected.enabled {
-        throttle.tokens_max = throttle.tokens_max.saturating_mul(corrected.global);
-        throttle.fill_count = throttle.fill_count.saturating_mul(corrected.global);
-        throttle.renewed_session_weight = corrected.renewed;
-        throttle.new_session_weight =
-            if local_sessions { corrected.local } else { corrected.global };
-    }
-    Ok(throttle)
-}
-
-impl SessionWeights {
-    /// As Java corrects them: no weight is less than 1, and none less than a local session's.
-    fn corrected(&self) -> Self {
-        let at_least = |weight: i32, default: i32| {
-            if weight <= 0 { default } else { weight.max(self.local) }
-        };
-        SessionWeights {
-            enabled: self.enabled,
-            global: at_least(self.global, 3),
-            local: if self.local <= 0 { 1 } else { self.local },
-            renewed: at_least(self.renewed, 2),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn weights_below_one_or_below_a_local_sessions_are_corrected_as_by_java() {
-        let corrected = |global, local, renewed| {
-            let weights = SessionWeights { enabled: true, global, local, renewed }.corrected();
-            (weights.global, weights.local, weights.renewed)
-        };
-        assert_eq!(corrected(3, 1, 2), (3, 1, 2));
-        assert_eq!(corrected(0, 0, -1), (3, 1, 2));
-        assert_eq!(corrected(2, 5, 4), (5, 5, 5));
     }
 }

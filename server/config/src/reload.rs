@@ -59,8 +59,6 @@ impl ServerConfig {
                 address: self.client.address.clone(),
                 secure_address: self.client.secure_address.clone(),
                 cnxns_ceiling: self.client.cnxns_ceiling,
-                // Its default follows the cgroup's limit, which may have changed.
-                connection_bytes_max: self.client.connection_bytes_max,
                 ..client::read(settings, self.tick_time_ms)?
             },
             purge: storage::read_purge(settings)?,

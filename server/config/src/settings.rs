@@ -85,6 +85,12 @@ pub fn is_secret(key: &str) -> bool {
         .any(|word| key.contains(word))
 }
 
+/// The value as anybody may see it. A URL can have a password before `@`, or a token after `?`.
+pub fn masked<'a>(key: &str, value: &'a str) -> &'a str {
+    let is_url = value.contains("://") || key.ends_with("archive.endpoint");
+    if is_secret(key) || (is_url && value.contains(['@', '?'])) { "***" } else { value }
+}
+
 /// The length of a value before a comment, as in `tickTime=2000  # milliseconds`. Apache's server
 /// takes the comment for a part of the value and does not start. Passwords may contain ` #`.
 fn length_before_comment(key: &str, value: &str) -> Option<usize> {
@@ -179,7 +185,7 @@ impl RawSettings {
     /// password's.
     pub(crate) fn without_secrets(&self) -> Vec<(String, String)> {
         let pairs = self.known().map(|(key, setting)| {
-            let value = if is_secret(key) { "***" } else { &setting.value };
+            let value = masked(key, &setting.value);
             (key.to_owned(), value.to_owned())
         });
         pairs.collect()

@@ -500,25 +500,12 @@ fn a_stale_proposal_neither_replaces_the_members_of_zoo_cfg_nor_stops_a_static_e
 }
 
 #[test]
-fn throttle_keys_are_those_of_java_and_session_weights_multiply_the_tokens() {
-    let dir = ConfigDir::new();
-    let config = dir
-        .read(
-            "dataDir=DIR\nclientPort=2181\nthrottled_op_wait_time=250\nlocalSessionsEnabled=true\n\
-             connection_throttle_tokens=10\nconnection_throttle_fill_count=2\n\
-             connection_throttle_freeze_time=100\nconnection_throttle_drop_increase=0.5\n\
-             connection_throttle_weight_enabled=true\n\
-             connection_throttle_global_session_weight=4\n",
-        )
-        .unwrap();
-    assert_eq!(config.client.throttled_op_wait_ms, 250);
-    assert_eq!(config.warnings, Vec::<String>::new());
-    let throttle = config.client.connection_throttle;
-    assert_eq!((throttle.tokens_max, throttle.fill_count), (40, 8));
-    assert_eq!(throttle.freeze_time_ms, 100);
-    assert!((throttle.drop_increase - 0.5).abs() < f64::EPSILON);
-    let weights = (throttle.new_session_weight, throttle.renewed_session_weight);
-    assert_eq!(weights, (1, 2));
+fn apaches_throttles_have_no_effect_and_say_so() {
+    for key in ["throttled_op_wait_time", "connection_throttle_tokens", "largeRequestThreshold"] {
+        let config = ConfigDir::new().read(&format!("dataDir=DIR\nclientPort=2181\n{key}=250\n"));
+        let warnings = config.unwrap().warnings.concat();
+        assert!(warnings.contains(&format!("{key}: has no effect")), "{warnings}");
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Applies committed transactions to the tree, and answers and notifies this member's clients.
 
-use crate::admission::FinishedWrites;
+use crate::admission::{EventWork, FinishedWrites, Work};
 use crate::audit::Author;
 use crate::connection::{CloseReason, ConnState, Connection, EventPath, Phase, Queued, StateGuard};
 use crate::connections::Registry;
@@ -21,10 +21,12 @@ use zk_protocol::client::reply::{FRAME_PREFIX, Frame, write_bare_reply};
 use zk_protocol::client::{ErrorCode, OpCode, Perms};
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::jute::Reader;
-use zk_protocol::tenant::Access;
+use zk_protocol::tenant::{Access, Principal};
 use zk_protocol::txn::{Request, Txn, TxnEntry};
 use zk_tree::sessions::SessionPasswords;
-use zk_tree::{Applied, Database, EventKind, EventSink, FiredEvent, Tenants, write_reply};
+use zk_tree::{
+    Applied, Database, EventKind, EventSink, FiredEvent, Recipient, Tenants, write_reply,
+};
 
 /// Operations applied before the locks are released, unless a single transaction has more.
 pub const OPERATIONS_PER_LOCK: usize = 64;
@@ -101,6 +103,8 @@ impl Frontend {
         let registry = self.connections.lock();
         self.admission.memory.free_for_events(&registry);
         let now = Instant::now();
+        let mut event_work = self.admission.event_work.lock();
+        event_work.begin(now);
         let mut answers = Answers {
             now,
             writes: FinishedWrites::default(),
@@ -136,6 +140,7 @@ impl Frontend {
                 origin: &mut origin,
                 wake: answers.wake,
                 events: &mut events,
+                work: &mut event_work,
                 tenants: db.tree.tenants().cloned(),
                 long_paths: &mut long_paths,
             };
@@ -185,7 +190,7 @@ impl Frontend {
         err: ErrorCode,
     ) {
         let counts = Counts {
-            refused: matches!(err, ErrorCode::QUOTA_EXCEEDED | ErrorCode::OVER_LIMIT).into(),
+            limited: matches!(err, ErrorCode::QUOTA_EXCEEDED | ErrorCode::OVER_LIMIT).into(),
             ..Counts::default()
         };
         let path = match &entry.txn {
@@ -452,8 +457,9 @@ struct Delivery<'a, 'registry> {
     registry: &'a Registry,
     origin: &'a mut Origin<'registry>,
     wake: &'a mut Vec<Arc<Connection>>,
-    /// Counts the events.
+    /// Counts the events, and costly ones several times.
     events: &'a mut usize,
+    work: &'a mut EventWork,
     tenants: Option<Arc<Tenants>>,
     /// The path of the current event, if it is long, for each share among its recipients.
     long_paths: &'a mut Vec<Arc<EventPath>>,
@@ -484,17 +490,17 @@ impl EventSink for Delivery<'_, '_> {
         self.long_paths.clear();
     }
 
-    fn fire(&mut self, fired: FiredEvent) {
+    fn fire(&mut self, fired: FiredEvent) -> Recipient {
         *self.events += 1;
         // The event may be for the same connection, and no thread locks two of them.
         self.origin.unlock();
         let Delivery { frontend, registry, .. } = *self;
         let Some(connection) = registry.get(fired.conn) else {
-            return;
+            return Recipient::Closed;
         };
         let mut state = connection.lock();
         if !state.is_open() {
-            return;
+            return Recipient::Closed;
         }
         let (ids, path) = (state.identities.all(), &fired.event.path);
         let is_readable = frontend.config.auth.skip_acl
@@ -502,9 +508,28 @@ impl EventSink for Delivery<'_, '_> {
         // A watch may be on an ancestor, or older than the end of a grant.
         let is_isolated =
             self.tenants.as_ref().is_some_and(|it| !it.allows(ids, path, Access::Read));
-        if !is_readable || is_isolated {
-            return;
+        let is_tenant =
+            self.tenants.is_some() && matches!(Principal::of(ids), Principal::Tenant(_));
+
+        let is_sent = is_readable && !is_isolated;
+        let extra_units = extra_work(&fired, &state);
+        *self.events += extra_units;
+        // The owner's watch on `/` also matches the tenants' nodes, at a rate that they choose.
+        let is_rated = is_tenant || !(is_readable || is_isolated);
+        let work =
+            Work { units: 1 + extra_units, rated_units: extra_units + usize::from(is_rated) };
+        let ConnState { event_costs, account, .. } = &mut *state;
+        if !self.work.charge(event_costs, account.share().map(|share| &*share.namespace), work) {
+            tracing::warn!(peer = %connection.peer, session = %state.session.id,
+                "closing a client's connection: the events of its watches would stall this member; use fewer persistent watches or smaller multis");
+            state.abort(CloseReason::Overloaded);
+            add_to_wake_list(connection, &mut state, self.wake);
+            return Recipient::Closed;
         }
+        if !is_sent {
+            return Recipient::Open;
+        }
+
         let sample = frontend.load.sample(&mut state.sampler);
         let stored = (path.len() >= EventPath::BYTES_MIN).then(|| self.store_path(path, &state));
         let bytes = state.output.write_event(&fired.event, stored);
@@ -522,7 +547,17 @@ impl EventSink for Delivery<'_, '_> {
             state.abort(CloseReason::SlowReader);
         }
         add_to_wake_list(connection, &mut state, self.wake);
+        Recipient::Open
     }
+}
+
+/// How many ordinary events take as long as the unusual parts of this one: many identities, or recursive
+/// watches on many ancestors. The watcher has chosen both.
+#[inline]
+fn extra_work(fired: &FiredEvent, recipient: &ConnState) -> usize {
+    const IDENTITY_BYTES_PER_UNIT: usize = 512;
+    const WATCHES_PER_UNIT: usize = 4;
+    recipient.identities.bytes / IDENTITY_BYTES_PER_UNIT + fired.watches / WATCHES_PER_UNIT
 }
 
 /// The first transactions of a batch, up to [`OPERATIONS_PER_LOCK`], but at least one. Each comes

@@ -18,8 +18,6 @@ pub struct FrontendConfig {
     pub connection_outstanding_limit: usize,
     /// The same in bytes; one request is always allowed. Java has no such limit.
     pub connection_outstanding_bytes: usize,
-    /// A client is disconnected if more bytes of replies and events wait for it.
-    pub output_bytes_max: usize,
     /// How long a client may take to open its session.
     pub handshake_timeout: Duration,
 }
@@ -33,7 +31,6 @@ impl FrontendConfig {
             connection_outstanding_limit: 4096,
             // This many bytes of small operations keep the leader's engine busy for 25 ms.
             connection_outstanding_bytes: (client.connection_bytes_max / 4).min(512 << 10),
-            output_bytes_max: client.connection_bytes_max / 4,
             handshake_timeout: Duration::from_secs(10),
             client,
             auth,

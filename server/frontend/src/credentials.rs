@@ -58,7 +58,8 @@ pub struct Credentials {
     pub users_version: Option<u64>,
     /// Grows with each change of the files.
     pub(crate) generation: u32,
-    pub(crate) super_digest: Option<String>,
+    /// The superuser's `name:hash`.
+    pub super_digest: Option<String>,
     /// `None`: SASL is off.
     pub(crate) users: Option<Users>,
     pub(crate) keytab: Keytab,

@@ -88,7 +88,7 @@ impl Frontend {
         Arc::new(Frontend {
             replica: Arc::new(Replica::new(database, &config.client)),
             connections: Connections::default(),
-            admission: Admission::new(&config, now.0.cast_unsigned()),
+            admission: Admission::new(&config),
             session_ids: SessionIds::new(config.server_id, now),
             logins: Logins::new(&config.auth),
             stats: CachePadded::default(),

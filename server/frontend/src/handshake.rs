@@ -1,6 +1,7 @@
 //! Registers connections, opens their sessions and removes them. Source: `ZooKeeperServer.java`
 //! processConnectRequest, reopenSession and finishSessionInit.
 
+use crate::admission::Stage;
 use crate::audit::{Event, Login, Outcome};
 use crate::connection::{CloseReason, ConnState, Connection, Phase, Queued, Standing};
 use crate::consensus::WriteRequest;
@@ -53,14 +54,9 @@ impl Frontend {
         let (session, timeout_ms) = (state.session.id, state.session.timeout_ms);
         let author = connection.audit_author(&state);
         drop(state);
-        let throttle = &self.admission.request_throttle;
-        throttle.remove(connection);
         self.admission.finish(&unanswered);
         for request in unanswered.into_iter().filter_map(Queued::into_audited) {
             self.audit.record_write(&request, &author, None);
-        }
-        if throttle.take_wake_up(connection) {
-            throttle.wake_next();
         }
         self.connections.lock().remove(connection, session, timeout_ms);
         self.submit(syncs);
@@ -74,7 +70,9 @@ impl Frontend {
         if state.session.id == SessionId(0) || state.close_reason() == Some(NotServing) {
             return;
         }
-        let leaves_session = !matches!(state.close_reason(), Some(SessionClosed | SessionExpired))
+        // A resumed session existed anyway. Counting it would slow down the recovery from an outage.
+        let leaves_session = !state.session.is_resumed
+            && !matches!(state.close_reason(), Some(SessionClosed | SessionExpired))
             && (state.standing == Standing::Newcomer
                 || !is_authenticated(state, &self.config.auth));
         let mut failures = usize::from(leaves_session);
@@ -120,13 +118,6 @@ impl Frontend {
             return;
         };
         let is_new = request.session.0 == 0;
-        // Source: ZooKeeperServer.java processConnectRequest checks this first.
-        if !self.admission.admit_session(is_new) {
-            tracing::debug!(peer = %connection.peer, "closing a connection: connection_throttle_tokens are used up");
-            METRICS.connection_rejected.add(1);
-            connection.close(CloseReason::RateLimited);
-            return;
-        }
         let is_read_only = serving == Serving::ReadOnly;
         if is_read_only && request.read_only != Some(true) {
             connection.close(CloseReason::NotServing);
@@ -154,6 +145,12 @@ impl Frontend {
             connection.close(CloseReason::ZxidAhead);
             return;
         }
+        if is_known && self.admission.lockouts.lock().contains(session, Instant::now()) {
+            tracing::warn!(peer = %connection.peer, %session,
+                "refusing a client: its watches have exceeded a limit for a whole timeout, so its session is left to expire");
+            connection.close(CloseReason::WatchesFull);
+            return;
+        }
         let timeout_ms = request
             .timeout_ms
             .max(self.client_config().min_session_timeout_ms)
@@ -165,6 +162,8 @@ impl Frontend {
                 return;
             }
             state.phase = Phase::Opening;
+            self.admission.shares.set_stage(connection, Stage::WaitsForServer);
+            state.session.is_resumed = !is_new;
             state.stats.received += 1;
             state.session.id = session;
             state.queue.has_passed_barrier = is_new;
@@ -311,7 +310,7 @@ impl Frontend {
         };
         state.phase = Phase::Open;
         state.session.opened_at = Instant::now();
-        state.session.is_resumed = !state.queue.has_passed_barrier;
+        self.admission.shares.set_stage(connection, Stage::WaitsForClient(state.session.opened_at));
         state.stats.last_op = "SESS";
         // Always true for a new session.
         if state.queue.has_passed_barrier {

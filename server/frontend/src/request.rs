@@ -72,8 +72,7 @@ pub(crate) fn is_set_watches(op: OpCode) -> bool {
     matches!(op, OpCode::SET_WATCHES | OpCode::SET_WATCHES2)
 }
 
-/// Whether rates apply to the request, and it is refused if it has waited too long.
-/// Source: `Request.java` isThrottlable.
+/// Whether rates apply to the request. Source: `Request.java` isThrottlable.
 pub(crate) fn is_limitable(op: OpCode) -> bool {
     !matches!(op, OpCode::PING | OpCode::CLOSE_SESSION | OpCode::AUTH | OpCode::SASL)
 }

@@ -1,16 +1,23 @@
 //! Applies changed passwords and keytabs, and disconnects the clients of the old passwords.
 //!
-//! Their sessions stay: a client may rely on its locks until its session would have expired.
+//! A client may rely on its locks until its session would have expired, so no session ends at once. But
+//! resuming a session needs no login, and a revoked client could keep its locks for ever. So on a shared
+//! ensemble, this member closes such a session once its timeout has passed.
 
 use crate::connection::{CloseReason, user_name};
+use crate::consensus::WriteRequest;
 use crate::credentials::CredentialFiles;
 use crate::frontend::Frontend;
+use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 use tracing::info;
-use zk_protocol::client::Id;
+use zk_protocol::client::{Id, OpCode};
+use zk_protocol::ids::{ConnId, SessionId};
+use zk_protocol::txn::Request;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long changed files must stay the same. A file that is just being written removes nobody.
@@ -25,22 +32,56 @@ pub async fn watch_credentials(frontend: Arc<Frontend>) {
     {
         return;
     }
+    let mut revoked_at = BTreeMap::new();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let frontend = Arc::clone(&frontend);
-        let _panic_is_logged = spawn_blocking(move || apply_changes(&frontend)).await;
+        let shared = Arc::clone(&frontend);
+        // A panic is logged.
+        for session in spawn_blocking(move || apply_changes(&shared)).await.unwrap_or_default() {
+            revoked_at.entry(session).or_insert_with(Instant::now);
+        }
+        close_revoked_sessions(&frontend, &mut revoked_at);
     }
 }
 
-fn apply_changes(frontend: &Frontend) {
+/// Repeats each request until the session has ended, because an election can lose it.
+fn close_revoked_sessions(frontend: &Frontend, revoked_at: &mut BTreeMap<SessionId, Instant>) {
+    if revoked_at.is_empty() || frontend.serving().is_none() {
+        return;
+    }
+    let db = frontend.replica.read();
+    let mut closes = Vec::new();
+    revoked_at.retain(|session, at| {
+        let Some(timeout_ms) = db.sessions().get(session) else {
+            return false;
+        };
+        if at.elapsed() >= Duration::from_millis(timeout_ms.unsigned_abs().into()) {
+            let request = Request::internal(*session, OpCode::CLOSE_SESSION, Bytes::new());
+            closes.push(WriteRequest { conn: ConnId(0), number: 0, request, permit: None });
+        }
+        true
+    });
+    drop(db);
+
+    if !closes.is_empty() {
+        info!(
+            sessions = closes.len(),
+            "closing sessions: their user was removed or has a new password"
+        );
+        frontend.submit(closes);
+    }
+}
+
+/// Returns the sessions that have to end.
+fn apply_changes(frontend: &Frontend) -> Vec<SessionId> {
     let (config, old) = (&frontend.config.auth, frontend.logins.credentials());
     let files = CredentialFiles::read(config);
     if files == old.files {
-        return;
+        return Vec::new();
     }
     thread::sleep(SETTLE_TIME);
     if files != CredentialFiles::read(config) {
-        return;
+        return Vec::new();
     }
     let new = Arc::new(old.with_files(config, files));
     // A login holds its connection's lock. So it uses the new credentials, or the loop sees it.
@@ -57,4 +98,5 @@ fn apply_changes(frontend: &Frontend) {
             connection.close(CloseReason::AuthFailed);
         }
     }
+    frontend.admission.shares.revoked_sessions(new.generation, |id| has_changed(&id))
 }

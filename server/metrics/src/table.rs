@@ -64,13 +64,9 @@ metrics! {
         max_client_response_size: Polled(Gauge) "Bytes of the largest reply."
         request_throttle_queue_time_ms: Series(Quantiles)
             "Time from the last read of a socket until its requests are admitted."
-        request_throttle_wait_count: Number(Counter)
-            "Times that a connection waited for `request_throttle_max_requests`."
         netty_queued_buffer_capacity: Series(Summary)
             "Bytes of a connection's input that a limit delays."
-        throttled_ops: Number(Counter) "Requests refused by a rate or `throttled_op_wait_time`."
-        large_requests_rejected: Number(Counter)
-            "Requests refused because of `largeRequestMaxBytes`."
+        throttled_ops: Number(Counter) "Requests that waited for a rate."
         stale_requests: Number(Counter) "Requests that were queued when their connection ended."
         stale_requests_dropped: Number(Counter)
             "Reads that were dropped because their connection ended."
@@ -106,11 +102,7 @@ metrics! {
         connection_drop_count: Number(Counter)
             "Connections that clients ended without closing their session."
         connection_rejected: Number(Counter)
-            "Connections refused by `maxCnxns`, `maxClientCnxns` or the limit on new sessions."
-        connection_token_deficit: Series(Summary)
-            "Used `connection_throttle_tokens` at each request for a session."
-        connection_drop_probability: Polled(Gauge)
-            "Probability that the limit on new sessions refuses one at random."
+            "Connections refused by `maxCnxns` or `maxClientCnxns`."
         cnxn_closed_without_zk_server_running: Number(Counter)
             "Requests for a session while this member did not serve."
         sessionless_connections_expired: Number(Counter)
@@ -356,6 +348,8 @@ metrics! {
             "Time since all old snapshots and logs were checked. Absent before the first check."
         disk_damaged_files: Number(Counter) "Damaged snapshots and logs that checks or a start found."
         wrong_trees_replaced: Number(Counter) "Trees that differed from a quorum's, and that a leader's snapshot replaced."
+        undo_shortened: Polled(Gauge)
+            "1 while undo reaches less far than `autopurge.retainHours`, because files were deleted for space."
         undo_range_seconds: Polled(Gauge) "How far back this member's snapshots and logs reach."
         certificate_expiry_timestamp_seconds: Polled(Gauge, "port")
             "When the certificate for `client` or `quorum` expires, since 1970."
@@ -374,7 +368,7 @@ metrics! {
         requests_over_limit: Number(Counter)
             "Requests refused by a limit that Apache's server lacks, except for disks and the memory limit. The log names the limit."
         connections_over_limit: Number(Counter)
-            "Connections closed by a limit on replies, events, long reads or restored watches."
+            "Connections closed by a limit on replies, events, long reads, watches, rates or the sessions of a shared ensemble."
         connections_closed_for_memory: Polled(Counter)
             "Connections closed because others needed the memory."
         unsent_reply_bytes: Polled(Gauge) "Replies and events that wait for all clients."
@@ -398,6 +392,7 @@ metrics! {
     }
 }
 
+const NO_THROTTLE: &str = "Apache's optional throttles have no effect. See `outstanding_requests`.";
 const NO_CACHE: &str = "There is no cache: replies are encoded directly from the tree.";
 
 /// Apache's metrics that Zabra does not have, and why.
@@ -422,5 +417,9 @@ pub(crate) const EXCEPTIONS: &[(&str, &str)] = &[
         "observer_master_id",
         "An observer knows its master only by address. See the master's `learner_lag_ms`.",
     ),
+    ("request_throttle_wait_count", NO_THROTTLE),
+    ("large_requests_rejected", NO_THROTTLE),
+    ("connection_token_deficit", NO_THROTTLE),
+    ("connection_drop_probability", NO_THROTTLE),
     ("jvm_*", "There is no JVM, so `exportJvmInfo` has no effect. See `process_*`."),
 ];

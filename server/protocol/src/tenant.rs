@@ -15,6 +15,14 @@ pub const ROOT: &str = "/namespaces";
 /// Has a child with the [`TenantSettings`] of each tenant. Only the superuser can create it, because
 /// of the access list of its parent.
 pub const SETTINGS_ROOT: &str = "/zookeeper/config/tenants";
+/// By creating this node, the superuser agrees that sharing begins although sessions have Apache's
+/// passwords. Those sessions expire at their next reconnect.
+pub const CONSENT_NODE: &str = "/zookeeper/config/share-now";
+/// Why the creation of [`SETTINGS_ROOT`] fails with BadArguments, and what to do.
+pub const SHARING_WAITS: &str = "sharing waits until no session has a password that others can compute. \
+    Try again. If that fails too, restart the clients, or create /zookeeper/config/share-now to let their \
+    sessions expire at the next reconnect. No member may run Apache's server, or have \
+    keyedPasswordsDelayMs=-1 or observerMasterPort";
 /// The longest path in a tenant's subtree, from `/` on.
 pub const PATH_BYTES_MAX: usize = 4096;
 
@@ -83,6 +91,12 @@ impl fmt::Display for Tenant<'_> {
     }
 }
 
+/// The identity that decides who a client is: the first one from a password, ticket or certificate.
+#[must_use]
+pub fn login_of(ids: &[Id]) -> Option<&Id> {
+    ids.iter().find(|id| matches!(id.scheme.as_str(), "sasl" | "x509"))
+}
+
 /// Who a client is on a shared ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Principal<'a> {
@@ -103,10 +117,9 @@ impl<'a> Principal<'a> {
         if ids.iter().any(|id| id.scheme == "super") {
             return Principal::Superuser;
         }
-        let user = ids.iter().find_map(|id| match id.scheme.as_str() {
-            "sasl" => Some(id.id.as_str()),
-            "x509" => Some(id.id.strip_prefix("CN=").unwrap_or(&id.id)),
-            _ => None,
+        let user = login_of(ids).map(|id| match id.scheme.as_str() {
+            "x509" => id.id.strip_prefix("CN=").unwrap_or(&id.id),
+            _ => &id.id,
         });
         user.map_or(Principal::Anonymous, Principal::of_user)
     }
@@ -136,14 +149,28 @@ pub struct TenantSettings {
     pub nodes: Option<i64>,
     /// The limit of [`Usage::bytes`].
     pub bytes: Option<i64>,
-    /// The same for all subtrees of the tenant's namespace together, including those of former tenants.
-    pub namespace_bytes: Option<i64>,
     /// Requests that each member accepts from the tenant.
     pub requests_per_second: Option<NonZeroU64>,
     /// The same for the bytes of requests and of replies to reads.
     pub bytes_per_second: Option<NonZeroU64>,
+    /// The limits of all tenants of its namespace together.
+    pub namespace: NamespaceQuota,
     /// What other users may do in the tenant's subtree, if the access lists allow it too.
     pub grants: Vec<Grant>,
+}
+
+/// The limits of a team. It can create more tenants, so these are the limits that protect other teams.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct NamespaceQuota {
+    /// The limit of [`Usage::bytes`], including the subtrees of former tenants.
+    pub bytes: Option<i64>,
+    /// Requests that each member accepts.
+    pub requests_per_second: Option<NonZeroU64>,
+    /// The same for the bytes of requests and of replies to reads.
+    pub bytes_per_second: Option<NonZeroU64>,
+    /// Bytes of writes, which take space in the log until undo no longer needs them.
+    pub log_bytes_per_day: Option<NonZeroU64>,
 }
 
 impl TenantSettings {

@@ -1,6 +1,6 @@
 //! What the pages show of zoo.cfg.
 
-use zk_config::{ServerConfig, is_secret, without_prefix};
+use zk_config::{ServerConfig, masked, without_prefix};
 use zk_protocol::ids::ServerId;
 use zk_protocol::properties::{Property, parse as parse_properties};
 
@@ -52,7 +52,7 @@ fn initial_configuration(config: &ServerConfig) -> String {
     let line = |Property { key, value, .. }| {
         // An unknown key may be a misspelt password's.
         let is_known = (config.properties.iter()).any(|(known, _)| known == without_prefix(&key));
-        let value = if is_secret(&key) || !is_known { "***" } else { &value };
+        let value = if is_known { masked(&key, &value) } else { "***" };
         format!("{key}={value}\n")
     };
     parse_properties(&config.source.bytes).into_iter().map(line).collect()

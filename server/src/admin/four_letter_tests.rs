@@ -13,7 +13,6 @@ const LONG: usize = 10_000;
 fn context() -> AdminContext {
     let mut config = FrontendConfig::default();
     config.client.connection_bytes_max = 1 << 20;
-    config.output_bytes_max = 1 << 18;
     config.client.max_client_cnxns = 0;
     config.client.four_letter_words = vec!["*".to_owned()];
     let frontend = new_frontend(config);
@@ -24,7 +23,7 @@ fn context() -> AdminContext {
 fn add_watchers(context: &AdminContext, count: usize, path: &str) {
     for _ in 0..count {
         let conn = open_connection(&context.frontend, SessionId(0)).id;
-        context.frontend.replica.watches().add(path, conn, WatchMode::Persistent).unwrap();
+        context.frontend.replica.watches().add(path, conn, WatchMode::Persistent);
     }
 }
 

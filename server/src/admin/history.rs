@@ -207,7 +207,17 @@ fn read_database<T: Send + 'static>(
 
 fn open_archive(context: &AdminContext) -> Outcome<Archive> {
     let archiver = context.archiver.as_ref().ok_or("archive.url is not set")?;
-    Ok(Archive::open(archiver.location())?)
+    let archive = Archive::open(archiver.location())?;
+    if let Some(origin) = archive.origin()
+        && let (Some(found), Some(own)) = (&origin.cluster_id, &archiver.origin.cluster_id)
+        && found != own
+    {
+        return Err(format!("the archive is another ensemble's: it is from {origin}").into());
+    }
+    if let Some(doubt) = archive.doubt_about_origin() {
+        tracing::warn!("{}", doubt.escape_debug());
+    }
+    Ok(archive)
 }
 
 /// Without a quorum, a member does not know which of its transactions are committed.

@@ -2,12 +2,14 @@
 //! Source: `JettyAdminServer.java`.
 
 use super::audit::audit_request;
+use super::browsers::refuse_web_pages;
 use super::commands::COMMANDS;
 use super::connection::{AdminSecurity, Certificates, Origin};
 use super::context::AdminContext;
 use super::dispatch::{Dispatcher, handle_command};
 use super::leave::{LeaveHandler, leave};
 use super::member::member_report;
+use super::proof::prove;
 use super::serve::serve;
 use super::usage::count_seconds;
 use crate::peers::Refusals;
@@ -77,6 +79,7 @@ impl AdminServer {
         let list = get(list_commands(url));
         let mut app = Router::new()
             .route("/member", get(member).with_state((Arc::clone(&context), certificates)))
+            .route("/proof", get(prove).with_state((Arc::clone(&context), address.port())))
             .route("/leave", post(leave).with_state(Arc::new(leave_handler)))
             .route(&format!("{url}/{{name}}"), commands)
             .route(&format!("{url}/"), list.clone());
@@ -89,6 +92,7 @@ impl AdminServer {
                 require_certificate(trusts_loopback, origin, request, next)
             }));
         }
+        app = app.route_layer(from_fn_with_state(address, refuse_web_pages));
         app = app.route_layer(from_fn_with_state(frontend.audit.log().clone(), audit_request));
         // Kubernetes' probes have no certificate.
         app = app.route("/live", get(live)).route("/ready", get(ready));

@@ -81,6 +81,7 @@ fn disk_report(status: &MemberStatus) -> Option<DiskReport> {
     let disk = status.disk.as_ref()?;
     Some(DiskReport {
         undo_from: disk.undo_from,
+        undo_shortened: disk.is_undo_shortened,
         free_bytes: disk.free_bytes,
         size_bytes: disk.size_bytes,
         reserve_bytes: disk.reserve_bytes,

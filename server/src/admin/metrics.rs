@@ -98,7 +98,6 @@ fn add_clients(report: &mut Report, frontend: &Frontend) {
     report.set(&METRICS.wrong_session_passwords, stats.wrong_passwords());
     report.set(&METRICS.num_alive_connections, frontend.connections.count());
     report.set(&METRICS.local_sessions, frontend.stats.local_sessions());
-    report.set(&METRICS.connection_drop_probability, frontend.admission.session_drop_chance());
     report.set(&METRICS.uptime, frontend.uptime_ms());
     let (last, min, max) = RESPONSE_SIZES.get();
     report.set(&METRICS.last_client_response_size, last);
@@ -128,7 +127,7 @@ fn add_unsent_replies(report: &mut Report, frontend: &Frontend) {
     }
     report.set(&METRICS.unsent_reply_bytes, sum);
     report.set(&METRICS.unsent_reply_max_bytes, max);
-    report.set(&METRICS.unsent_reply_limit_bytes, frontend.config.output_bytes_max);
+    report.set(&METRICS.unsent_reply_limit_bytes, frontend.admission.memory.connection_bytes_max());
 }
 
 fn add_ensemble(report: &mut Report, context: &AdminContext) {

@@ -30,11 +30,13 @@ pub(super) async fn serve(socket: TcpListener, app: Router, security: AdminSecur
             Ok((stream, peer)) => {
                 let app = app.clone().layer(Extension(ConnectInfo(peer)));
                 let security = security.clone();
-                connections.spawn(peer.ip(), async move {
-                    if let Err(error) = serve_connection(stream, peer, app, &security).await {
-                        debug!(%peer, %error, "an HTTP connection ended early");
-                    }
-                });
+                connections
+                    .spawn(peer.ip(), async move {
+                        if let Err(error) = serve_connection(stream, peer, app, &security).await {
+                            debug!(%peer, %error, "an HTTP connection ended early");
+                        }
+                    })
+                    .await;
             }
             Err(error) => {
                 warn!(%error, "can't accept an HTTP connection");

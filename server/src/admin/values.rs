@@ -73,7 +73,7 @@ pub(super) struct PageLimit {
 
 impl PageLimit {
     pub(super) fn new(frontend: &Frontend) -> Self {
-        PageLimit { remaining: frontend.config.output_bytes_max }
+        PageLimit { remaining: frontend.admission.memory.connection_bytes_max() }
     }
 
     /// Counts a path or session. Fails once the page exceeds its limit.

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use zk_archive::{Archive, Location, Scope};
+use zk_archive::{Archive, Location, Origin, Scope};
 use zk_config::ServerConfig;
 use zk_os::Progress;
 use zk_protocol::moment::{Moment, Range};
@@ -28,7 +28,8 @@ pub(super) enum ArchiveCommand {
     List(List),
     /// Download an archive, and list all damage and what can still be restored.
     ///
-    /// Exits with 1 if anything is damaged or missing, unless it has expired.
+    /// Exits with 1 if anything is damaged or missing, unless it has expired. Exits with 3 if the
+    /// archive may be another ensemble's.
     Verify(Verify),
     /// Create the data directory of a new ensemble from a moment of the past.
     ///
@@ -70,7 +71,65 @@ impl Access {
 }
 
 #[derive(Args)]
-struct Origin {
+struct Expectation {
+    /// Fail unless the archive is from this ensemble: its cluster id, a member's host, or the URL that
+    /// it wrote to. Default: only warn if the archive is in another bucket or path than it was written to.
+    #[arg(long, value_name = "NAME")]
+    origin: Option<String>,
+}
+
+impl Expectation {
+    /// Returns a doubt, if no origin is named.
+    fn check(&self, archive: &Archive) -> Result<Option<String>, PrintError> {
+        let Some(name) = &self.origin else {
+            return Ok(archive.doubt_about_origin());
+        };
+        match archive.origin() {
+            Some(origin) if origin.is_named(name) => Ok(None),
+            other => {
+                let found = other.map_or("an unknown ensemble".to_owned(), ToString::to_string);
+                Err(PrintError::NotFound(format!(
+                    "the archive is not from {name}, but from {}",
+                    printable(&found)
+                )))
+            }
+        }
+    }
+}
+
+/// An archive or a data directory.
+struct Opened {
+    source: Box<dyn Source>,
+    origin: Option<Origin>,
+}
+
+impl From<Archive> for Opened {
+    fn from(archive: Archive) -> Self {
+        Opened { origin: archive.origin().cloned(), source: Box::new(archive) }
+    }
+}
+
+/// Names the archive's ensemble and age, by which a person recognises a wrong or old copy.
+fn write_origin(
+    origin: Option<&Origin>,
+    ranges: &[Range],
+    out: &mut dyn Write,
+) -> std::io::Result<()> {
+    let (Some(origin), Some(last)) = (origin, ranges.last()) else {
+        return Ok(());
+    };
+    let minutes =
+        usize::try_from(zk_os::now().0.saturating_sub(last.to.time.0) / 60_000).unwrap_or(0);
+    let age = match minutes {
+        0..120 => count(minutes, "minute"),
+        120..2880 => count(minutes / 60, "hour"),
+        _ => count(minutes / 1440, "day"),
+    };
+    writeln!(out, "origin      {}; the archive ends {age} ago", printable(&origin.to_string()))
+}
+
+#[derive(Args)]
+struct Input {
     /// An archive (s3://, gs://, az:// or file://), or the dataDir of a stopped server.
     #[arg(value_name = "URL|DATA_DIR")]
     from: String,
@@ -79,6 +138,8 @@ struct Origin {
     from_log_dir: Option<PathBuf>,
     #[command(flatten)]
     access: Access,
+    #[command(flatten)]
+    expectation: Expectation,
 }
 
 /// The warnings that a command has printed.
@@ -96,14 +157,23 @@ impl Warnings {
     }
 }
 
-impl Origin {
-    fn open(self, scope: Scope, warnings: &Warnings) -> Result<Box<dyn Source>, PrintError> {
+impl Input {
+    fn open(self, scope: Scope, warnings: &Warnings) -> Result<Opened, PrintError> {
         match (self.from.contains("://"), self.from_log_dir.as_deref()) {
-            (false, logs) => Ok(Box::new(open_data_dir(Path::new(&self.from), logs, warnings)?)),
+            (false, _) if self.expectation.origin.is_some() => Err(PrintError::Usage(
+                "--origin is for an archive, not for a data directory".to_owned(),
+            )),
+            (false, logs) => {
+                let source = Box::new(open_data_dir(Path::new(&self.from), logs, warnings)?);
+                Ok(Opened { source, origin: None })
+            }
             (true, None) => {
                 let archive = Archive::open(&self.access.at(self.from))?;
                 archive.listed_damage(scope).iter().for_each(|it| warnings.add(it.to_string()));
-                Ok(Box::new(archive))
+                if let Some(doubt) = self.expectation.check(&archive)? {
+                    warnings.add(doubt);
+                }
+                Ok(archive.into())
             }
             (true, Some(_)) => Err(PrintError::Usage(
                 "--from-log-dir is for a data directory, not for an archive".to_owned(),
@@ -140,7 +210,7 @@ pub(super) fn warn(problem: String) {
 #[derive(Args)]
 pub(super) struct List {
     #[command(flatten)]
-    origin: Origin,
+    input: Input,
     #[command(flatten)]
     printing: Printing,
 }
@@ -152,6 +222,8 @@ pub(super) struct Verify {
     /// Check only what a restore of `latest` needs.
     #[arg(long)]
     latest: bool,
+    #[command(flatten)]
+    expectation: Expectation,
     #[command(flatten)]
     access: Access,
     #[command(flatten)]
@@ -179,7 +251,7 @@ pub(super) struct Restore {
     #[arg(long)]
     keep_versions: bool,
     #[command(flatten)]
-    origin: Origin,
+    input: Input,
     #[command(flatten)]
     printing: Printing,
 }
@@ -203,8 +275,8 @@ impl ArchiveCommand {
     pub(super) fn execute(self) -> ExitCode {
         let warnings = &Warnings::default();
         run_listing(|out| match self {
-            Self::List(List { origin, printing }) => {
-                write_content(&*origin.open(Scope::All, warnings)?, warnings, printing.output, out)
+            Self::List(List { input, printing }) => {
+                write_content(&input.open(Scope::All, warnings)?, warnings, printing.output, out)
             }
             Self::Verify(verify) => verify.run(out),
             Self::Restore(restore) => restore.run(warnings, out),
@@ -214,7 +286,7 @@ impl ArchiveCommand {
 }
 
 fn write_content(
-    source: &dyn Source,
+    Opened { source, origin }: &Opened,
     warnings: &Warnings,
     output: Output,
     out: &mut dyn Write,
@@ -230,9 +302,10 @@ fn write_content(
     if output == Output::Json {
         let describe = |it: &timeline::Snapshot| json!({"name": it.name, "at": it.position(), "bytes": it.bytes});
         let snapshots: Vec<_> = snapshots.iter().map(describe).collect();
-        let line = json!({"restorable": ranges, "gaps": gaps, "snapshots": snapshots, "warnings": warnings.0});
+        let line = json!({"origin": origin, "restorable": ranges, "gaps": gaps, "snapshots": snapshots, "warnings": warnings.0});
         writeln!(out, "{line}")?;
     } else {
+        write_origin(origin.as_ref(), &ranges, out)?;
         for snapshot in snapshots {
             writeln!(out, "snapshot    {}, {}", snapshot.position(), format_bytes(snapshot.bytes))?;
         }
@@ -258,6 +331,8 @@ fn write_ranges(ranges: &[Range], gaps: &[Range], out: &mut dyn Write) -> std::i
 impl Verify {
     fn run(self, out: &mut dyn Write) -> Result<Verdict, PrintError> {
         let mut archive = Archive::open(&self.access.at(self.url))?;
+        let doubt = self.expectation.check(&archive)?;
+        doubt.iter().cloned().for_each(warn);
         let scope = if self.latest { Scope::Newest } else { Scope::All };
         let mut errors = archive.listed_damage(scope);
         let (mut progress, mut bytes) = (None, 0);
@@ -284,6 +359,7 @@ impl Verify {
         }));
         if self.printing.output == Output::Json {
             let line = json!({
+                "origin": archive.origin(),
                 "whole": problems.is_empty(),
                 "problems": problems,
                 "bytes": bytes,
@@ -296,6 +372,7 @@ impl Verify {
                 writeln!(out, "problem     {}", printable(problem))?;
             }
             write_ranges(&ranges, &gaps, out)?;
+            write_origin(archive.origin(), &ranges, out)?;
             let result = match problems.len() {
                 0 if self.latest => "no damage in what `latest` needs".to_owned(),
                 0 => "no damage".to_owned(),
@@ -305,7 +382,7 @@ impl Verify {
         }
         // Damage comes before a failed download.
         let exits = errors.iter().map(archive_exit).chain(gaps.first().map(|_| Exit::Failed));
-        Ok(Verdict(exits.min_by_key(|exit| *exit as u8)))
+        Ok(Verdict(exits.min_by_key(|exit| *exit as u8).or(doubt.map(|_| Exit::Partial))))
     }
 }
 
@@ -349,7 +426,7 @@ impl Restore {
     fn run(self, warnings: &Warnings, out: &mut dyn Write) -> Result<Verdict, PrintError> {
         let defaults = ServerConfig::without_file(&[])
             .map_err(|error| PrintError::Usage(error.to_string()))?;
-        let source = self.origin.open(Scope::Newest, warnings)?;
+        let Opened { source, origin } = self.input.open(Scope::Newest, warnings)?;
         let logs = self.data_log_dir.as_ref().unwrap_or(&self.data_dir);
         let target = Directories::open(&self.data_dir, logs, true)?;
         let settings = RestoreSettings {
@@ -363,11 +440,13 @@ impl Restore {
         match self.printing.output {
             Output::Text => {
                 writeln!(out, "{restored}")?;
+                write_origin(origin.as_ref(), &source.ranges()?, out)?;
                 describe_changes(&restored).iter().try_for_each(|it| writeln!(out, "{it}"))?;
                 needed.iter().try_for_each(|it| writeln!(out, "the data needs {it}"))?;
             }
             Output::Json => {
                 let line = json!({
+                    "origin": origin,
                     "at": restored.position,
                     "startZxid": restored.start.to_string(),
                     "nodes": restored.tree.node_count(),
@@ -400,6 +479,6 @@ impl Import {
                 warnings.add(format!("{} is damaged, and was skipped", snapshot.name));
             }
         }
-        write_content(&archive, warnings, self.printing.output, out)
+        write_content(&archive.into(), warnings, self.printing.output, out)
     }
 }

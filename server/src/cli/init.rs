@@ -262,6 +262,7 @@ impl Init {
             }
             warn(problem);
         };
+        archive.doubt_about_origin().into_iter().for_each(&note);
         archive.listed_damage(Scope::Newest).iter().for_each(|damage| note(damage.to_string()));
         // The configuration of a restored ensemble may be applied again months later.
         if let Some(own) = Location::of(&config.archive) {

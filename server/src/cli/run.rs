@@ -101,7 +101,9 @@ impl Run {
             Ok(config) => config,
             Err(error) => return fail(Exit::Usage, error),
         };
-        open_files::adjust_limits(&mut config.client);
+        if let Err(error) = open_files::adjust_limits(&mut config.client) {
+            return fail(Exit::Usage, error);
+        }
         let (clients, peers) = match build_runtimes() {
             Ok(runtimes) => runtimes,
             Err(error) => return fail(Exit::Failed, format!("can't start threads: {error}")),

@@ -2,7 +2,7 @@
 //! standalone server does this. Source: `ContainerManager.java`.
 
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tracing::{debug, warn};
@@ -13,6 +13,7 @@ use zk_protocol::client::OpCode;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::{SessionId, WallMs};
 use zk_protocol::jute::Writer;
+use zk_protocol::tenant::Tenant;
 use zk_protocol::txn::Request;
 use zk_tree::{Database, FrozenDatabase, NodeRef};
 
@@ -121,7 +122,8 @@ impl Containers {
     }
 }
 
-/// Returns the paths of at most `candidates_max` unused nodes.
+/// Returns the paths of at most `candidates_max` unused nodes. Namespaces take turns, so that the backlog
+/// of one delays no other. All nodes outside of them count as one more namespace.
 fn find_unused(
     frozen: &FrozenDatabase,
     now: WallMs,
@@ -130,7 +132,29 @@ fn find_unused(
 ) -> Vec<String> {
     let nodes = frozen.containers().chain(frozen.ttls());
     let unused = nodes.filter(|node| is_unused(node, now, never_used_max_ms));
-    unused.map(|node| node.path()).take(candidates_max).collect()
+    let mut counts = BTreeMap::<String, usize>::new();
+    let mut by_turn = BinaryHeap::new();
+    for path in unused.map(|node| node.path()) {
+        let namespace = Tenant::of_path(&path).map_or("", |(tenant, _)| tenant.namespace);
+        let turn = counts.entry(namespace.to_owned()).or_default();
+        *turn += 1;
+        by_turn.push((*turn, path));
+        if by_turn.len() > candidates_max {
+            by_turn.pop();
+        }
+    }
+
+    let nodes: usize = counts.values().sum();
+    if nodes > candidates_max
+        && let Some((namespace, _)) = counts.iter().max_by_key(|(_, count)| **count)
+    {
+        warn!(
+            nodes,
+            namespace,
+            "unused containers and TTL nodes are deleted late: they exceed znode.container.maxPerMinute"
+        );
+    }
+    by_turn.into_sorted_vec().into_iter().map(|(_, path)| path).collect()
 }
 
 /// Whether the node is to be deleted. A container that never had a child stays for
@@ -265,5 +289,17 @@ mod tests {
         let database = database_with((0..5).map(|n| ttl_node(&format!("/{n}"), 1)).collect());
         let config = ContainerConfig { max_per_minute: 3, ..config() };
         assert_eq!(search(&config, &database, 1_000).len(), 3);
+    }
+
+    #[test]
+    fn the_backlog_of_one_namespace_delays_no_other() {
+        let mut txns = vec![container("/namespaces")];
+        for (namespace, nodes) in [("a", 100), ("b", 1), ("c", 100)] {
+            txns.push(container(&format!("/namespaces/{namespace}")));
+            txns.extend((0..nodes).map(|n| ttl_node(&format!("/namespaces/{namespace}/{n}"), 1)));
+        }
+        let found =
+            search(&ContainerConfig { max_per_minute: 3, ..config() }, &database_with(txns), 1000);
+        assert_eq!((found.len(), found[1].as_str()), (3, "/namespaces/b/0"));
     }
 }

@@ -273,6 +273,7 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
                 voters: Dialect::OWN,
                 leases: Leases::All(Vec::new()),
                 grants: Vec::new(),
+                is_member_missing: false,
             };
             let grants = vec![Grant { length_ms: i64::MAX, refused: Vec::new() }];
             let answer = LeaderHeartbeat { ping: None, grants, ..heartbeat.clone() };

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 use zk_admin_api::settings::{SettingsReport, live_settings};
-use zk_config::{ConfigError, ConfigSource, Reloaded, ServerConfig};
+use zk_config::{ConfigError, ConfigSource, Reloaded, ServerConfig, cgroup_limit_bytes};
 use zk_frontend::Serving;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,6 +39,8 @@ pub(super) struct ConfigWatcher {
     current: watch::Sender<ServerConfig>,
     context: Arc<AdminContext>,
     last_read: Option<ConfigSource>,
+    /// The cgroup's limit when `current` was read.
+    memory_limit_bytes: Option<u64>,
     restart_keys: BTreeSet<String>,
     data_check_due: Option<Instant>,
     /// Measured again only while it exceeds the limit, because that visits every node.
@@ -53,6 +55,7 @@ impl ConfigWatcher {
             current,
             context,
             last_read: None,
+            memory_limit_bytes: cgroup_limit_bytes(),
             restart_keys: BTreeSet::new(),
             data_check_due: Some(Instant::now()),
             largest_data_bytes: usize::MAX,
@@ -91,12 +94,15 @@ impl ConfigWatcher {
         if self.last_read.replace(source.clone()).as_ref() != Some(&source) {
             return Ok(());
         }
-        if source == self.current.borrow().source {
+        // The defaults of the budgets follow the limit, and Kubernetes can resize a running container.
+        let memory_limit_bytes = cgroup_limit_bytes();
+        if source == self.current.borrow().source && memory_limit_bytes == self.memory_limit_bytes {
             self.context.status.write().settings.problem = None;
             return Ok(());
         }
         let Reloaded { config, restart_keys } = self.started.reload(file, source)?;
         self.apply(config)?;
+        self.memory_limit_bytes = memory_limit_bytes;
         self.data_check_due = Some(Instant::now());
         if restart_keys != self.restart_keys && !restart_keys.is_empty() {
             warn!(keys = ?restart_keys, "changed keys of zoo.cfg take effect only after a restart");

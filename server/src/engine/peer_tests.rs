@@ -301,7 +301,15 @@ impl Leader {
 
     fn send_heartbeat(&self, ping: Option<Ping>, committed: Zxid, grants: Vec<Grant>) {
         let (voters, leases) = (Dialect::OWN, Leases::Renewed(Vec::new()));
-        let heartbeat = LeaderHeartbeat { ping, stamp: 0, committed, voters, leases, grants };
+        let heartbeat = LeaderHeartbeat {
+            ping,
+            stamp: 0,
+            committed,
+            voters,
+            leases,
+            grants,
+            is_member_missing: false,
+        };
         self.send(FromLeader::Heartbeat(Box::new(heartbeat)));
     }
 

@@ -445,6 +445,7 @@ impl Engine {
                 if !heartbeat.voters.is_apache() || self.state.is_synchronised() {
                     self.set_dialect_of_voters(heartbeat.voters);
                 }
+                self.frontend.admission.set_member_missing(heartbeat.is_member_missing);
                 let ping = heartbeat.ping;
                 self.sessions.receive_heartbeat(&self.mode, *heartbeat);
                 if let Some(Ping { round, wants_report }) = ping {

@@ -32,6 +32,15 @@ impl Engine {
         }
         if let Some(member) = self.mode.member() {
             publish_learners(&mut status, member, &mut self.measurements);
+            if self.mode.leads() {
+                let is_synced = |id| id == self.me || member.zab.synced_learner(id).is_some();
+                self.frontend
+                    .admission
+                    .set_member_missing(!member.peers.member_ids().all(is_synced));
+            } else if !self.state.is_synchronised() {
+                // Until a heartbeat says otherwise. Apache's leader sends none.
+                self.frontend.admission.set_member_missing(true);
+            }
         }
         let (queued, removed) = self.writes.preparer.change_counts();
         METRICS.outstanding_changes_queued.set(queued);

@@ -33,7 +33,7 @@ use zk_protocol::ids::{ServerId, WallMs, Zxid};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, TxnEntry};
 use zk_tree::Database;
-use zk_tree::prepare::Preparer;
+use zk_tree::prepare::{OwnLimit, Preparer};
 use zk_tree::sessions::SessionPasswords;
 use zk_zab::wire::{BatchEncoder, FromLearner};
 use zk_zab::{Batch, Input, LearnerConn};
@@ -264,6 +264,9 @@ impl Engine {
         count_exceeded_quota(request, &entry.txn);
         if let Some(limit) = self.writes.preparer.take_exceeded_limit() {
             self.frontend.report_limit(request.session, limit.reason());
+            if limit == OwnLimit::ComputablePasswords {
+                self.sessions.request_keyed_passwords();
+            }
         }
         if let Some(started) = close_started {
             METRICS.close_session_prep_time.add_ms_since(started);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::IpAddr;
-use tokio::task::AbortHandle;
+use tokio::task::JoinHandle;
 
 /// Runs at most `max` tasks. One more aborts the oldest task of the address that has the most, so a
 /// host that keeps opening connections closes only its own.
@@ -11,7 +11,7 @@ use tokio::task::AbortHandle;
 pub(crate) struct BoundedTasks {
     max: usize,
     /// Oldest first; some may have ended.
-    tasks: Vec<(IpAddr, AbortHandle)>,
+    tasks: Vec<(IpAddr, JoinHandle<()>)>,
 }
 
 impl BoundedTasks {
@@ -19,18 +19,22 @@ impl BoundedTasks {
         BoundedTasks { max, tasks: Vec::new() }
     }
 
-    pub(crate) fn spawn<F>(&mut self, from: IpAddr, task: F)
+    /// Returns once an aborted task has closed its connection. Otherwise a flood could be accepted faster
+    /// than that, and use up the open files.
+    pub(crate) async fn spawn<F>(&mut self, from: IpAddr, task: F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        self.tasks.push((from, tokio::spawn(task).abort_handle()));
+        self.tasks.push((from, tokio::spawn(task)));
         if self.tasks.len() > self.max {
             self.tasks.retain(|(_, task)| !task.is_finished());
         }
         if self.tasks.len() > self.max
             && let Some(index) = self.oldest_of_busiest_address()
         {
-            self.tasks.remove(index).1.abort();
+            let (_, task) = self.tasks.remove(index);
+            task.abort();
+            let _is_cancelled = task.await;
         }
     }
 
@@ -53,22 +57,24 @@ mod tests {
     async fn one_task_too_many_ends_the_oldest_running_one_of_the_busiest_address() {
         let mut tasks = BoundedTasks::new(3);
         let (ends, mut ended) = mpsc::unbounded_channel();
-        let mut run = |name: &'static str, forever: bool| {
+        let mut run = async |name: &'static str, forever: bool| {
             let end = SendNameOnDrop(name, ends.clone());
             let from = IpAddr::from([10, 0, 0, u8::from(name == "member")]);
-            tasks.spawn(from, async move {
-                let _end = end;
-                if forever {
-                    std::future::pending::<()>().await;
-                }
-            });
+            tasks
+                .spawn(from, async move {
+                    let _end = end;
+                    if forever {
+                        std::future::pending::<()>().await;
+                    }
+                })
+                .await;
         };
-        run("member", true);
-        run("first", true);
-        run("short", false);
+        run("member", true).await;
+        run("first", true).await;
+        run("short", false).await;
         assert_eq!(ended.recv().await, Some("short"));
-        run("second", true);
-        run("third", true);
+        run("second", true).await;
+        run("third", true).await;
         assert_eq!(ended.recv().await, Some("first"));
         assert!(ended.try_recv().is_err());
     }

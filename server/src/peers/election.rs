@@ -343,12 +343,14 @@ impl ElectionNet {
             match listener.accept().await {
                 Ok((stream, from)) => {
                     let net = self.clone();
-                    nameless.spawn(from.ip(), async move {
-                        if let Err(error) = net.receive_connection(stream, from).await {
-                            let refusals = &net.shared.security.refusals;
-                            refusals.report("an election connection", from, &error);
-                        }
-                    });
+                    nameless
+                        .spawn(from.ip(), async move {
+                            if let Err(error) = net.receive_connection(stream, from).await {
+                                let refusals = &net.shared.security.refusals;
+                                refusals.report("an election connection", from, &error);
+                            }
+                        })
+                        .await;
                 }
                 Err(error) => {
                     // Most likely out of file descriptors.

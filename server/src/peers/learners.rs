@@ -50,7 +50,7 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 const LEARNERS_MAX: usize = 1_024;
 /// Limits for connections that have not identified themselves: their number, and the length of the
 /// packet by which a learner does so.
-const UNIDENTIFIED_MAX: usize = 256;
+const UNIDENTIFIED_MAX: usize = 64;
 const LEARNER_INFO_BYTES_MAX: usize = 1_024;
 
 /// Data that may not fit into memory. Writes packets, on a blocking thread, and returns the last zxid
@@ -343,7 +343,7 @@ impl LearnerNet {
             match listener.accept().await {
                 Ok((stream, from)) => {
                     debug!(%from, "connection from a learner");
-                    unidentified.spawn(from.ip(), self.clone().admit(stream, from, port));
+                    unidentified.spawn(from.ip(), self.clone().admit(stream, from, port)).await;
                 }
                 Err(error) => {
                     warn!(%error, "can't accept a learner's connection; retrying");

@@ -523,3 +523,20 @@ fn the_log_before_a_new_snapshot_and_the_base_of_an_expiry_are_verified() {
         assert!(snapshots[0].exists());
     }
 }
+
+#[test]
+fn an_archive_names_its_origin_and_is_refused_if_another_one_is_expected() {
+    let ensemble = Ensemble::start(&programs(), "S", "archive.url=file://DIR/archive").unwrap();
+    let url = format!("file://{}/archive", ensemble.members[0].dir.display());
+    Client::connect(ensemble.members[0].client, &Connect::default()).unwrap();
+    let verify = |options: &[&str]| {
+        Command::new(PROGRAM).args(["archive", "verify", &url]).args(options).output().unwrap()
+    };
+    wait_until("the archive", PATIENCE, || verify(&[]).status.success()).unwrap();
+
+    let own = String::from_utf8(verify(&["--origin", &url]).stdout).unwrap();
+    assert!(own.contains(&format!("origin      {url}; the archive ends")), "{own}");
+    let other = verify(&["--origin", "zk1.example.com"]);
+    assert!(!other.status.success());
+    assert!(String::from_utf8_lossy(&other.stderr).contains("not from zk1.example.com"));
+}

@@ -273,13 +273,11 @@ async fn writes_that_add_data_are_refused_only_while_the_quorum_needs_a_low_disk
     assert!(doctor(leader).contains("refuses writes"));
 
     let client = connect(ensemble.members[first].client).await;
-    let created = client.create("/new", b"", &PERSISTENT).await;
+    let created = client.create("/new", &[0; 5000], &PERSISTENT).await;
     assert_eq!(created.unwrap_err(), Error::NotReadOnly);
-    let changed = client.set_data("/old", b"more", None).await;
+    let changed = client.set_data("/old", &[0; 5000], None).await;
     assert_eq!(changed.unwrap_err(), Error::NotReadOnly);
     let mut multi = client.new_multi_writer();
-    multi.add_create("/new", b"", &PERSISTENT).unwrap();
-    assert_eq!(Error::from(multi.commit().await.unwrap_err()), Error::NotReadOnly);
     multi.add_create("/new", &[0; 5000], &PERSISTENT).unwrap();
     let error = Error::from(multi.commit().await.unwrap_err());
     assert_eq!(error, Error::NotReadOnly);
@@ -320,6 +318,8 @@ async fn a_server_with_autopurge_logs_more_than_its_disk_holds() {
         }
     }
     wait_for_disk(server, |disk| disk["undoFrom"]["zxid"] != "0x0");
+    wait_for_disk(server, |disk| disk["undoShortened"] == true);
+    assert!(doctor(server).contains("undo reaches less far"));
     server.kill();
     server.start().unwrap();
     let (_, stat) = connect(server.client).await.get_data("/n").await.unwrap();

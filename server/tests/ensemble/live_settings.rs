@@ -67,11 +67,11 @@ fn live_keys_apply_to_open_sessions_and_return_to_their_defaults() {
     assert!(connect(server).is_err());
     let shown = server.admin_page("/commands/configuration").unwrap().json();
     assert_eq!(shown["max_client_cnxns"], 1);
-    assert_eq!(exists(&mut client, "/a", true), code::SYSTEM_ERROR, "the earlier watch counts");
     assert_eq!(create(&mut client, "/b", 5000), code::OK);
-    assert_eq!(exists(&mut client, "/b", false), code::SYSTEM_ERROR);
     assert_eq!(create(&mut client, "/a/2", 0), code::SYSTEM_ERROR);
     server.wait_for_line(&["audit", r#""/b""#]).unwrap();
+    client.send(op::SYNC, &Encoder::default().string("/b").0).unwrap();
+    server.wait_for_line(&["exceed limit.b.bytesPerSecond"]).unwrap();
 
     swap_config(server, &format!("{original}\nlogLevel=loud\n"));
     let settings = wait_for_field(server, "settings", |it| it["problem"].is_string());
@@ -83,8 +83,13 @@ fn live_keys_apply_to_open_sessions_and_return_to_their_defaults() {
     assert_eq!(level(), "debug", "as by --log-level");
     assert!(connect(server).is_ok());
     assert!(server.ask("ruok").unwrap().contains("not in the whitelist"));
+    while client.receive().unwrap().xid != client.last_xid {}
     assert_eq!([exists(&mut client, "/a", true), exists(&mut client, "/b", false)], [code::OK; 2]);
     assert_eq!(create(&mut client, "/a/unaudited", 0), code::OK);
+
+    apply_config(server, &format!("{original}\nlimit.a.path=/a\nlimit.a.watchesPerSession=2\n"));
+    let third = client.ask(op::EXISTS, &Encoder::default().string("/a/3").boolean(true).0);
+    assert!(third.is_err(), "the earlier watches count");
     ensemble.members[0].stop().unwrap();
     let log = ensemble.members[0].log();
     assert_eq!(log.matches("can't apply zoo.cfg").count(), 1);

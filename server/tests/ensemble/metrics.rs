@@ -107,15 +107,16 @@ fn all_formats_report_the_files_and_the_steps_of_a_write() {
 
 #[test]
 fn refused_clients_are_counted_by_reason() {
-    let (mut ensemble, ports) =
-        with_ports("S", "largeRequestThreshold=100\nlargeRequestMaxBytes=1000\n");
+    let (mut ensemble, ports) = with_ports("S", "sessionWatchMaxBytes=1024\n");
     ensemble.start_all().unwrap();
     let server = &ensemble.members[0];
     let mut login = Encoder::default();
     login.int(0).string("unknown").buffer(b"");
     connect(server).ask(op::AUTH, &login.0).unwrap();
-    connect(server).create("/large", &[0; 2_000], PERSISTENT).unwrap_err();
-    for name in ["auth_failed_count", "large_requests_rejected"] {
+    connect(server)
+        .ask(op::EXISTS, &Encoder::default().string(&"/a".repeat(1000)).boolean(true).0)
+        .unwrap_err();
+    for name in ["auth_failed_count", "connections_over_limit"] {
         wait_for_value(ports[0], name, 1.0..=1.0);
     }
 }

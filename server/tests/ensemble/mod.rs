@@ -83,18 +83,50 @@ fn wait_until_logged(member: &Server, bytes: &[u8]) {
 #[test]
 fn clients_can_exceed_the_soft_limit_of_open_files_but_leave_some_for_the_disk() {
     let mut ensemble = configure("S", "snapCount=10\nmaxClientCnxns=0\n");
-    ensemble.members[0].wrapper = ["prlimit", "--nofile=64:256"].map(Into::into).into();
+    ensemble.members[0].wrapper = ["prlimit", "--nofile=64:1024"].map(Into::into).into();
     ensemble.start_all().unwrap();
     let server = &ensemble.members[0];
     let request = Connect { timeout_ms: 30_000, ..Connect::default() };
     let connect = |_| harness::Client::connect(server.client, &request).ok();
-    let mut clients: Vec<_> = (0..256).map_while(connect).collect();
+    let mut clients: Vec<_> = (0..1024).map_while(connect).collect();
     assert!(clients.len() > 64, "{} clients", clients.len());
     server.wait_for_line(&["too many connections"]).unwrap();
     // These writes begin new logs and snapshots.
     for number in 0..50 {
         let created = clients[0].create(&format!("/{number}"), b"", create_mode::PERSISTENT);
         assert_eq!(created.unwrap(), code::OK);
+    }
+    assert!(!server.log().contains("os error 24"));
+}
+
+#[test]
+fn a_member_does_not_start_with_fewer_open_files_than_strangers_can_take() {
+    let mut ensemble = configure("S", "");
+    ensemble.members[0].wrapper = ["prlimit", "--nofile=256:256"].map(Into::into).into();
+    assert!(ensemble.start_all().is_err());
+    assert!(ensemble.members[0].log().contains("raise it to at least 1024"));
+}
+
+#[test]
+fn a_flood_of_all_ports_leaves_open_files_for_the_disk() {
+    use std::io::Write as _;
+    let mut ensemble = configure("S", "standaloneEnabled=false\n");
+    ensemble.members[0].wrapper = ["prlimit", "--nofile=1024:1024"].map(Into::into).into();
+    ensemble.start_all().unwrap();
+    let server = &ensemble.members[0];
+    let mut limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
+    limit.current = zk_os::open_files_max();
+    rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
+
+    let connect = |port| harness::connect_tcp((server.client.ip(), port).into()).unwrap();
+    let silent_ports = [server.quorum_port, server.election_port, server.admin_port];
+    let mut held: Vec<_> = silent_ports.repeat(300).into_iter().map(connect).collect();
+    // After its answer, the server waits for the client to close the connection.
+    for _ in 0..1100 {
+        let mut stream = connect(server.client.port());
+        stream.write_all(b"ruok").unwrap();
+        assert!(!harness::is_closed(&mut stream).unwrap());
+        held.push(stream);
     }
     assert!(!server.log().contains("os error 24"));
 }

@@ -19,7 +19,6 @@ use replies::{compare_connect_responses, compare_replies};
 use std::collections::{HashMap, VecDeque};
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
 use transcript::{Event, Scene};
 
 /// The xid of requests that the recording does not have.
@@ -32,8 +31,6 @@ struct Connection {
     has_session: bool,
     /// Types of the requests without a reply, by xid.
     outstanding: HashMap<i32, VecDeque<i32>>,
-    /// Bytes of the frames that were sent since the last reply.
-    unanswered_bytes: usize,
 }
 
 impl Connection {
@@ -43,20 +40,17 @@ impl Connection {
             resumes_session: false,
             has_session: false,
             outstanding: HashMap::new(),
-            unanswered_bytes: 0,
         }
     }
 
     fn send(&mut self, content: &[u8]) {
         let frame = frame(content);
-        self.unanswered_bytes += frame.len();
         // If the server has closed the connection, reading shows it.
         let _ = self.stream.write_all(&frame);
     }
 
     /// Returns `None` if the server has closed the connection.
     fn receive(&mut self) -> Option<Vec<u8>> {
-        self.unanswered_bytes = 0;
         read_frame(&mut self.stream).unwrap()
     }
 
@@ -111,21 +105,13 @@ fn play(scene: &Scene, servers: &Ensemble) -> Vec<String> {
                     servers.members[follower].resume().unwrap();
                 }
             }
-            Event::Wait(ms) => {
-                // A request's time at the throttle begins when the server reads the request.
-                for connection in connections.values() {
-                    let server = connection.stream.peer_addr().unwrap();
-                    servers::wait_until_read(servers, server, connection.unanswered_bytes);
-                }
-                std::thread::sleep(Duration::from_millis(*ms));
-            }
             _ => {}
         }
         let Some(connection) = connections.get_mut(name) else {
             continue;
         };
         match &line.event {
-            Event::Open(_) | Event::Pause | Event::Resume | Event::Wait(_) => {}
+            Event::Open(_) | Event::Pause | Event::Resume => {}
             Event::Close => drop(connections.remove(name)),
             Event::Length(bytes) => connection.stream.write_all(bytes).unwrap(),
             Event::Request(content) if !connection.has_session => {
@@ -231,7 +217,7 @@ fn every_request_and_every_error_that_can_be_provoked_was_recorded() {
     // docs/inside/client-tests.md lists the errors that servers never send.
     let errors = [
         -5, -6, -8, -13, -14, -101, -102, -103, -108, -110, -111, -114, -115, -119, -120, -121,
-        -123, -124, -125, -127,
+        -123, -124, -125,
     ];
     for error in errors {
         let reply_error = |event: &Event| match event {
@@ -280,9 +266,4 @@ fn the_former_connection_of_a_moved_session_ends_as_with_java() {
 #[test]
 fn reconfigurations_are_answered_as_by_java() {
     assert_same(&scene("reconfigurations"));
-}
-
-#[test]
-fn requests_that_waited_too_long_are_answered_as_by_java() {
-    assert_same(&scene("requests that had to wait"));
 }

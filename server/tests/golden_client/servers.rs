@@ -1,7 +1,7 @@
 //! Our servers, with the configuration that the recorded ones had.
 
 use crate::golden_client::transcript::Setup;
-use harness::{Ensemble, PATIENCE, Programs, REQUEST_HEADER_BYTES, four_letter_word, wait_until};
+use harness::{Ensemble, PATIENCE, Programs, four_letter_word, wait_until};
 use std::net::{SocketAddr, TcpStream};
 
 pub(crate) fn start(setup: &Setup) -> Ensemble {
@@ -47,17 +47,4 @@ pub(crate) fn wait_until_queued(connection: &TcpStream, count: usize) {
     };
     wait_until("the requests to be queued", PATIENCE, || count == 0 || queued() >= Some(count))
         .unwrap();
-}
-
-/// Waits until a server has read `sent_bytes` of requests: one submitted write, and requests that
-/// wait at the throttle behind it.
-pub(crate) fn wait_until_read(servers: &Ensemble, server: SocketAddr, sent_bytes: usize) {
-    let mut members = servers.members.iter();
-    let member = members.find(|member| member.client == server).unwrap();
-    // The server holds the body of a submitted request, and the whole frame of a waiting one.
-    let held_bytes = i64::try_from(sent_bytes - REQUEST_HEADER_BYTES).unwrap();
-    wait_until("the server to read the requests", PATIENCE, || {
-        member.metric("zk_connection_memory_bytes") == Ok(held_bytes)
-    })
-    .unwrap();
 }

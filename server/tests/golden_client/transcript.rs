@@ -20,8 +20,6 @@ pub(crate) enum Event {
     Pause,
     /// The followers resume.
     Resume,
-    /// Nothing happens for so many milliseconds.
-    Wait(u64),
 }
 
 #[derive(Debug)]
@@ -100,7 +98,6 @@ fn event(line: &str) -> Option<(&str, Event)> {
     Some(match words[..] {
         ["pause"] => ("", Event::Pause),
         ["resume"] => ("", Event::Resume),
-        ["wait", ms] => ("", Event::Wait(ms.parse().ok()?)),
         [connection, "open"] => (connection, Event::Open(None)),
         [connection, "open", role] => (connection, Event::Open(Some(role.to_owned()))),
         [connection, "close"] => (connection, Event::Close),

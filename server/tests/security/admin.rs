@@ -39,7 +39,7 @@ impl AdminServer {
 
 /// The status line and what follows, or nothing if the server refuses the connection.
 fn request(mut stream: impl Read + Write, path: &str) -> String {
-    let request = format!("GET {path} HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     let mut response = Vec::new();
     let _refused = stream.write_all(request.as_bytes());
     let _refused = stream.read_to_end(&mut response);
@@ -145,10 +145,47 @@ fn the_audit_log_has_the_requests_of_the_superuser_and_refused_ones() {
         (Some(&root), "POST /commands/restore", "", superuser, "failure"),
     ] {
         let mut stream = admin.authority.connect(admin.address, holder).unwrap();
-        write!(stream, "{request} HTTP/1.1\r\nHost: here\r\n{header}\r\n").unwrap();
+        write!(stream, "{request} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n").unwrap();
         stream.flush().unwrap();
         member.wait_for_line(&["adminRequest", request, user, result]).unwrap();
     }
     let log = member.log();
     assert!(!log.contains("GET /member") && !log.contains("guess"), "{log}");
+}
+
+#[test]
+fn a_web_page_gets_nothing_of_the_trust_in_loopback() {
+    if java().is_some() {
+        return;
+    }
+    for address in ["127.0.0.1", "0.0.0.0"] {
+        let server = crate::security::server::start(&format!("admin.serverAddress={address}"));
+        let admin = (Ipv4Addr::LOCALHOST, server.members[0].admin_port).into();
+        let is_refused = |request: &str, headers: &str| {
+            let request = format!("{request} HTTP/1.1\r\n{headers}\r\nConnection: close\r\n\r\n");
+            harness::four_letter_word(admin, &request, harness::PATIENCE)
+                .unwrap()
+                .starts_with("HTTP/1.1 40")
+        };
+        assert!(is_refused("POST /leave", "Host: localhost\r\nOrigin: https://evil.test"));
+        assert!(is_refused(
+            "GET /commands/stat_reset",
+            "Host: localhost\r\nSec-Fetch-Site: cross-site"
+        ));
+        assert!(is_refused("GET /commands/usage", "Host: evil.test:8080"));
+        assert!(!is_refused("GET /commands/usage", "Host: [::1]:8080\r\nSec-Fetch-Site: none"));
+        assert_eq!(is_refused("GET /member", "Host: zk1.example.com"), address == "127.0.0.1");
+    }
+}
+
+#[test]
+fn no_page_shows_the_credentials_in_a_url() {
+    if java().is_some() {
+        return;
+    }
+    let server = crate::security::server::start("archive.endpoint=https://me:hunter2@s3.test");
+    for page in ["system_properties", "initial_configuration"] {
+        let text = server.members[0].admin_page(&format!("/commands/{page}")).unwrap().text();
+        assert!(text.contains("archive.endpoint") && !text.contains("hunter2"), "{text}");
+    }
 }

@@ -266,7 +266,7 @@ fn a_forwarded_address_gives_no_rights_at_the_admin_server() {
     let body = Encoder::default().string("/").acl(&[(ALL, "ip", "192.0.2.1")]).int(-1).clone();
     assert_eq!(connect(&server).request(op::SET_ACL, &body).error, code::OK);
     let mut stream = connect_tcp(([127, 0, 0, 1], server.members[0].admin_port).into()).unwrap();
-    let request = "GET /commands/snapshot HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\
+    let request = "GET /commands/snapshot HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
                    Authorization: ip 192.0.2.1\r\nX-Forwarded-For: 192.0.2.1\r\n\r\n";
     stream.write_all(request.as_bytes()).unwrap();
     let response = read_to_string(stream).unwrap();

@@ -131,8 +131,7 @@ fn limits_apply_to_the_extensions() {
     assert_eq!(error(client, ENSURE, "/a/70"), ErrorCode::OVER_LIMIT.0);
     assert_eq!(error(client, list(LIST_WITH_DATA, 0), "/a"), ErrorCode::OVER_LIMIT.0);
     let watch = Operation::Read { op: op::EXISTS, watch: true };
-    for parts in [vec![("/a/0", watch), ("/a/1", watch)], vec![("/", watch); 10_001]] {
-        let reply = client.ask(op::MULTI_READ, &multi(&parts)).unwrap();
-        assert_eq!(reply.error, ErrorCode::OVER_LIMIT.0);
-    }
+    let reply = client.ask(op::MULTI_READ, &multi(&vec![("/", watch); 10_001])).unwrap();
+    assert_eq!(reply.error, ErrorCode::OVER_LIMIT.0);
+    assert!(client.ask(op::MULTI_READ, &multi(&[("/a/0", watch), ("/a/1", watch)])).is_err());
 }

@@ -2,13 +2,14 @@
 
 use crate::security::access::Access;
 use crate::security::sasl::{log_in, try_log_in};
+use crate::tools::limits::assert_delayed;
 use harness::http::SUPER_DIGEST;
 use harness::pki::Authority;
 use harness::wire::create_mode::{EPHEMERAL, PERSISTENT};
 use harness::wire::{ALL, code, op, xid};
 use harness::{
     Client, Connect, Decoder, Encoder, Ensemble, Memory, PATIENCE, Programs, Server, connect_tcp,
-    is_closed, request, wait_until,
+    is_closed, request, wait_for, wait_until,
 };
 use std::io::{self, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,13 +18,13 @@ use std::{fs, thread};
 use zk_protocol::client::ErrorCode;
 
 const USERS: [&str; 3] = ["a.app", "a.other", "b.app"];
-const A: &str = "/namespaces/a/app";
-const B: &str = "/namespaces/b/app";
+pub(super) const A: &str = "/namespaces/a/app";
+pub(super) const B: &str = "/namespaces/b/app";
 const LARGE: usize = 1_000_000;
 /// With this, a namespace may have 16 sessions, and 16 connections may wait for their login.
-const FEW_SESSIONS: &str = "connectionMemoryMaxBytes=1048576";
+pub(super) const FEW_SESSIONS: &str = "connectionMemoryMaxBytes=1048576";
 
-fn start(layout: &str, config: &str, write_files: impl Fn(&Server)) -> Ensemble {
+pub(super) fn start(layout: &str, config: &str, write_files: impl Fn(&Server)) -> Ensemble {
     let config = format!(
         "java.security.auth.login.config=DIR/jaas.conf\nmaxSessionTimeout=600000\n\
          authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
@@ -43,10 +44,11 @@ fn start(layout: &str, config: &str, write_files: impl Fn(&Server)) -> Ensemble 
 }
 
 /// Makes tenants of the users, beside 300 idle ones.
-fn share(ensemble: Ensemble) -> Ensemble {
+pub(super) fn share(ensemble: Ensemble) -> Ensemble {
     let mut owner = superuser(&ensemble.members[0]);
     let root = "/zookeeper/config/tenants";
-    for path in [root, "/namespaces", "/namespaces/a", "/namespaces/b", A, B] {
+    owner.share_ensemble().unwrap();
+    for path in ["/namespaces", "/namespaces/a", "/namespaces/b", A, B] {
         assert_eq!(owner.create(path, b"", PERSISTENT).unwrap(), code::OK);
     }
     let idle = (0..300).map(|n| format!("idle.app-{n}"));
@@ -56,7 +58,7 @@ fn share(ensemble: Ensemble) -> Ensemble {
     ensemble
 }
 
-fn start_shared(layout: &str, config: &str) -> Ensemble {
+pub(super) fn start_shared(layout: &str, config: &str) -> Ensemble {
     share(start(layout, config, |_| ()))
 }
 
@@ -64,42 +66,42 @@ fn long_session() -> Connect {
     Connect::new_session(Duration::from_secs(600))
 }
 
-fn anonymous(member: &Server) -> Client {
+pub(super) fn anonymous(member: &Server) -> Client {
     Client::connect(member.client, &long_session()).unwrap()
 }
 
-fn superuser(member: &Server) -> Client {
+pub(super) fn superuser(member: &Server) -> Client {
     let mut client = anonymous(member);
     assert_eq!(client.auth("digest", "super:test"), code::OK);
     client
 }
 
 /// `None` if the server closes the connection.
-fn tenant(member: &Server, user: &str) -> Option<Client> {
+pub(super) fn tenant(member: &Server, user: &str) -> Option<Client> {
     let mut client = anonymous(member);
     assert_eq!(try_log_in(&mut client, user, "secret", None).ok()?.error, code::OK);
     Some(client)
 }
 
-fn set_limits_of_a(member: &Server, json: &str) {
+pub(super) fn set_limits_of_a(member: &Server, json: &str) {
     let settings = set_data("/zookeeper/config/tenants/a.app", json.as_bytes());
     assert_eq!(superuser(member).request(op::SET_DATA, &settings).error, code::OK);
 }
 
-fn set_data(path: &str, data: &[u8]) -> Encoder {
+pub(super) fn set_data(path: &str, data: &[u8]) -> Encoder {
     let mut body = Encoder::default();
     body.string(path).buffer(data).int(-1);
     body
 }
 
-fn read(path: &str, watch: bool) -> Encoder {
+pub(super) fn read(path: &str, watch: bool) -> Encoder {
     let mut body = Encoder::default();
     body.string(path).boolean(watch);
     body
 }
 
 /// Reads the node a hundred times.
-fn multi_read(path: &str) -> Encoder {
+pub(super) fn multi_read(path: &str) -> Encoder {
     let mut body = Encoder::default();
     for _ in 0..100 {
         body.multi_header(op::GET_DATA).string(path).boolean(false);
@@ -108,19 +110,20 @@ fn multi_read(path: &str) -> Encoder {
     body
 }
 
-fn watch_subtree(client: &mut Client, path: &str) -> i32 {
+pub(super) fn watch_subtree(client: &mut Client, path: &str) -> i32 {
     client.request(op::ADD_WATCH, Encoder::default().string(path).int(1)).error
 }
 
-fn long_path(root: &str, number: usize) -> String {
+pub(super) fn long_path(root: &str, number: usize) -> String {
     format!("{root}/{number:04000}")
 }
 
-/// Watches missing nodes until that is refused. Returns their number.
-fn fill_watches(client: &mut Client, root: &str) -> usize {
-    let root = format!("{root}/{}", client.session.id);
-    let errors = (0..).map(|n| client.request(op::EXISTS, &read(&long_path(&root, n), true)).error);
-    errors.take_while(|error| *error == code::NO_NODE).count()
+/// Watches this many missing nodes. Returns fewer if the server closes the connection.
+pub(super) fn watch_nodes(client: &mut Client, root: &str, count: usize) -> usize {
+    let root = format!("{root}/{:x}", client.session.id);
+    let replies =
+        (0..count).map_while(|n| client.ask(op::EXISTS, &read(&long_path(&root, n), true).0).ok());
+    replies.inspect(|reply| assert_eq!(reply.error, code::NO_NODE)).count()
 }
 
 #[test]
@@ -128,26 +131,28 @@ fn the_watches_of_one_login_leave_the_others_their_shares() {
     let ensemble = start_shared("S", "watchMaxBytes=1048576");
     let member = &ensemble.members[0];
     let connect = |user| tenant(member, user).unwrap();
-    let mut sessions = ["a.app"; 5].map(connect);
-    let share: usize = sessions.iter_mut().map(|client| fill_watches(client, A)).sum();
-    assert_eq!(fill_watches(&mut connect("b.app"), B), share);
+    // A quarter of the budget.
+    const SHARE: usize = 62;
+    let mut full = connect("a.app");
+    assert_eq!(watch_nodes(&mut full, A, SHARE), SHARE);
+    assert_eq!(watch_nodes(&mut connect("a.app"), A, 1), 0);
+    assert_eq!(watch_nodes(&mut connect("b.app"), B, 1000), SHARE);
 
     let (mut restore, path) = (Encoder::default(), long_path(A, 0));
     restore.long(0).strings(&[]).strings(&[&path]).strings(&[]);
-    assert_eq!(connect("a.app").request(op::SET_WATCHES, &restore).error, code::SYSTEM_ERROR);
-    let of_same_namespace = fill_watches(&mut connect("a.other"), "/namespaces/a/other");
-    assert!((1..share / 4).contains(&of_same_namespace), "{of_same_namespace} of {share}");
+    assert!(connect("a.app").ask(op::SET_WATCHES, &restore.0).is_err());
+    let of_same_namespace = watch_nodes(&mut connect("a.other"), "/namespaces/a/other", 1000);
+    assert!((1..SHARE / 4).contains(&of_same_namespace), "{of_same_namespace}");
 
-    drop(sessions);
+    drop(full);
     wait_until("no watches", PATIENCE, || member.metric("zk_watch_count") == Ok(0)).unwrap();
-    assert_eq!(fill_watches(&mut connect("a.app"), A), share);
+    assert_eq!(watch_nodes(&mut connect("a.app"), A, 1000), SHARE);
 
-    let mut late = anonymous(member);
-    assert!(fill_watches(&mut late, "/elsewhere") > 0);
-    let mut first = connect("b.app");
-    assert_eq!(first.request(op::EXISTS, &read(&long_path(B, 0), true)).error, code::NO_NODE);
+    let (mut late, mut first) = (anonymous(member), connect("b.app"));
+    assert_eq!(watch_nodes(&mut late, "/elsewhere", 40), 40);
+    assert_eq!(watch_nodes(&mut first, B, 40), 40);
     assert_eq!(log_in(&mut late, "b.app", "secret").error, code::OK);
-    assert_eq!(fill_watches(&mut late, B), 0, "the watches from before a login count");
+    assert_eq!(watch_nodes(&mut late, B, 1), 0, "the watches from before a login count");
 }
 
 #[test]
@@ -186,7 +191,11 @@ fn strangers_that_hold_connections_and_sessions_lock_out_no_login() {
         held.extend(connect().map(|silent| silent.stream));
         held.extend(connect().and_then(|mut it| it.ask(op::WHO_AM_I, &[]).map(|_| it.stream)));
     }
-    assert_eq!(tenant(member, "b.app").unwrap().read(B), code::OK);
+    // The strangers have the tenant's own address, so they yield only once they have stalled.
+    let connect = || Client::connect(member.client, &long_session()).ok();
+    let mut first = wait_for("a connection", PATIENCE, connect).unwrap();
+    assert_eq!(log_in(&mut first, "b.app", "secret").error, code::OK);
+    assert_eq!(first.read(B), code::OK);
     assert_eq!(superuser(member).read("/"), code::OK);
     let stream = authority.connect(member.client, Some(&authority.issue("b.app"))).unwrap();
     assert!(Client::open(stream, &long_session()).unwrap().who_am_i()[0].starts_with("x509:"));
@@ -201,11 +210,10 @@ fn the_rates_of_a_tenant_apply_to_its_open_connections_and_to_no_others() {
     for rate in [r#"{"requestsPerSecond":1}"#, r#"{"bytesPerSecond":1}"#] {
         set_limits_of_a(member, rate);
         assert_eq!(a.request(op::MULTI_READ, &multi_read(A)).error, code::OK);
-        assert_eq!(a2.read(A), code::SYSTEM_ERROR);
-        assert_eq!(a2.request(op::SET_DATA, &set_data(A, b"")).error, code::SYSTEM_ERROR);
+        assert_delayed(member, &mut a2, op::SET_DATA, &set_data(A, b"").0);
         assert_eq!(b.read(B), code::OK);
         set_limits_of_a(member, "{}");
-        assert_eq!(a2.read(A), code::OK);
+        assert_eq!(a2.receive().unwrap().error, code::OK);
     }
 }
 
@@ -251,20 +259,21 @@ fn fill_shares(member: &Server) -> Vec<Client> {
     assert!(clients.len() <= 512);
     clients.truncate(300);
     assert!(clients.iter_mut().step_by(5).all(|client| watch_subtree(client, A) == code::OK));
-    assert!(fill_watches(&mut clients[1], A) > 0);
-    assert_eq!(fill_watches(&mut clients[2], A), 0);
+    assert_eq!(watch_nodes(&mut clients[1], A, 1950), 1950);
+    assert!(watch_nodes(&mut clients[2], A, 1950) < 50);
     clients
 }
 
 /// Sends costly requests of tenant A until `is_done`, and reads nothing. Resumes closed connections.
 fn flood(member: &Server, clients: Vec<Client>, is_done: &AtomicBool) {
     let large_write = request(1, op::SET_DATA, &set_data(A, &vec![1; LARGE]).0);
+    let reads = request(1, op::GET_DATA, &read(A, false).0).repeat(2000);
     let inputs = [
         large_write[..LARGE].to_vec(),
         // The second client keeps its watches.
         Vec::new(),
         large_write.repeat(8),
-        request(1, op::GET_DATA, &read(A, false).0).repeat(2000),
+        reads.clone(),
         request(1, op::GET_CHILDREN, &read(A, false).0).repeat(20),
         request(1, op::MULTI_READ, &multi_read(A).0).repeat(20),
         request(1, op::SET_DATA, &set_data(&long_path(A, 0), b"data").0).repeat(100),
@@ -274,6 +283,8 @@ fn flood(member: &Server, clients: Vec<Client>, is_done: &AtomicBool) {
         for ((client, sent), input) in clients.iter_mut().zip(inputs.iter().cycle()) {
             client.stream.set_nonblocking(true).unwrap();
             match client.stream.write(&input[*sent..]) {
+                // These never end, or the flood could: only a write shows that a connection was closed.
+                Ok(bytes) if *input == reads => *sent = (*sent + bytes) % input.len(),
                 Ok(bytes) => *sent += bytes,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(_) => {

@@ -210,7 +210,7 @@ fn a_quota_counts_the_parts_of_a_multi_and_writes_that_are_not_applied_yet() {
 
 #[test]
 fn the_nodes_of_a_former_tenant_count_for_its_namespace_after_restarts_too() {
-    let mut server = start_shared(r#"{"namespaceBytes":10000}"#);
+    let mut server = start_shared(r#"{"namespace":{"bytes":10000}}"#);
     let (former, data) = (&mut user(&server, "a.other"), "x".repeat(6000));
     assert_eq!(create(former, "/namespaces/a/other/n", &data), code::OK);
     assert_eq!(delete(&mut user(&server, "root"), &format!("{SETTINGS}/a.other")), code::OK);

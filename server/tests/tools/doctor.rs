@@ -264,12 +264,10 @@ fn large_nodes_and_too_many_watches_are_found() {
     assert_finds(&mut doctor(&ensemble), "large-nodes", "warning: /queue has 4.9 KiB of data");
     assert_finds(&mut doctor(&ensemble), "large-nodes", "error: /queue has 10 children");
 
-    let is_set = |number: &i32| {
-        let reply = client.ask(op::EXISTS, &exists(&format!("/{number}"), true));
-        reply.unwrap().error == harness::wire::code::NO_NODE
-    };
-    let watches = (0..1000).take_while(is_set).count();
-    assert_finds(&mut doctor(&ensemble), "watches", &format!("has {watches} watches"));
+    for number in 0..90 {
+        client.ask(op::EXISTS, &exists(&format!("/{number}"), true)).unwrap();
+    }
+    assert_finds(&mut doctor(&ensemble), "watches", "has 90 watches");
 }
 
 #[test]

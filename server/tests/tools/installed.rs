@@ -1,10 +1,13 @@
 //! The tools without options, beside a member that has a file with the superuser's password.
 
 use crate::tools::{PROGRAM, SUPERUSER_CONFIG, run, start};
-use harness::{Ensemble, PATIENCE, wait_for};
-use std::fs;
+use harness::{Ensemble, PATIENCE, Programs, wait_for};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
+use std::sync::mpsc;
+use std::{fs, thread};
 use tempfile::NamedTempFile;
 use zk_admin_api::history::JournalEntry;
 
@@ -65,4 +68,44 @@ fn a_password_file_has_no_effect_if_it_is_empty_or_a_digest_is_set() {
         let (code, _, errors) = run(sudo(&ensemble, &login).env("ZOOKEEPER_PASSWORD", password));
         assert_eq!((code == 0, errors.contains("refuses")), (is_valid, !is_valid), "{errors}");
     }
+}
+
+#[test]
+fn the_password_reaches_the_other_members_but_no_impostor_on_a_stopped_members_port() {
+    let file = NamedTempFile::new().unwrap();
+    fs::write(&file, "hunter2").unwrap();
+    let config =
+        format!("DigestAuthenticationProvider.superPasswordFile={}", file.path().display());
+    let mut ensemble = Ensemble::configure(&Programs::ours(PROGRAM), "SSS", &config).unwrap();
+    // As on three machines, which have the same admin port.
+    let port = ensemble.members[0].admin_port;
+    for member in &ensemble.members {
+        let edit = |text: String| {
+            let text = text
+                .replace("server.2=127.0.0.1", "server.2=127.0.0.2")
+                .replace("server.3=127.0.0.1", "server.3=127.0.0.3");
+            format!("{text}admin.serverAddress=127.0.0.{}\nadmin.serverPort={port}\n", member.id)
+        };
+        member.edit_config(edit).unwrap();
+    }
+    ensemble.start_all().unwrap();
+    let doctor = |ensemble: &Ensemble| run(&mut sudo(ensemble, "doctor --timeout=60")).1;
+    let report = doctor(&ensemble);
+    assert!(!report.contains("password was not sent"), "{report}");
+
+    let address = ([127, 0, 0, 3], port).into();
+    let page = harness::http::Request::new(address, "GET", "/member").fetch().unwrap();
+    ensemble.members[2].kill();
+    let (listener, (sender, received)) = (TcpListener::bind(address).unwrap(), mpsc::channel());
+    thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            sender.send(lines.take_while(|line| !line.is_empty()).collect::<String>()).unwrap();
+            let _closed = write!(stream, "HTTP/1.0 200 OK\r\n\r\n{page}");
+        }
+    });
+    let report = doctor(&ensemble);
+    let requests: String = received.try_iter().collect();
+    assert!(!requests.contains("hunter2"), "{requests}");
+    assert!(report.contains("password was not sent"), "{report}");
 }

@@ -33,6 +33,18 @@ pub(crate) fn create_all(client: &mut Client, paths: &[&str]) {
     }
 }
 
+/// Sends a request, and checks that a rate delays it.
+#[track_caller]
+pub(crate) fn assert_delayed(server: &Server, client: &mut Client, op: i32, body: &[u8]) {
+    let delayed = || server.metric("zk_throttled_ops").unwrap();
+    let before = delayed();
+    client.send(op, body).unwrap();
+    harness::wait_until("the delay", harness::PATIENCE, || delayed() > before).unwrap();
+    client.stream.set_nonblocking(true).unwrap();
+    assert_eq!(client.receive().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    client.stream.set_nonblocking(false).unwrap();
+}
+
 /// A multi that creates empty nodes.
 fn creates(paths: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<u8> {
     let mut multi = Encoder::default();
@@ -44,7 +56,7 @@ fn creates(paths: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<u8> {
 }
 
 #[test]
-fn requests_above_a_subtrees_rate_are_refused_in_order_and_change_nothing() {
+fn requests_above_a_subtrees_rate_wait_and_others_pass() {
     let ensemble =
         start("S", &format!("{SUPERUSER_CONFIG}\nlimit.app.path=/app\nlimit.app.bytesPerSecond=1"));
     let server = &ensemble.members[0];
@@ -54,28 +66,33 @@ fn requests_above_a_subtrees_rate_are_refused_in_order_and_change_nothing() {
     for path in ["/apple", "/app"] {
         reads.multi_header(op::GET_DATA).string(path).boolean(false);
     }
-    let requests = [
-        (op::SET_DATA, write("/apple"), code::OK),
-        (op::SET_DATA, write("/app"), code::SYSTEM_ERROR),
-        (op::GET_DATA, read("/app/a", false), code::SYSTEM_ERROR),
-        (op::SET_DATA, write("/apple"), code::OK),
-        (op::MULTI, creates(["/b", "/app/b"]), code::SYSTEM_ERROR),
-        (op::MULTI_READ, reads.multi_end().0.clone(), code::SYSTEM_ERROR),
-        (op::EXISTS, read("/b", false), code::NO_NODE),
-    ];
     let before = client.ask(op::GET_DATA, &read("/app", false)).unwrap();
-    let numbered = || (100..).zip(&requests);
-    let frames: Vec<_> =
-        numbered().flat_map(|(xid, (op, body, _))| request(xid, *op, body)).collect();
-    client.stream.write_all(&frames).unwrap();
-    for (xid, (_, _, error)) in numbered() {
-        let reply = client.receive().unwrap();
-        assert_eq!((reply.xid, reply.error), (xid, *error));
+    for (op, body) in [
+        (op::SET_DATA, write("/app")),
+        (op::GET_DATA, read("/app/a", false)),
+        (op::MULTI, creates(["/b", "/app/b"])),
+        (op::MULTI_READ, reads.multi_end().0.clone()),
+    ] {
+        assert_delayed(server, &mut log_in(server, "alice"), op, &body);
+        assert_eq!(ask(&mut client, op::SET_DATA, &write("/apple")), code::OK);
     }
     let after = admin.ask(op::GET_DATA, &read("/app", false)).unwrap();
     assert_eq!((after.error, after.body), (code::OK, before.body));
     let is_logged = || server.log().contains("exceed limit.app.bytesPerSecond");
     harness::wait_until("the warning", harness::PATIENCE, is_logged).unwrap();
+}
+
+/// Curator's TreeCache loads a tree like this, and would ignore errors.
+#[test]
+fn a_burst_above_a_rate_is_answered_completely_and_in_order() {
+    let ensemble = start("S", "limit.all.requestsPerSecond=500");
+    let mut client = log_in(&ensemble.members[0], "alice");
+    let frames = (0..1500).flat_map(|xid| request(xid, op::GET_DATA, &read("/", true)));
+    client.stream.write_all(&Vec::from_iter(frames)).unwrap();
+    for xid in 0..1500 {
+        let reply = client.receive().unwrap();
+        assert_eq!((reply.xid, reply.error), (xid, code::OK));
+    }
 }
 
 #[test]
@@ -85,11 +102,11 @@ fn a_users_sessions_share_a_rate_but_can_always_ping_and_close() {
         ["alice", "alice", "bob"].map(|user| log_in(&ensemble.members[0], user));
     let thousand = creates((0..1000).map(|number| format!("/{number}")));
     assert_eq!(ask(&mut first, op::MULTI, &thousand), code::OK);
-    assert_eq!(ask(&mut second, op::WHO_AM_I, &[]), code::SYSTEM_ERROR);
+    assert_delayed(&ensemble.members[0], &mut second, op::WHO_AM_I, &[]);
     assert_eq!(ask(&mut bob, op::WHO_AM_I, &[]), code::OK);
-    second.send_as(xid::PING, op::PING, &[]).unwrap();
-    assert_eq!(second.receive().unwrap().error, code::OK);
-    assert_eq!(second.close().unwrap(), code::OK);
+    first.send_as(xid::PING, op::PING, &[]).unwrap();
+    assert_eq!(first.receive().unwrap().error, code::OK);
+    assert_eq!(first.close().unwrap(), code::OK);
 }
 
 #[test]
@@ -100,23 +117,22 @@ fn set_watches_may_exceed_limits_only_after_a_reconnect() {
          limit.b.path=/b\nlimit.b.requestsPerSecond=1",
     );
     let server = &ensemble.members[0];
-    let watch = |client: &mut Client, paths: &[&str]| {
-        let mut body = Encoder::default();
-        body.long(0).strings(&[]).strings(paths).strings(&[]);
-        ask(client, op::SET_WATCHES, &body.0)
+    let watches = |paths: &[&str]| {
+        Encoder::default().long(0).strings(&[]).strings(paths).strings(&[]).0.clone()
     };
-    for (allowed, excess, error) in [
-        (&["/a/1", "/a/2", "/c"][..], "/a/3", code::SYSTEM_ERROR),
-        (&["/b"; 1000], "/b/1", code::SYSTEM_ERROR),
-    ] {
-        let mut client = log_in(server, "alice");
-        assert_eq!(watch(&mut client, allowed), code::OK);
-        assert_eq!(watch(&mut client, &[excess]), error);
-        assert!(harness::is_closed(&mut client.stream).unwrap());
-        let mut client = Client::connect(server.client, &Connect::resume(&client.session)).unwrap();
-        assert_eq!(watch(&mut client, allowed), code::OK);
-        assert_eq!(watch(&mut client, &[excess]), code::OK);
+    let [allowed, over_count, over_rate] =
+        [&["/a/1", "/a/2", "/c"][..], &["/a/3"], &["/b"; 1000]].map(watches);
+    let [mut first, mut second] = ["alice"; 2].map(|user| log_in(server, user));
+    assert_eq!(ask(&mut first, op::SET_WATCHES, &allowed), code::OK);
+    assert!(first.ask(op::SET_WATCHES, &over_count).is_err());
+    assert_eq!(ask(&mut second, op::SET_WATCHES, &over_rate), code::OK);
+    assert_delayed(server, &mut second, op::SET_WATCHES, &over_rate);
+
+    let mut resumed = Client::connect(server.client, &Connect::resume(&first.session)).unwrap();
+    for body in [&over_rate, &allowed, &over_count] {
+        assert_eq!(ask(&mut resumed, op::SET_WATCHES, body), code::OK);
     }
+    assert_delayed(server, &mut resumed, op::SET_WATCHES, &over_rate);
 }
 
 #[test]
@@ -125,9 +141,8 @@ fn a_long_list_of_children_counts_against_the_rate_of_its_own_session() {
     let [mut writer, mut reader] = ["alice"; 2].map(|user| log_in(&ensemble.members[0], user));
     let children = creates((0..5000).map(|number| format!("/{number}")));
     assert_eq!(ask(&mut writer, op::MULTI, &children), code::OK);
-    for error in [code::OK, code::SYSTEM_ERROR] {
-        assert_eq!(ask(&mut reader, op::GET_CHILDREN, &read("/", false)), error);
-    }
+    assert_eq!(ask(&mut reader, op::GET_CHILDREN, &read("/", false)), code::OK);
+    assert_delayed(&ensemble.members[0], &mut reader, op::GET_CHILDREN, &read("/", false));
 }
 
 #[test]
@@ -143,14 +158,14 @@ fn a_session_at_its_limit_of_watches_gets_another_when_one_has_fired() {
         (op::GET_DATA, read("/a/1", true), code::OK),
         (op::EXISTS, read("/a/1", true), code::OK),
         (op::GET_CHILDREN, read("/", true), code::OK),
-        (op::EXISTS, read("/a/2", true), code::SYSTEM_ERROR),
-        (op::ADD_WATCH, recursive, code::SYSTEM_ERROR),
         (op::SET_DATA, write("/a/1"), code::OK),
         (op::EXISTS, read("/a/2", true), code::OK),
     ] {
         assert_eq!(ask(&mut client, op, &body), error, "{op} {body:?}");
         assert_eq!(ask(&mut admin, op, &body), code::OK);
     }
+    assert!(client.ask(op::ADD_WATCH, &recursive).is_err());
+    assert_eq!(ask(&mut admin, op::ADD_WATCH, &recursive), code::OK);
 }
 
 #[test]

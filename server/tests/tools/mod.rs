@@ -6,7 +6,7 @@ mod doctor;
 mod habits;
 mod installed;
 mod kubectl;
-mod limits;
+pub(crate) mod limits;
 mod manuals;
 mod on_call;
 mod shell;

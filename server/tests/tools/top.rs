@@ -25,23 +25,21 @@ fn first_row<'a>(screen: &'a str, heading: &str) -> &'a str {
     rows.nth(1).unwrap_or_default()
 }
 
-/// Reads as fast as possible until `stop` is closed. Returns the rates of answers and refusals.
-pub(super) fn flood(mut client: Client, stop: &Receiver<()>) -> [f64; 2] {
+/// Reads as fast as possible until `stop` is closed. No read may fail. Returns their rate.
+pub(super) fn flood(mut client: Client, stop: &Receiver<()>) -> f64 {
     let body = read("/jobs/queue", false);
     let frames: Vec<_> = (0..1000).flat_map(|xid| request(xid, op::GET_CHILDREN, &body)).collect();
-    let (started, mut counts) = (Instant::now(), [0.0; 2]);
+    let (started, mut count) = (Instant::now(), 0);
     while stop.try_recv() == Err(TryRecvError::Empty) {
-        client.stream.write_all(&frames).unwrap();
-        for xid in 0..1000 {
-            let reply = client.receive().unwrap();
-            assert_eq!(reply.xid, xid);
-            assert!([code::OK, code::SYSTEM_ERROR].contains(&reply.error));
-            counts[usize::from(reply.error != code::OK)] += 1.0;
+        if count % 1000 == 0 {
+            client.stream.write_all(&frames).unwrap();
         }
+        let reply = client.receive().unwrap();
+        assert_eq!((reply.xid, reply.error), (count % 1000, code::OK));
+        count += 1;
     }
-    assert_eq!(client.close().unwrap(), code::OK);
     // A limit starts with the tokens of one second.
-    counts.map(|count| count / (started.elapsed().as_secs_f64() + 1.0))
+    f64::from(count) / (started.elapsed().as_secs_f64() + 1.0)
 }
 
 /// Lets the clients work in turn, each at least once, until `stop` is closed. No request may fail.
@@ -59,7 +57,7 @@ fn work(clients: &mut [Client], stop: &Receiver<()>) {
 }
 
 /// Runs 500 clients, of which one floods, until the tools name it. Returns the result of [`flood`].
-fn name_one_among_500(limit: &str, inspect: impl FnOnce(&mut Terminal)) -> [f64; 2] {
+fn name_one_among_500(limit: &str, inspect: impl FnOnce(&mut Terminal)) -> f64 {
     let ensemble = start("SSS", limit);
     let connect =
         |number: usize| log_in(&ensemble.members[number % 3], ["batch", "web"][number % 2]);
@@ -84,7 +82,8 @@ fn name_one_among_500(limit: &str, inspect: impl FnOnce(&mut Terminal)) -> [f64;
         let worker = scope.spawn(move || work(&mut others, &stop_work));
         top.wait_until(&name, |screen| {
             first_row(screen, "CLIENT").starts_with(&name)
-                && first_row(screen, "OPERATION").starts_with("getChildren")
+                // Under the limit, its operation is no longer the most frequent one.
+&& (!limit.is_empty() || first_row(screen, "OPERATION").starts_with("getChildren"))
         });
         println!("top named the client after {:.1?}", started.elapsed());
         let names_it = || run(&mut tool("doctor", &ensemble)).1.contains(&session);
@@ -100,22 +99,20 @@ fn name_one_among_500(limit: &str, inspect: impl FnOnce(&mut Terminal)) -> [f64;
 
 #[test]
 fn one_misbehaving_client_among_500_is_named_and_a_limit_holds_back_only_that_client() {
-    let [_, refused] = name_one_among_500("", |_| {});
-    assert_eq!(refused, 0.0);
+    name_one_among_500("", |_| {});
 
     let limit = "limit.each.perSession=true\nlimit.each.requestsPerSecond=20";
-    let [answered, refused] = name_one_among_500(limit, |top| {
-        top.wait_until("refusals and latencies", |screen| {
-            let refused = first_row(screen, "CLIENT").split_whitespace().last();
+    let answered = name_one_among_500(limit, |top| {
+        top.wait_until("delays and latencies", |screen| {
+            let limited = first_row(screen, "CLIENT").split_whitespace().last();
             // Only the leader's lag has no value.
             let is_complete = screen.matches(" - ").count() == 1;
-            refused != Some("0") && is_complete
+            limited != Some("0") && is_complete
         });
         top.record("top");
     });
-    // A slow machine only lowers these rates.
+    // A slow machine only lowers this rate.
     assert!(answered > 0.0 && answered <= 21.0, "{answered}");
-    assert!(refused > 0.0 && refused <= 1001.0, "{refused}");
 }
 
 #[test]
@@ -139,7 +136,7 @@ fn json_has_each_measure_for_clients_users_paths_and_operations() {
     for (list, key, measure, expected) in [
         ("users", "digest:alice", "requests", 5),
         ("users", "digest:alice", "watches", 1),
-        ("users", "digest:bob\u{9b}", "refused", 1),
+        ("users", "digest:bob\u{9b}", "limited", 1),
         ("paths", "/a", "requests", 9),
         ("paths", "/a/b", "requests", 7),
         ("operations", "getData", "bytes", 5 * (21 + 1092)),

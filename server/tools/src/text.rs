@@ -3,6 +3,7 @@
 use serde_json::Value;
 use zk_client::RequestError;
 use zk_protocol::client::ErrorCode;
+use zk_protocol::tenant::{SETTINGS_ROOT, SHARING_WAITS};
 
 /// The text as one word of a POSIX shell, for a person to copy.
 pub fn shell_quoted(text: &str) -> String {
@@ -73,7 +74,11 @@ pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
 
 /// The error of a request, with what it means and what to do.
 pub(crate) fn explain(RequestError { code, path }: &RequestError) -> String {
-    format!("{}: {} ({code})", printable(path), explain_code(*code))
+    let reason = match *code {
+        ErrorCode::BAD_ARGUMENTS if path == SETTINGS_ROOT => SHARING_WAITS,
+        code => explain_code(code),
+    };
+    format!("{}: {reason} ({code})", printable(path))
 }
 
 pub(crate) fn explain_code(code: ErrorCode) -> &'static str {

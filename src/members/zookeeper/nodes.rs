@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use zk_client::{RequestError, Session};
 use zk_protocol::client::{Acl, ErrorCode, Id, Perms};
 use zk_protocol::quota::QUOTA_ROOT;
-use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant, TenantSettings};
+use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, SHARING_WAITS, Tenant, TenantSettings};
 
 const ANY_VERSION: i32 = -1;
 
@@ -149,7 +149,12 @@ async fn ensure_node(
     acl: &[Acl],
 ) -> Result<(), EnsembleError> {
     let Some((stored, stat)) = if_exists(session.acl(path).await)? else {
-        return Ok(session.create(path, Some(data), acl).await?);
+        return match session.create(path, Some(data), acl).await {
+            Err(error) if path == SETTINGS_ROOT && error.code == ErrorCode::BAD_ARGUMENTS => {
+                Err(EnsembleError::Refused(SHARING_WAITS.to_owned()))
+            }
+            created => Ok(created?),
+        };
     };
     if stat.ephemeral_owner.0 != 0 {
         let message = format!("the node {path} is ephemeral. As the superuser, delete it");

@@ -137,7 +137,7 @@ pub(crate) fn start(programs: &Programs, layout: &str, config: &str) -> Outcome<
     Ok(ensemble)
 }
 
-fn configure(programs: &Programs, layout: &str, config: &str) -> Outcome<Ensemble> {
+pub(crate) fn configure(programs: &Programs, layout: &str, config: &str) -> Outcome<Ensemble> {
     let dir = TempDir::new().map_err(|error| format!("can't create a directory: {error}"))?;
     let key = |line: &str| line.split('=').next().map(|key| format!("{key}="));
     let defaults = CONFIG.into_iter().filter(|line| {

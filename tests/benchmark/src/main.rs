@@ -18,6 +18,7 @@ mod library;
 mod load;
 mod operator;
 mod options;
+mod overload;
 mod plan;
 mod plot;
 mod report;
@@ -73,12 +74,15 @@ fn run(options: &Options) -> Outcome {
     let topics = &options.topics;
     if options.is_experiment() && topics.iter().any(|topic| topic.setups().is_empty()) {
         return Err(
-            "hostile and backup measure only this build: omit --baseline, --server and --jvm"
+            "hostile, overload and backup have fixed servers: omit --baseline, --server and --jvm"
                 .into(),
         );
     }
     if topics.contains(&Topic::Hostile) {
         hostile::run(&Programs::ours(&server), options.only.as_deref())?;
+    }
+    if topics.contains(&Topic::Overload) {
+        overload::run(&Programs::from_env()?, options)?;
     }
     if topics.contains(&Topic::Backup) {
         backup::run(&Programs::ours(&server), options)?;

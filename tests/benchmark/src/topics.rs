@@ -33,6 +33,8 @@ pub(crate) enum Topic {
     Sessions,
     /// What one hostile client costs all others, without Apache's server
     Hostile,
+    /// Ten times the writes that an ensemble can take, for a minute
+    Overload,
     /// The cost and lag of an archive, and the time of a restore, without Apache's server
     Backup,
 }
@@ -134,9 +136,12 @@ impl Topic {
             Topic::Tree => "nodes",
             Topic::Watches => "watches",
             Topic::Sessions => "sessions",
-            Topic::Comparison | Topic::Throughput | Topic::Tls | Topic::Hostile | Topic::Backup => {
-                ""
-            }
+            Topic::Comparison
+            | Topic::Throughput
+            | Topic::Tls
+            | Topic::Hostile
+            | Topic::Overload
+            | Topic::Backup => "",
         }
     }
 
@@ -212,7 +217,7 @@ impl Topic {
                 };
                 vec![sized("xxx", sizes.map(step))]
             }
-            Topic::Hostile | Topic::Backup => Vec::new(),
+            Topic::Hostile | Topic::Overload | Topic::Backup => Vec::new(),
         }
     }
 }

@@ -1,8 +1,9 @@
 //! A client that sends one request at a time and never reconnects, so that a test sees what happens
 //! to each connection.
 
-use crate::PATIENCE;
-use crate::wire::{Decoder, Encoder, code, op, xid};
+use crate::digest_md5::responses;
+use crate::wire::{Decoder, Encoder, code, create_mode, op, xid};
+use crate::{Outcome, PATIENCE, wait_until};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -215,6 +216,24 @@ impl<S: Read + Write> Client<S> {
             code::OK => Ok(()),
             error => Err(io::Error::other(format!("the superuser's login: error {error}"))),
         }
+    }
+
+    /// Logs in with SASL DIGEST-MD5. Fails if the server refuses the login.
+    pub fn log_in_by_sasl(&mut self, user: &str, password: &str) -> io::Result<()> {
+        let mut exchange = |token: &str| {
+            Decoder(&self.ask(op::SASL, &Encoder::default().string(token).0)?.body).string()
+        };
+        let (response, proof) =
+            responses(&exchange("")?, user, password, None).ok_or(ErrorKind::InvalidData)?;
+        if exchange(&response)? == proof { Ok(()) } else { Err(ErrorKind::PermissionDenied.into()) }
+    }
+
+    /// Shares the ensemble, as the superuser. The first attempt may only make it use keyed passwords.
+    pub fn share_ensemble(&mut self) -> Outcome {
+        wait_until("sharing to begin", PATIENCE, || {
+            self.create("/zookeeper/config/tenants", b"", create_mode::PERSISTENT).ok()
+                == Some(code::OK)
+        })
     }
 
     /// Creates a node that everybody may use; returns the error code.

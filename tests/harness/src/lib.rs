@@ -13,6 +13,7 @@ pub mod http;
 mod kdc;
 pub mod keeper;
 mod metrics;
+pub mod overload;
 pub mod pki;
 mod ports;
 pub mod random;

@@ -66,6 +66,8 @@ pub(crate) struct Ensemble {
     pub(crate) delays_shutdowns: bool,
     /// The zoo.cfg that each member started with.
     pub(crate) initial_config: BTreeMap<u8, String>,
+    /// The membership that an impostor reports in the leader's place.
+    pub(crate) forged_config: Option<String>,
 }
 
 impl Ensemble {
@@ -530,7 +532,9 @@ impl State {
             version: format!("3.9.5-0.{}.0", if ensemble.upgraded.contains(&id) { 2 } else { 1 }),
             last_zxid: Zxid(zxid),
             config_version: Zxid(ensemble.version),
-            config: if had_quorum {
+            config: if let (Some(forged), true) = (&ensemble.forged_config, leader == Some(id)) {
+                forged.clone()
+            } else if had_quorum {
                 ensemble.config()
             } else {
                 ensemble.initial_config[&id].clone()

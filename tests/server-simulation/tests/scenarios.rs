@@ -23,3 +23,18 @@ fn clients_notice_no_more_of_a_fault_than_its_scenario_allows() {
     }
     assert!(failures.is_empty(), "{failures}");
 }
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    #[test]
+    fn ten_times_the_capacity_costs_no_connection_and_ends_with_its_cause() {
+        for sharing in ["unshared", "shared"] {
+            let output = super::run(&["--seed=1", "--overload", sharing]);
+            assert!(
+                output.status.success(),
+                "{sharing}: {}",
+                String::from_utf8_lossy(&output.stderr)
+            );
+        }
+    }
+}

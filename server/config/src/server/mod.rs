@@ -219,12 +219,11 @@ pub(crate) fn build(
 }
 
 /// The keys of all sections that [`build`] reads, under their headings in the reference page.
-pub(crate) fn sections() -> [(&'static str, Vec<KeyInfo>); 15] {
+pub(crate) fn sections() -> [(&'static str, Vec<KeyInfo>); 14] {
     [
         ("Server and ensemble", [ServerConfig::keys(), DynamicKeys::keys()].concat()),
         ("Members", QuorumConfig::keys()),
         ("Clients and sessions", client::keys()),
-        ("Limit on new sessions", client::throttle_keys()),
         ("Transaction log and snapshots", StorageConfig::keys()),
         ("Deletion of old files", PurgeConfig::keys()),
         ("Container and TTL nodes", ContainerConfig::keys()),

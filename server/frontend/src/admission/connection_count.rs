@@ -5,19 +5,32 @@ use crate::connections::Registry;
 use parking_lot::MutexGuard;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use zk_config::ClientConfig;
 use zk_metrics::METRICS;
 
+/// One of this many sockets may linger.
+const SOCKETS_PER_LINGERING: usize = 4;
+
 /// 0 means no limit.
-#[derive(Default)]
-pub(super) struct ConnectionCountLimit {
+pub(crate) struct ConnectionCountLimit {
     total_max: AtomicU32,
     address_max: AtomicU32,
+    /// The sockets that the limit of open files allows.
+    sockets_max: usize,
+    /// Sockets of ended connections whose clients may still read their last replies.
+    lingering: Semaphore,
 }
 
 impl ConnectionCountLimit {
     pub(super) fn new(config: &ClientConfig) -> Self {
-        let limit = Self::default();
+        let sockets_max = config.cnxns_ceiling.unwrap_or(u32::MAX) as usize;
+        let limit = ConnectionCountLimit {
+            total_max: AtomicU32::new(0),
+            address_max: AtomicU32::new(0),
+            sockets_max,
+            lingering: Semaphore::new(sockets_max / SOCKETS_PER_LINGERING),
+        };
         limit.set_limits(config);
         limit
     }
@@ -25,6 +38,11 @@ impl ConnectionCountLimit {
     pub(super) fn set_limits(&self, config: &ClientConfig) {
         self.total_max.store(config.connections_max(), Relaxed);
         self.address_max.store(config.max_client_cnxns, Relaxed);
+    }
+
+    /// The right to keep the socket of an ended connection open for a moment.
+    pub(crate) fn try_linger(&self) -> Option<SemaphorePermit<'_>> {
+        self.lingering.try_acquire().ok()
     }
 
     /// Returns the registry, still locked, if one more connection from `peer` may be added.
@@ -35,7 +53,10 @@ impl ConnectionCountLimit {
     ) -> Result<MutexGuard<'a, Registry>, CloseReason> {
         let (total_max, address_max) =
             (self.total_max.load(Relaxed), self.address_max.load(Relaxed));
-        let is_full = total_max > 0 && registry.len() >= total_max as usize;
+        let lingering =
+            self.sockets_max / SOCKETS_PER_LINGERING - self.lingering.available_permits();
+        let is_full = (total_max > 0 && registry.len() >= total_max as usize)
+            || registry.len() + lingering >= self.sockets_max;
         if !is_full && (address_max == 0 || registry.count_of_address(peer.ip()) < address_max) {
             return Ok(registry);
         }

@@ -15,7 +15,7 @@ use crate::request::announced_length;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use zk_protocol::client::read::{NodeRead, Query};
 use zk_protocol::client::{Id, OpCode};
@@ -39,23 +39,46 @@ const CHECK_INTERVAL_MS: u64 = 50;
 #[derive(Debug)]
 pub struct MemoryLimit {
     used: Arc<MemoryUse>,
-    bytes_max: usize,
-    output_bytes_max: usize,
+    bytes_max: AtomicUsize,
     closed: AtomicU64,
     started: Instant,
     checked_ms: AtomicU64,
 }
 
 impl MemoryLimit {
-    pub(super) fn new(bytes_max: usize, output_bytes_max: usize) -> Self {
+    pub(super) fn new(bytes_max: usize) -> Self {
         MemoryLimit {
             used: Arc::default(),
-            bytes_max,
-            output_bytes_max,
+            bytes_max: AtomicUsize::new(bytes_max),
             closed: AtomicU64::new(0),
             started: Instant::now(),
             checked_ms: AtomicU64::new(0),
         }
+    }
+
+    pub(super) fn set_limit(&self, bytes_max: usize) {
+        self.bytes_max.store(bytes_max, Ordering::Relaxed);
+    }
+
+    #[inline]
+    fn bytes_max(&self) -> usize {
+        self.bytes_max.load(Ordering::Relaxed)
+    }
+
+    /// The part of the limit that one connection may hold.
+    #[inline]
+    pub fn connection_bytes_max(&self) -> usize {
+        self.bytes_max() / 4
+    }
+
+    /// Whether a connection may read more input that it cannot process yet. That ends at half of the limit,
+    /// well before memory is scarce. A namespace may take three eighths.
+    pub(crate) fn allows_read_ahead(&self, state: &ConnState) -> bool {
+        let half = self.bytes_max() / 2;
+        self.held_bytes() < half
+            && state
+                .share()
+                .is_none_or(|share| share.namespace.used.of(Budget::ReadAhead) < half / 4 * 3)
     }
 
     /// Where a new connection counts its memory.
@@ -86,7 +109,7 @@ impl MemoryLimit {
     pub(crate) fn is_scarce(&self, state: &ConnState) -> bool {
         match state.share() {
             Some(_) => self.is_share_used_up(state),
-            None => self.held_bytes() >= scarce_from(self.bytes_max),
+            None => self.held_bytes() >= scarce_from(self.bytes_max()),
         }
     }
 
@@ -94,21 +117,21 @@ impl MemoryLimit {
     /// time, because the short ones of hundreds of connections would add up.
     #[inline]
     pub(crate) fn is_share_used_up(&self, state: &ConnState) -> bool {
-        state.share().is_some_and(|share| !share.allows(Budget::Memory, 0, self.bytes_max))
+        state.share().is_some_and(|share| !share.allows(Budget::Memory, 0, self.bytes_max()))
     }
 
     /// Whether the limit, or twice the connection's share, is exceeded, as by events, which can't wait.
     #[inline]
     pub(crate) fn is_exhausted(&self, state: &ConnState) -> bool {
         match state.share() {
-            Some(share) => !share.allows(Budget::Memory, 0, self.bytes_max.saturating_mul(2)),
-            None => self.held_bytes() > self.bytes_max,
+            Some(share) => !share.allows(Budget::Memory, 0, self.bytes_max().saturating_mul(2)),
+            None => self.held_bytes() > self.bytes_max(),
         }
     }
 
     /// The longest reply to a connection that has a share.
     pub(crate) fn share_reply_bytes_max(&self) -> usize {
-        (self.bytes_max / 4).max(SHARE_REPLY_BYTES_MIN)
+        (self.bytes_max() / 4).max(SHARE_REPLY_BYTES_MIN)
     }
 
     /// The output that a connection may have in its buffer after an event. While the limit is
@@ -116,10 +139,11 @@ impl MemoryLimit {
     #[inline]
     pub(crate) fn output_bytes_max(&self, state: &ConnState, connections: usize) -> usize {
         if !self.is_exhausted(state) {
-            return self.output_bytes_max;
+            return self.connection_bytes_max();
         }
-        let bytes_max = if state.share().is_some() { self.bytes_max / 4 } else { self.bytes_max };
-        (bytes_max / connections.max(1)).max(EVENT_BYTES_MIN).min(self.output_bytes_max)
+        let bytes_max =
+            if state.share().is_some() { self.bytes_max() / 4 } else { self.bytes_max() };
+        (bytes_max / connections.max(1)).max(EVENT_BYTES_MIN).min(self.connection_bytes_max())
     }
 
     /// Counts the input that the task keeps after `consumed` bytes were processed: waiting requests,
@@ -176,7 +200,7 @@ impl MemoryLimit {
 
     /// The same, if the limit is exceeded.
     pub(crate) fn free_for_events(&self, registry: &Registry) {
-        if self.held_bytes() > self.bytes_max && self.try_start_check() {
+        if self.held_bytes() > self.bytes_max() && self.try_start_check() {
             self.free_now(registry);
         }
     }
@@ -193,7 +217,7 @@ impl MemoryLimit {
         }
         let held = |namespace: &Namespace| namespace.used.of(Budget::Memory);
         // Three quarters of it are a namespace's share.
-        let namespace_bytes_max = self.bytes_max / 3;
+        let namespace_bytes_max = self.bytes_max() / 3;
         for (namespace, connections) in namespaces.values() {
             self.close_stalled(connections, || held(namespace), namespace_bytes_max);
             self.close_deadlocked(connections.iter().copied(), namespace_bytes_max);
@@ -202,8 +226,8 @@ impl MemoryLimit {
         let most = namespaces.values().map(|(it, _)| held(it)).max().unwrap_or(0);
         let heavy = namespaces.into_values().filter(|(it, _)| held(it) >= most / 2);
         candidates.extend(heavy.flat_map(|(_, connections)| connections));
-        self.close_stalled(&candidates, || self.held_bytes(), self.bytes_max);
-        self.close_deadlocked(registry.all(), self.bytes_max);
+        self.close_stalled(&candidates, || self.held_bytes(), self.bytes_max());
+        self.close_deadlocked(registry.all(), self.bytes_max());
     }
 
     /// If memory is scarce, closes connections of slow clients until half of `bytes_max` is free. Those
@@ -233,8 +257,8 @@ impl MemoryLimit {
             }
             let state = connection.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
-                bytes = state.stalled_bytes(), connectionMemoryMaxBytes = self.bytes_max,
-                "closing a client's connection: it reads or sends too slowly, and others need the memory");
+                bytes = state.stalled_bytes(), connectionMemoryMaxBytes = self.bytes_max(),
+                "closing a client's connection: it reads or sends too slowly or waits for its rate, and others need the memory");
             self.close_for_memory(connection, state, CloseReason::SlowReader);
         }
     }
@@ -249,7 +273,7 @@ impl MemoryLimit {
         let waiting = connections.filter_map(|connection| {
             let state = connection.lock();
             let waits = state.close_reason().is_none() && state.input.wait == Some(Wait::Memory);
-            waits.then(|| (state.queue.held_bytes() + state.input.held_bytes, connection))
+            waits.then(|| (state.queue.held_bytes() + state.input.total_bytes(), connection))
         });
         let mut waiting: Vec<_> = waiting.collect();
         let mut waiting_bytes: usize = waiting.iter().map(|(bytes, _)| bytes).sum();
@@ -263,7 +287,7 @@ impl MemoryLimit {
             waiting_bytes -= bytes;
             let state = connection.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
-                bytes, connectionMemoryMaxBytes = self.bytes_max,
+                bytes, connectionMemoryMaxBytes = self.bytes_max(),
                 "closing a client's connection: waiting requests hold the memory that they wait for");
             self.close_for_memory(connection, state, CloseReason::Overloaded);
         }

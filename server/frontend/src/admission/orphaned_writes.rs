@@ -13,21 +13,22 @@ const WRITE_OVERHEAD_BYTES: usize = 512;
 pub(crate) struct OrphanedWrites {
     /// Only counts, with one permit for each byte: an ending connection can't wait for the limit.
     bytes: Arc<Semaphore>,
-    bytes_max: usize,
+}
+
+impl Default for OrphanedWrites {
+    fn default() -> Self {
+        OrphanedWrites { bytes: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)) }
+    }
 }
 
 impl OrphanedWrites {
-    pub(crate) fn new(bytes_max: usize) -> Self {
-        OrphanedWrites { bytes: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)), bytes_max }
-    }
-
     /// Whether the connection's new writes must wait. A namespace without orphans never waits.
     #[inline]
-    pub(crate) fn exceeds_limit(&self, state: &ConnState) -> bool {
+    pub(crate) fn exceeds(&self, bytes_max: usize, state: &ConnState) -> bool {
         let counted = |bytes: &Semaphore| Semaphore::MAX_PERMITS - bytes.available_permits();
-        let is_exceeded = counted(&self.bytes) > self.bytes_max;
+        let is_exceeded = counted(&self.bytes) > bytes_max;
         state.share().map_or(is_exceeded, |share| {
-            let bytes_max = if is_exceeded { 0 } else { self.bytes_max / 4 };
+            let bytes_max = if is_exceeded { 0 } else { bytes_max / 4 };
             counted(&share.namespace.orphaned_bytes) > bytes_max
         })
     }

@@ -1,14 +1,19 @@
-//! Enforces the rates of [`Limit`]s and of tenants. A write is checked when it arrives, a read in its
-//! turn.
+//! Enforces the rates of [`Limit`]s, tenants and namespaces. A request above a rate waits. An error would
+//! not do: Curator's TreeCache ignores it, and reports an incomplete tree as complete.
+//!
+//! A request waits only for the debt that exists when its turn comes. So connections take turns, and a
+//! client that gives up leaves no reservation behind. A rate is briefly exceeded by at most one request
+//! for each connection, which makes the next waits longer.
 
-use crate::connection::{ConnState, Connection, RateBuckets, Share};
+use super::memory::SMALL_BYTES;
+use super::wait_state::WaitState;
+use crate::connection::{ConnState, Connection, Debt, RateBuckets, Rates, Share, Wait};
 use crate::request::{ClientRequest, is_limitable, is_set_watches};
 use parking_lot::RwLock;
 use std::fmt;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use zk_metrics::METRICS;
 use zk_protocol::client::record::paths_in_request;
 use zk_protocol::client::watches::SetWatches;
@@ -16,11 +21,40 @@ use zk_protocol::client::{Id, OpCode};
 use zk_protocol::paths::is_same_or_below;
 use zk_tree::Limit;
 
-/// A refusal costs as much as a read. So a connection with more refusals is not read from, or a
-/// client that retries at once would cause the same load as without a limit.
-const REFUSALS_PER_SECOND: NonZeroU64 = NonZeroU64::new(1000).unwrap();
-/// Receiving this many bytes counts as another refusal.
-const BYTES_PER_REFUSAL: usize = 16 << 10;
+/// Restored watches count this many times less. A client has paid for them once, but resuming a session
+/// must not be a way around its rates.
+const RESTORE_DISCOUNT: usize = 100;
+
+fn is_restore(state: &ConnState, op: OpCode) -> bool {
+    is_set_watches(op) && state.session.is_reconnecting(Instant::now())
+}
+
+/// Whose rate it is.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope<'a> {
+    Tenant,
+    Namespace,
+    Limit(&'a str),
+}
+
+impl fmt::Display for Scope<'_> {
+    /// What precedes the name of the rate.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Scope::Tenant => write!(f, "the tenant's "),
+            Scope::Namespace => write!(f, "the namespace's "),
+            Scope::Limit(name) => write!(f, "limit.{name}."),
+        }
+    }
+}
+
+/// One of the rates that apply to a request.
+struct AppliedRate<'a> {
+    buckets: &'a RateBuckets,
+    per_second: Rates,
+    /// The request's operations that count against it.
+    operations: usize,
+}
 
 /// The number of the request's operations that count against a rate of the subtree `root`.
 fn operations_in(root: &str, ClientRequest { op, body, .. }: ClientRequest<'_>) -> usize {
@@ -99,104 +133,126 @@ impl RateLimits {
         u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Whether the connection's next request has to wait, because too many were refused.
     #[inline]
-    pub(super) fn must_pause(
-        &self,
-        connection: &Connection,
-        state: &ConnState,
-        op: OpCode,
-    ) -> bool {
-        self.may_apply(state.share())
-            && is_limitable(op)
-            && connection.limits.refusals.is_empty(self.now_ns())
+    fn applies(&self, state: &ConnState, op: OpCode) -> bool {
+        self.may_apply(state.share()) && is_limitable(op)
     }
 
-    /// Whether the request is within all rates. If not, the caller must refuse it.
+    /// Decides whether the connection's next request has to wait.
     #[inline]
-    pub(crate) fn allows(
+    pub(super) fn admit(
         &self,
         connection: &Connection,
         state: &ConnState,
         request: ClientRequest<'_>,
-    ) -> bool {
-        !self.may_apply(state.share())
-            || !is_limitable(request.op)
-            || self.check(connection, state, request)
-    }
-
-    fn check(
-        &self,
-        connection: &Connection,
-        state: &ConnState,
-        request: ClientRequest<'_>,
-    ) -> bool {
-        let now_ns = self.now_ns();
-        let refuse = |rate: fmt::Arguments<'_>| {
-            // Thousands of queued reads may be refused at once. The pause must stay short.
-            let refusals = &connection.limits.refusals;
-            if !refusals.is_empty(now_ns) {
-                let tokens = 1 + request.body.len() / BYTES_PER_REFUSAL;
-                refusals.take(tokens as u64, REFUSALS_PER_SECOND, now_ns);
-            }
-            METRICS.requests_over_limit.add(1);
-            tracing::warn!(peer = %connection.peer, session = %state.session.id,
-                    user = %connection.load_key(state).user.escape_debug(),
-                    "refusing requests: they exceed {rate}");
-            false
-        };
-        let exceeded = |share: &Arc<Share>| share.rates.read().as_ref()?.buckets.exceeded(now_ns);
-        if let Some(key) = state.share().and_then(exceeded) {
-            return refuse(format_args!("the tenant's {key}"));
+        waiting: &mut WaitState,
+    ) -> Result<(), Wait> {
+        if !self.applies(state, request.op) {
+            return Ok(());
         }
-        for (index, rate) in self.all.read().iter().enumerate() {
-            if rate.operations(state.identities.all(), request) > 0
-                && let Some(key) = rate.with_buckets(connection, index, |it| it.exceeded(now_ns))
-            {
-                return refuse(format_args!("limit.{}.{key}", rate.limit.name));
-            }
-        }
-        true
-    }
-
-    /// Counts an allowed request against its rates, with the `bytes` of request and reply.
-    #[inline]
-    pub(crate) fn charge(
-        &self,
-        connection: &Connection,
-        state: &ConnState,
-        request: ClientRequest<'_>,
-        bytes: usize,
-    ) {
-        if self.may_apply(state.share()) && is_limitable(request.op) {
-            self.take_tokens(connection, state, request, bytes);
-        }
-    }
-
-    fn take_tokens(
-        &self,
-        connection: &Connection,
-        state: &ConnState,
-        request: ClientRequest<'_>,
-        bytes: usize,
-    ) {
-        if let Some(share) = state.share()
-            && let Some(rates) = &*share.rates.read()
+        // The holder of a lock must get its pings through after a reconnect, whatever others have used.
+        if is_restore(state, request.op)
+            && !state.session.has_restored_watches
+            && request.body.len() <= SMALL_BYTES
         {
-            rates.buckets.take(
-                [operations_in("/", request), bytes],
-                rates.per_second,
-                self.now_ns(),
-            );
+            return Ok(());
         }
-        for (index, rate) in self.all.read().iter().enumerate() {
-            let operations = rate.operations(state.identities.all(), request);
-            if operations > 0 {
-                let per_second = [rate.limit.requests_per_second, rate.limit.bytes_per_second];
-                rate.with_buckets(connection, index, |buckets| {
-                    buckets.take([operations, bytes], per_second, self.now_ns());
-                });
+
+        let (limits, now_ns) = (self.all.read(), self.now_ns());
+        let mut longest = None;
+        visit_rates(&limits, connection, state, request, |scope, rate| {
+            longest = longest.max(rate.buckets.debt(now_ns).zip(Some(scope)));
+        });
+        let Some((Debt { ns, key }, scope)) = longest else {
+            return Ok(());
+        };
+
+        let now = Instant::now();
+        let deadline = waiting.rate_deadline.get_or_insert_with(|| {
+            METRICS.throttled_ops.add(1);
+            tracing::warn!(peer = %connection.peer, session = %state.session.id,
+                user = %connection.load_key(state).user.escape_debug(),
+                "delaying requests: they exceed {scope}{key}");
+            now + Duration::from_nanos(ns)
+        });
+        if now < *deadline { Err(Wait::Rate) } else { Ok(()) }
+    }
+
+    /// Counts an admitted request, with this many `bytes`.
+    #[inline]
+    pub(crate) fn charge_request(
+        &self,
+        connection: &Connection,
+        state: &ConnState,
+        request: ClientRequest<'_>,
+        bytes: usize,
+    ) {
+        if self.applies(state, request.op) {
+            let now_ns = self.now_ns();
+            visit_rates(&self.all.read(), connection, state, request, |_, rate| {
+                let discount = if is_restore(state, request.op) { RESTORE_DISCOUNT } else { 1 };
+                rate.buckets.take(
+                    rate.operations.div_ceil(discount),
+                    bytes.div_ceil(discount),
+                    rate.per_second,
+                    now_ns,
+                );
+            });
+        }
+    }
+
+    /// Counts the `bytes` of the reply to a read.
+    #[inline]
+    pub(crate) fn charge_reply(
+        &self,
+        connection: &Connection,
+        state: &ConnState,
+        request: ClientRequest<'_>,
+        bytes: usize,
+    ) {
+        if self.applies(state, request.op) {
+            let now_ns = self.now_ns();
+            visit_rates(&self.all.read(), connection, state, request, |_, rate| {
+                rate.buckets.take(0, bytes, rate.per_second, now_ns);
+            });
+        }
+    }
+}
+
+fn visit_rates<'a>(
+    limits: &'a [RateLimit],
+    connection: &Connection,
+    state: &ConnState,
+    request: ClientRequest<'_>,
+    mut visit: impl FnMut(Scope<'a>, AppliedRate<'_>),
+) {
+    if let Some(share) = state.share() {
+        for (scope, rates) in
+            [(Scope::Tenant, &share.rates), (Scope::Namespace, &share.namespace.rates)]
+        {
+            let rates = rates.read();
+            if rates.per_second != Rates::default() {
+                let operations = operations_in("/", request);
+                visit(
+                    scope,
+                    AppliedRate {
+                        buckets: &rates.buckets,
+                        per_second: rates.per_second,
+                        operations,
+                    },
+                );
             }
+        }
+    }
+    for (index, rate) in limits.iter().enumerate() {
+        let operations = rate.operations(state.identities.all(), request);
+        if operations > 0 {
+            let limit = &rate.limit;
+            let per_second =
+                Rates { requests: limit.requests_per_second, bytes: limit.bytes_per_second };
+            rate.with_buckets(connection, index, |buckets| {
+                visit(Scope::Limit(&limit.name), AppliedRate { buckets, per_second, operations });
+            });
         }
     }
 }

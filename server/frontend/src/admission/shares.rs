@@ -1,24 +1,25 @@
 //! Gives each connection of a shared ensemble the [`Share`] of its login, and limits sessions.
 //!
 //! A client needs a connection, and for SASL a session, before it can log in. So a new connection
-//! counts against no share: it is a *newcomer*, and too many newcomers displace each other. With its
+//! counts against no share: it is a *newcomer*, and [`super::newcomers`] limits their number. With its
 //! login or first request, its session is admitted to a share, and counts there until it ends.
 
+use super::FAILOVER_FACTOR;
+use super::newcomers::{Newcomers, Stage};
 use crate::connection::{
-    Budget, CloseReason, ConnState, Connection, Namespace, RateBuckets, Share, Standing,
-    TenantRates, Total,
+    Budget, CloseReason, ConnState, Connection, Namespace, Rates, Share, Standing, Total,
 };
+use crate::connections::Connections;
 use parking_lot::Mutex;
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::time::Instant;
 use zk_config::ClientConfig;
 use zk_metrics::METRICS;
-use zk_protocol::client::OpCode;
-use zk_protocol::ids::{ConnId, SessionId};
-use zk_protocol::tenant::{Principal, Tenant};
+use zk_protocol::client::{Id, OpCode};
+use zk_protocol::ids::SessionId;
+use zk_protocol::tenant::{Principal, Tenant, login_of};
 use zk_tree::{Database, Tenants};
 
 /// A member admits one session for this many bytes of `connectionMemoryMaxBytes`.
@@ -35,6 +36,8 @@ pub(crate) struct Shares {
     /// Whether the table has tenants. Without them, requests take no lock.
     is_shared: AtomicBool,
     sessions_max: AtomicUsize,
+    /// See `Admission::set_member_missing`.
+    pub(super) is_member_missing: AtomicBool,
     /// No other lock of the frontend is taken while this one is held.
     table: Mutex<Table>,
 }
@@ -46,7 +49,16 @@ struct Table {
     /// By namespace, then by name.
     shares: BTreeMap<String, BTreeMap<String, Arc<Share>>>,
     sessions: BTreeMap<SessionId, CountedSession>,
-    newcomers: BTreeMap<(IpAddr, ConnId), Arc<Connection>>,
+    /// The logins that each session has had on this member.
+    owners: BTreeMap<SessionId, Vec<Owner>>,
+    newcomers: Newcomers,
+}
+
+/// The login that a session belongs to.
+struct Owner {
+    id: Id,
+    /// Of the credentials that it was checked against.
+    generation: Option<u32>,
 }
 
 struct CountedSession(Arc<Share>);
@@ -92,21 +104,34 @@ impl Shares {
         }
     }
 
-    /// Registers a new connection. If there are too many newcomers, closes another one.
-    pub(super) fn add_newcomer(&self, connection: &Arc<Connection>) {
+    /// Registers a new connection. If there are too many newcomers, it or another one has to yield.
+    pub(super) fn add_newcomer(&self, connection: &Connection, connections: &Connections) {
         connection.lock().standing = Standing::Newcomer;
-        let mut table = self.table.lock();
-        table.newcomers.insert((connection.peer.ip(), connection.id), Arc::clone(connection));
-        if table.newcomers.len() > (self.sessions_max.load(Relaxed) / 4).min(NEWCOMERS_MAX)
-            && let Some(displaced) = table.take_oldest_of_busiest_address()
-        {
-            drop(table);
-            report(&displaced, "too many connections have not logged in yet");
-            displaced.close(CloseReason::TooManyConnections);
-            // A task in its TLS handshake would not notice the close.
-            if let Some(task) = displaced.limits.task.get() {
-                task.abort();
-            }
+        let max = (self.sessions_max.load(Relaxed) / 4).min(NEWCOMERS_MAX);
+        let key = (connection.peer.ip(), connection.id);
+        let displaced = self.table.lock().newcomers.add(key, max, Instant::now());
+        let Some(displaced) = displaced.and_then(|conn| connections.get(conn)) else {
+            return;
+        };
+
+        let mut state = displaced.lock();
+        // An idle client without a login sends nothing until its first ping.
+        if state.is_open() && state.share().is_some() && self.try_admit(&displaced, &mut state) {
+            return;
+        }
+        drop(state);
+        report(&displaced, "too many connections have not logged in yet");
+        displaced.close(CloseReason::TooManyConnections);
+        // A task in its TLS handshake would not notice the close.
+        if let Some(task) = displaced.limits.task.get() {
+            task.abort();
+        }
+    }
+
+    /// Records the progress of a newcomer.
+    pub(crate) fn set_stage(&self, connection: &Connection, stage: Stage) {
+        if self.is_shared() {
+            self.table.lock().newcomers.set_stage((connection.peer.ip(), connection.id), stage);
         }
     }
 
@@ -173,8 +198,9 @@ impl Shares {
         let sessions_max = match state.standing {
             // Sharing an ensemble closes no connection.
             Standing::Unshared => usize::MAX,
-            // Two members must take the sessions of three.
-            _ if state.session.is_resumed => self.sessions_max.load(Relaxed) / 2 * 3,
+            _ if state.session.is_resumed || self.is_member_missing.load(Relaxed) => {
+                self.sessions_max.load(Relaxed) * FAILOVER_FACTOR
+            }
             Standing::Newcomer | Standing::Admitted => self.sessions_max.load(Relaxed),
         };
         let mut table = self.table.lock();
@@ -182,7 +208,14 @@ impl Shares {
         {
             return false;
         }
-        table.newcomers.remove(&(connection.peer.ip(), connection.id));
+        table.newcomers.remove((connection.peer.ip(), connection.id));
+        if let Some(id) = login_of(state.identities.all()) {
+            let owners = table.owners.entry(state.session.id).or_default();
+            if owners.iter().all(|owner| owner.id != *id) {
+                owners
+                    .push(Owner { id: id.clone(), generation: state.identities.first_generation });
+            }
+        }
         state.standing = Standing::Admitted;
         true
     }
@@ -195,24 +228,39 @@ impl Shares {
     /// Forgets a connection that has ended.
     pub(crate) fn remove(&self, connection: &Connection, state: &ConnState, db: &Database) {
         let (session, mut table) = (state.session.id, self.table.lock());
-        table.newcomers.remove(&(connection.peer.ip(), connection.id));
+        table.newcomers.remove((connection.peer.ip(), connection.id));
         // No transaction ends a local session.
         if !db.sessions().contains_key(&session)
             && state.close_reason() != Some(CloseReason::SessionMoved)
         {
-            table.sessions.remove(&session);
+            table.remove_session(session);
         }
     }
 
     pub(crate) fn end_session(&self, session: SessionId) {
         if self.is_shared() {
-            self.table.lock().sessions.remove(&session);
+            self.table.lock().remove_session(session);
         }
     }
 
     /// Forgets the sessions whose end this member has learned from a snapshot.
     pub(crate) fn retain_sessions(&self, db: &Database) {
-        self.table.lock().sessions.retain(|session, _| db.sessions().contains_key(session));
+        let mut table = self.table.lock();
+        table.sessions.retain(|session, _| db.sessions().contains_key(session));
+        table.owners.retain(|session, _| db.sessions().contains_key(session));
+    }
+
+    /// The sessions of revoked logins, except those that were checked against the credentials of `generation`.
+    pub(crate) fn revoked_sessions(
+        &self,
+        generation: u32,
+        is_revoked: impl Fn(&Id) -> bool,
+    ) -> Vec<SessionId> {
+        let table = self.table.lock();
+        let has_ended =
+            |owner: &Owner| owner.generation != Some(generation) && is_revoked(&owner.id);
+        let revoked = table.owners.iter().filter(|(_, owners)| owners.iter().any(has_ended));
+        revoked.map(|(session, _)| *session).collect()
     }
 }
 
@@ -224,13 +272,18 @@ impl Table {
             return;
         };
         self.tenants = Some(Arc::clone(tenants));
+        let mut last_namespace = None;
         for (tenant, settings) in tenants.iter() {
-            let per_second = [settings.requests_per_second, settings.bytes_per_second];
             let share = self.find(tenant).unwrap_or_else(|| self.insert(tenant));
-            let mut rates = share.rates.write();
-            if rates.as_ref().is_none_or(|rates| rates.per_second != per_second) {
-                *rates = (per_second != [None; 2])
-                    .then(|| TenantRates { per_second, buckets: RateBuckets::default() });
+            let own =
+                Rates { requests: settings.requests_per_second, bytes: settings.bytes_per_second };
+            share.rates.write().set(own);
+
+            if last_namespace.replace(tenant.namespace) != Some(tenant.namespace) {
+                let quota = tenants.namespace_quota(tenant.namespace);
+                let all =
+                    Rates { requests: quota.requests_per_second, bytes: quota.bytes_per_second };
+                share.namespace.rates.write().set(all);
             }
         }
         self.divide_reserve();
@@ -275,6 +328,11 @@ impl Table {
         self.total.namespaces.store(self.shares.len(), Relaxed);
     }
 
+    fn remove_session(&mut self, session: SessionId) {
+        self.sessions.remove(&session);
+        self.owners.remove(&session);
+    }
+
     /// Returns false, and changes nothing, if the share has too many sessions.
     fn count_session(&mut self, session: SessionId, share: &Arc<Share>, max: usize) -> bool {
         if self.sessions.get(&session).is_some_and(|counted| Arc::ptr_eq(&counted.0, share)) {
@@ -286,13 +344,6 @@ impl Table {
             self.sessions.insert(session, CountedSession(Arc::clone(share)));
         }
         is_allowed
-    }
-
-    fn take_oldest_of_busiest_address(&mut self) -> Option<Arc<Connection>> {
-        let keys: Vec<_> = self.newcomers.keys().copied().collect();
-        let by_address = keys.chunk_by(|a, b| a.0 == b.0);
-        let busiest = by_address.max_by_key(|keys| (keys.len(), Reverse(keys[0].1)))?;
-        self.newcomers.remove(&busiest[0])
     }
 }
 

@@ -1,6 +1,5 @@
 //! What a connection's task keeps while its requests wait.
 
-use super::arrivals::Arrivals;
 use crate::connection::Connection;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -18,10 +17,10 @@ pub struct WaitState {
     pub(crate) overtaking: Option<Range<usize>>,
     pub(crate) long_read: PermitSlot,
     pub(crate) large_write: PermitSlot,
-    /// The input waits at a request throttle that refuses late requests. The task goes on reading,
-    /// up to a limit, and adds the input to `arrivals`.
-    pub(crate) reads_ahead: bool,
-    pub(crate) arrivals: Arrivals,
+    /// Until when the next request waits for a rate at most. `None` if no rate has delayed it.
+    pub(crate) rate_deadline: Option<Instant>,
+    /// When the client is next told that the server is alive, during that wait.
+    pub(crate) ping_due: Option<Instant>,
     /// When the newest bytes of the input were read. `None` stands for now.
     pub(crate) read_at: Option<Instant>,
 }

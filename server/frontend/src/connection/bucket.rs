@@ -8,7 +8,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// Holds the tokens of one second. More may be taken than it has, because a reply's size is known
 /// only afterwards. It is then empty for longer.
 #[derive(Debug, Default)]
-pub(crate) struct Bucket {
+struct Bucket {
     full_at_ns: AtomicU64,
 }
 
@@ -19,34 +19,44 @@ pub(crate) struct RateBuckets {
     bytes: Bucket,
 }
 
+/// Limits for each second. `None` is no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Rates {
+    pub(crate) requests: Option<NonZeroU64>,
+    pub(crate) bytes: Option<NonZeroU64>,
+}
+
+/// The time until a bucket has tokens again.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Debt {
+    pub(crate) ns: u64,
+    /// The name of the rate.
+    pub(crate) key: &'static str,
+}
+
 impl RateBuckets {
-    /// The name of a rate that allows no request now.
-    pub(crate) fn exceeded(&self, now_ns: u64) -> Option<&'static str> {
-        let requests = self.requests.is_empty(now_ns).then_some("requestsPerSecond");
-        requests.or_else(|| self.bytes.is_empty(now_ns).then_some("bytesPerSecond"))
+    /// The longer debt. `None` if both rates allow a request now.
+    pub(crate) fn debt(&self, now_ns: u64) -> Option<Debt> {
+        let debt = |bucket: &Bucket, key| Some(Debt { ns: bucket.debt_ns(now_ns)?, key });
+        debt(&self.requests, "requestsPerSecond").max(debt(&self.bytes, "bytesPerSecond"))
     }
 
-    /// Both arrays have the requests first, then the bytes.
-    pub(crate) fn take(
-        &self,
-        tokens: [usize; 2],
-        per_second: [Option<NonZeroU64>; 2],
-        now_ns: u64,
-    ) {
-        for (index, bucket) in [&self.requests, &self.bytes].into_iter().enumerate() {
-            if let Some(per_second) = per_second[index] {
-                bucket.take(tokens[index] as u64, per_second, now_ns);
-            }
+    pub(crate) fn take(&self, requests: usize, bytes: usize, rates: Rates, now_ns: u64) {
+        if let Some(per_second) = rates.requests {
+            self.requests.take(requests as u64, per_second, now_ns);
+        }
+        if let Some(per_second) = rates.bytes {
+            self.bytes.take(bytes as u64, per_second, now_ns);
         }
     }
 }
 
 impl Bucket {
-    pub(crate) fn is_empty(&self, now_ns: u64) -> bool {
-        self.full_at_ns.load(Relaxed) >= now_ns + SECOND_NS
+    fn debt_ns(&self, now_ns: u64) -> Option<u64> {
+        self.full_at_ns.load(Relaxed).checked_sub(now_ns + SECOND_NS)
     }
 
-    pub(crate) fn take(&self, tokens: u64, per_second: NonZeroU64, now_ns: u64) {
+    fn take(&self, tokens: u64, per_second: NonZeroU64, now_ns: u64) {
         let refill_ns = tokens.saturating_mul(SECOND_NS) / per_second;
         self.full_at_ns.fetch_max(now_ns, Relaxed);
         self.full_at_ns.fetch_add(refill_ns, Relaxed);
@@ -62,7 +72,7 @@ mod tests {
         let (bucket, rate) = (Bucket::default(), NonZeroU64::new(10).unwrap());
         let admitted = |now_ms: u64, tokens| {
             let now_ns = now_ms * 1_000_000;
-            let tries = (0..100).filter(|_| !bucket.is_empty(now_ns));
+            let tries = (0..100).filter(|_| bucket.debt_ns(now_ns).is_none());
             tries.inspect(|_| bucket.take(tokens, rate, now_ns)).count()
         };
         assert_eq!(admitted(0, 1), 10);

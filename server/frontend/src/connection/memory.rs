@@ -1,7 +1,7 @@
 //! Counts the memory that connections hold. `admission/memory.rs` limits it.
 
 use super::share::{Budget, Share};
-use super::state::ConnState;
+use super::state::{ConnState, Wait};
 use parking_lot::MutexGuard;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -86,6 +86,7 @@ pub(crate) struct Account {
     share: Option<Arc<Share>>,
     /// What the share has counted for this connection.
     share_bytes: usize,
+    share_ahead_bytes: usize,
     share_requests: usize,
     held_bytes: usize,
     identity_bytes: usize,
@@ -102,6 +103,7 @@ impl Account {
         Account {
             share: None,
             share_bytes: 0,
+            share_ahead_bytes: 0,
             share_requests: 0,
             held_bytes: 0,
             identity_bytes: 0,
@@ -118,15 +120,17 @@ impl Account {
 
     /// The new share counts the connection's use when the connection is unlocked.
     pub(crate) fn set_share(&mut self, share: Option<Arc<Share>>) {
-        self.update_share(0, 0);
+        self.update_share(0, 0, 0);
         self.share = share;
     }
 
-    fn update_share(&mut self, bytes: usize, requests: usize) {
+    fn update_share(&mut self, bytes: usize, ahead_bytes: usize, requests: usize) {
         if let Some(share) = &self.share {
             share.adjust(Budget::Memory, self.share_bytes, bytes);
             share.adjust(Budget::Requests, self.share_requests, requests);
-            (self.share_bytes, self.share_requests) = (bytes, requests);
+            share.adjust(Budget::ReadAhead, self.share_ahead_bytes, ahead_bytes);
+            (self.share_bytes, self.share_ahead_bytes, self.share_requests) =
+                (bytes, ahead_bytes, requests);
         }
     }
 
@@ -142,9 +146,13 @@ impl ConnState {
         self.queue.len().saturating_sub(self.account.share_requests)
     }
 
-    /// Bytes that are held until the client reads or sends more.
+    /// Bytes that are held until the client reads or sends more, or until its rate allows more.
     pub(crate) fn stalled_bytes(&self) -> usize {
-        let unfinished = if self.input.is_partial { self.input.held_bytes } else { 0 };
+        let unfinished = match self.input.wait {
+            Some(Wait::Rate) => self.input.total_bytes(),
+            _ if self.input.is_partial => self.input.held_bytes,
+            _ => 0,
+        };
         self.output.unsent_bytes() + unfinished
     }
 
@@ -187,10 +195,11 @@ impl DerefMut for StateGuard<'_> {
 impl Drop for StateGuard<'_> {
     fn drop(&mut self) {
         let state = &mut *self.state;
-        let held = state.output.held_bytes() + state.queue.held_bytes() + state.input.held_bytes;
+        let held = state.output.held_bytes() + state.queue.held_bytes() + state.input.total_bytes();
         if state.account.share.is_some() {
             let restoring = state.watch_restore.as_ref().map_or(0, |it| it.held_bytes);
-            state.account.update_share(held + restoring, state.queue.len());
+            let ahead = state.input.ahead_bytes;
+            state.account.update_share(held - ahead + restoring, ahead, state.queue.len());
         }
         if held != state.account.held_bytes {
             let waits = state.stalled_bytes() > 0;

@@ -1,6 +1,7 @@
 //! A client's connection, as its task shares it with the rest of the server.
 
 mod bucket;
+mod event_costs;
 mod identities;
 mod memory;
 mod output;
@@ -9,12 +10,13 @@ mod share;
 mod state;
 mod summary;
 
-pub(crate) use bucket::{Bucket, RateBuckets};
+pub(crate) use bucket::{Debt, RateBuckets, Rates};
+pub(crate) use event_costs::{EventCosts, PeriodCost};
 pub(crate) use identities::{host_address, user_name};
 pub(crate) use memory::{EventPath, MemoryUse, StateGuard};
 pub(crate) use output::{IDLE_CAPACITY, TryWrite};
 pub(crate) use queue::{Queued, RequestQueue};
-pub(crate) use share::{Budget, Namespace, Share, TenantRates, Total};
+pub(crate) use share::{Budget, Namespace, Share, Total};
 pub use state::{CloseReason, Wait};
 pub(crate) use state::{ConnState, KeeperClient, Lease, Phase, Standing, WatchRestore};
 pub use summary::{ConnectionStats, ConnectionSummary};
@@ -59,14 +61,8 @@ pub struct Connection {
 /// What the limits keep for each connection, and use without its lock.
 #[derive(Debug, Default)]
 pub(crate) struct LimitState {
-    /// The connection is in the queue of the request throttle.
-    pub(crate) waits_at_throttle: AtomicBool,
-    /// The request throttle has woken the connection, which may submit a write now.
-    pub(crate) was_woken_by_throttle: AtomicBool,
     /// For `perSession`, in the order of the rate limits, up to the last one that was used.
     pub(crate) rates: Mutex<Vec<RateBuckets>>,
-    /// Requests that a rate limit has refused.
-    pub(crate) refusals: Bucket,
     /// Ends the connection's task.
     pub(crate) task: OnceLock<AbortHandle>,
 }

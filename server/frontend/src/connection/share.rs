@@ -1,8 +1,8 @@
 //! What each login uses of a shared ensemble's budgets. `admission/shares.rs` assigns the shares.
 
-use super::bucket::RateBuckets;
-use parking_lot::RwLock;
-use std::num::NonZeroU64;
+use super::bucket::{RateBuckets, Rates};
+use super::event_costs::EventCosts;
+use parking_lot::{Mutex, RwLock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use tokio::sync::Semaphore;
@@ -13,6 +13,8 @@ use zk_tree::WatchAccount;
 pub(crate) enum Budget {
     /// Bytes of requests, replies and events.
     Memory,
+    /// Bytes of input that was read during a wait. As a part of `Memory`, they would prolong that wait.
+    ReadAhead,
     /// Requests in the connections' queues.
     Requests,
     /// Sessions, with or without a connection.
@@ -23,7 +25,7 @@ pub(crate) enum Budget {
 
 /// The use of each [`Budget`] by a login, a namespace or all of them.
 #[derive(Debug, Default)]
-pub(crate) struct Use([AtomicUsize; 4]);
+pub(crate) struct Use([AtomicUsize; 5]);
 
 impl Use {
     pub(crate) fn of(&self, budget: Budget) -> usize {
@@ -37,6 +39,8 @@ pub(crate) struct Namespace {
     pub(crate) name: String,
     pub(crate) used: Use,
     pub(crate) logins: AtomicUsize,
+    pub(crate) event_costs: Mutex<EventCosts>,
+    pub(crate) rates: RwLock<TenantRates>,
     /// Held with the member's permit, so that a namespace runs one long read at a time.
     pub(crate) long_read: Arc<Semaphore>,
     /// One more, for a read that can't wait.
@@ -53,6 +57,8 @@ impl Namespace {
             name: name.to_owned(),
             used: Use::default(),
             logins: AtomicUsize::new(0),
+            event_costs: Mutex::default(),
+            rates: RwLock::default(),
             long_read: Arc::new(Semaphore::new(1)),
             urgent_long_read: Arc::new(Semaphore::new(1)),
             large_write: Arc::new(Semaphore::new(1)),
@@ -68,12 +74,20 @@ pub(crate) struct Total {
     pub(crate) namespaces: AtomicUsize,
 }
 
-/// The rates of a tenant that has any.
-#[derive(Debug)]
+/// The rates of a tenant or of a namespace.
+#[derive(Debug, Default)]
 pub(crate) struct TenantRates {
-    /// Requests, and bytes.
-    pub(crate) per_second: [Option<NonZeroU64>; 2],
+    pub(crate) per_second: Rates,
     pub(crate) buckets: RateBuckets,
+}
+
+impl TenantRates {
+    /// Other rates begin with full buckets.
+    pub(crate) fn set(&mut self, per_second: Rates) {
+        if self.per_second != per_second {
+            *self = TenantRates { per_second, buckets: RateBuckets::default() };
+        }
+    }
 }
 
 /// The account of one login on this member.
@@ -82,7 +96,7 @@ pub(crate) struct Share {
     used: Use,
     pub(crate) namespace: Arc<Namespace>,
     total: Arc<Total>,
-    pub(crate) rates: RwLock<Option<TenantRates>>,
+    pub(crate) rates: RwLock<TenantRates>,
 }
 
 impl Share {

@@ -1,5 +1,6 @@
 //! The part of a connection that is behind its lock.
 
+use super::event_costs::EventCosts;
 use super::identities::Identities;
 use super::memory::Account;
 use super::output::{Output, ReplyLost};
@@ -45,20 +46,16 @@ pub enum CloseReason {
     SlowReader,
     /// A four-letter word was answered.
     FourLetterWord,
-    /// The watches that the client restores exceed their limit.
+    /// The client's watches exceed a limit.
     WatchesFull,
-    /// The outstanding large requests would exceed largeRequestMaxBytes.
-    LargeRequestLimit,
     /// Too many connections.
     TooManyConnections,
-    /// Too many sessions were opened in a short time.
-    RateLimited,
-    /// More long reads or waiting requests than the server can process.
+    /// More long reads, waiting requests or events than the server can process.
     Overloaded,
 }
 
-/// Why a connection's requests wait. Its socket is not read from meanwhile, except to measure the wait
-/// at the throttle. Of several reasons, the last one in this list counts. So those that need a retry
+/// Why a connection's requests wait. Its socket is not read from meanwhile, except as in
+/// `ports/read_ahead.rs`. Of several reasons, the last one in this list counts. So those that need a retry
 /// come last, and `Memory` at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Wait {
@@ -66,15 +63,14 @@ pub enum Wait {
     Backlog,
     /// For its next turn with the locks, after other connections.
     NextTurn,
-    /// In the queue of the request throttle.
-    Throttle,
     /// In the queue for the permit of a long read or a large write.
     Semaphore,
     /// For the leader to grant a lease.
     Lease,
-    /// For some time: rate limits have refused too many of its requests, or there are too many
-    /// orphaned writes or failed logins.
+    /// For some time: there are too many orphaned writes or failed logins.
     Pause,
+    /// For the tokens of a rate.
+    Rate,
     /// For other connections to use less memory.
     Memory,
 }
@@ -82,7 +78,7 @@ pub enum Wait {
 impl Wait {
     /// Whether the task has to retry after a delay, because nothing wakes it.
     pub(crate) fn needs_retry(self) -> bool {
-        matches!(self, Wait::Pause | Wait::Memory)
+        matches!(self, Wait::Pause | Wait::Rate | Wait::Memory)
     }
 }
 
@@ -117,6 +113,9 @@ pub(crate) struct ConnState {
     pub input: Input,
     pub queue: RequestQueue,
     pub watch_restore: Option<Box<WatchRestore>>,
+    /// The most memory that the connection's watches have taken.
+    pub watch_peak_bytes: usize,
+    pub event_costs: EventCosts,
     pub output: Output,
     pub account: Account,
     pub sampler: Sampler,
@@ -144,6 +143,8 @@ pub(crate) struct Session {
     pub opened_at: Instant,
     /// The session existed before this connection.
     pub is_resumed: bool,
+    /// This connection has sent a setWatches.
+    pub has_restored_watches: bool,
     /// Whether the client knows of read-only servers: the connect response then has the flag.
     pub supports_read_only: bool,
     pub lease: Lease,
@@ -168,7 +169,7 @@ impl Session {
         Duration::from_millis(self.timeout_ms.unsigned_abs().into())
     }
 
-    /// Whether limits don't apply to setWatches. A session must get its watches back even if a
+    /// Whether a setWatches has the wider limits for restored watches. A session must get its watches back even if a
     /// limit was lowered. Some clients send other requests first, so only the time decides.
     pub(crate) fn is_reconnecting(&self, now: Instant) -> bool {
         self.is_resumed && now < self.opened_at + self.timeout()
@@ -184,6 +185,14 @@ pub(crate) struct Input {
     /// The server waits for the rest of a request.
     pub(crate) is_partial: bool,
     pub(crate) wait: Option<Wait>,
+    /// Further input, which was read during a wait.
+    pub(crate) ahead_bytes: usize,
+}
+
+impl Input {
+    pub(crate) fn total_bytes(&self) -> usize {
+        self.held_bytes + self.ahead_bytes
+    }
 }
 
 /// Watches of a reconnected client that are not restored yet.
@@ -209,6 +218,7 @@ impl ConnState {
                 timeout_ms: 0,
                 opened_at: now,
                 is_resumed: false,
+                has_restored_watches: false,
                 supports_read_only: false,
                 lease: Lease::Unlimited,
                 marker: Zxid::ZERO,
@@ -217,6 +227,8 @@ impl ConnState {
             input: Input::default(),
             queue: RequestQueue::default(),
             watch_restore: None,
+            watch_peak_bytes: 0,
+            event_costs: EventCosts::default(),
             output: Output::default(),
             account: Account::new(now),
             sampler: Sampler::new(id.0),
@@ -264,7 +276,7 @@ impl ConnState {
         self.close(reason);
         self.output.discard();
         self.watch_restore = None;
-        self.input.held_bytes = 0;
+        (self.input.held_bytes, self.input.ahead_bytes) = (0, 0);
     }
 
     /// Whether the first request in the queue can be answered now, or watches are being restored.

@@ -79,12 +79,12 @@ impl LoadMeter {
 }
 
 /// The counts of one request with its reply.
-pub(crate) fn one_request(bytes: usize, has_set_watch: bool, is_refused: bool) -> Counts {
+pub(crate) fn one_request(bytes: usize, has_set_watch: bool) -> Counts {
     Counts {
         requests: 1,
         bytes: bytes as u64,
         watches: has_set_watch.into(),
         time_ns: 0,
-        refused: is_refused.into(),
+        limited: 0,
     }
 }

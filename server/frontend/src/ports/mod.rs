@@ -2,6 +2,7 @@
 
 mod guard;
 mod port;
+mod read_ahead;
 mod secure;
 mod task;
 #[cfg(test)]

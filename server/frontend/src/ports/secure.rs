@@ -3,8 +3,9 @@
 use super::guard::ConnectionGuard;
 use super::task::Task;
 use super::writer::SharedWriter;
+use crate::admission::Stage;
 use crate::audit::{Login, Outcome};
-use crate::connection::TryWrite;
+use crate::connection::{CloseReason, TryWrite};
 use crate::listen::is_over_loopback;
 use std::io;
 use std::sync::{Arc, Weak};
@@ -31,11 +32,21 @@ pub enum Security {
 pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: ConnectionGuard) {
     let handshake = guard.frontend.config.handshake_timeout;
     let peer = guard.connection.peer;
+    if guard.connection.lock().close_reason().is_some() {
+        return;
+    }
     // The TLS handshake and the password of a session are logins, too.
     match guard.frontend.logins.limit.delay(peer.ip(), Instant::now()) {
         Some(delay) if delay > handshake => return,
         Some(delay) => sleep(delay).await,
         None => {}
+    }
+    let shares = &guard.frontend.admission.shares;
+    if shares.is_shared() {
+        if timeout(handshake, stream.readable()).await.is_err() {
+            return guard.connection.close(CloseReason::TimedOut);
+        }
+        shares.set_stage(&guard.connection, Stage::WaitsForClient(Instant::now()));
     }
     let tls = match security {
         Security::Plain => None,

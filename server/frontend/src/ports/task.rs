@@ -5,6 +5,7 @@
 //! connection's buffer and written in one piece.
 
 use super::guard::ConnectionGuard;
+use super::read_ahead::ReadAhead;
 use super::words::{SlowAnswer, WordAnswer};
 use crate::admission::{CONNECT_BYTES_MAX, WaitState};
 use crate::connection::{CloseReason, Connection, IDLE_CAPACITY, Phase, Wait};
@@ -66,6 +67,8 @@ pub(super) struct Task<S> {
     unflushed: bool,
     /// An unfinished request, or requests that a limit delays.
     input: Vec<u8>,
+    /// What follows `input`.
+    ahead: ReadAhead,
     /// The most bytes of the next read.
     read_bytes: usize,
     /// Why those requests, or queued ones, wait.
@@ -104,6 +107,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             stream,
             unflushed: false,
             input: Vec::new(),
+            ahead: ReadAhead::new(),
             read_bytes: IDLE_CAPACITY,
             wait: None,
             waiting: WaitState::default(),
@@ -122,6 +126,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     pub(super) async fn run(mut self) {
         let mut timer = Box::pin(tokio::time::sleep(self.frontend.config.handshake_timeout));
         let mut end = poll_fn(|cx| self.poll(cx, timer.as_mut())).await;
+        self.report_if_stuck();
         if let Some(slow) = self.slow_word.take() {
             let (answer, _permit) = slow.await;
             self.answer_word(&answer);
@@ -135,7 +140,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         };
         tracing::debug!(peer = %self.connection.peer, ?reason, "connection closed");
         drop(self.guard);
-        if matches!(end, End::Graceful) {
+        drop(self.ahead);
+        if matches!(end, End::Graceful)
+            && let Some(_permit) = self.frontend.admission.connection_count.try_linger()
+        {
             // After the timeout, the client only loses output that it has not read.
             let _ = tokio::time::timeout(LINGER, shut_down(&mut self.stream)).await;
         }
@@ -162,7 +170,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 Err(_) => return Poll::Ready(End::Abrupt),
             }
             if !progress {
-                if self.must_retry() {
+                // Nothing wakes a stuck connection when others free their memory.
+                if self.must_retry() || self.is_stuck() {
                     let delay = match phase {
                         Phase::Open => RETRY_DELAY,
                         _ => CONNECT_RETRY_DELAY,
@@ -188,37 +197,84 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
 
     /// Reads once and serves the input. True if there was any.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
-        let is_opening = self.connect_request.is_some();
-        let reads_ahead = self.waiting.reads_ahead && self.input.len() < READ_BYTES;
-        if (self.wait.is_some() && !reads_ahead) || (is_opening && !self.input.is_empty()) {
+        if self.connect_request.is_some() && !self.input.is_empty() {
             return Ok(false);
         }
+        if self.wait.is_some() {
+            return self.poll_read_ahead(cx);
+        }
         SCRATCH.with_borrow_mut(|scratch| {
-            let mut buffer = ReadBuf::new(&mut scratch[..self.read_bytes]);
-            match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
-                Poll::Pending => Ok(false),
-                Poll::Ready(Err(error)) => Err(error),
-                Poll::Ready(Ok(())) if buffer.filled().is_empty() => {
-                    Err(io::ErrorKind::UnexpectedEof.into())
-                }
-                Poll::Ready(Ok(())) if !self.restart_timeout() => Ok(true),
-                Poll::Ready(Ok(())) => {
-                    self.receive(buffer.filled());
-                    Ok(true)
-                }
+            let has_read_ahead = self.ahead.len() > 0;
+            let length =
+                self.ahead.poll_next(&mut self.stream, cx, &mut scratch[..self.read_bytes])?;
+            if has_read_ahead {
+                self.connection.lock().input.ahead_bytes = self.ahead.len();
             }
+            if length > 0 && self.restart_timeout() {
+                self.receive(&scratch[..length]);
+            }
+            Ok(length > 0)
         })
+    }
+
+    /// Reads once while requests wait, if that is necessary. True if there was input.
+    fn poll_read_ahead(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
+        let waits_for_rate = self.wait == Some(Wait::Rate);
+        if !waits_for_rate && !self.is_output_blocked() {
+            return Ok(false);
+        }
+        let bytes_max = self.read_ahead_bytes_max();
+        let has_read = bytes_max > 0
+            && SCRATCH.with_borrow_mut(|scratch| {
+                self.ahead.poll_fill(&mut self.stream, cx, &mut scratch[..bytes_max])
+            })?;
+        if has_read {
+            self.connection.lock().input.ahead_bytes = self.ahead.len();
+        } else if waits_for_rate
+            && let Timeout::Session(timeout) = self.timeout
+            && self.ahead.alive_at().elapsed() > timeout
+        {
+            // Otherwise the old requests of a dead client would keep its session alive.
+            tracing::warn!(peer = %self.connection.peer,
+                "closing a client's connection: its requests wait for a rate, and nothing newer was read within its timeout");
+            METRICS.connections_over_limit.add(1);
+            self.connection.close(CloseReason::TimedOut);
+        }
+        Ok(has_read)
+    }
+
+    /// How many bytes the next read ahead may take.
+    fn read_ahead_bytes_max(&self) -> usize {
+        if self.frontend.admission.memory.allows_read_ahead(&self.connection.lock()) {
+            READ_BYTES
+        } else {
+            // Enough for pings.
+            IDLE_CAPACITY.saturating_sub(self.ahead.len())
+        }
+    }
+
+    /// Whether the socket has not accepted all output.
+    fn is_output_blocked(&self) -> bool {
+        self.sent < self.sending.len() || self.unflushed
+    }
+
+    /// Whether the server can neither send nor receive.
+    fn is_stuck(&self) -> bool {
+        self.wait.is_some() && self.is_output_blocked() && self.read_ahead_bytes_max() == 0
+    }
+
+    /// Explains the end of such a connection.
+    fn report_if_stuck(&self) {
+        if self.is_stuck() {
+            tracing::warn!(peer = %self.connection.peer, waiting_bytes = self.ahead.len(),
+                "a client's connection was stuck in both directions: the client read no replies, and its waiting requests took its share of connectionMemoryMaxBytes");
+        }
     }
 
     fn receive(&mut self, bytes: &[u8]) {
         METRICS.bytes_received_count.add(bytes.len());
         // The frontend uses the standard library's clock, the timers here Tokio's.
         self.waiting.read_at = Some(self.last_activity.into_std());
-        if self.wait.is_some() {
-            self.input.extend_from_slice(bytes);
-            self.waiting.arrivals.add(std::time::Instant::now(), bytes.len());
-            return;
-        }
         self.last_read = self.last_activity;
         if self.input.is_empty() {
             let consumed = self.serve(bytes);

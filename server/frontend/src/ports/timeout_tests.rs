@@ -2,6 +2,7 @@
 
 use super::guard::ConnectionGuard;
 use super::task::Task;
+use crate::connection::Wait;
 use crate::testing::new_frontend;
 use crate::{CloseReason, Connection, Frontend, FrontendConfig, Serving};
 use futures::FutureExt as _;
@@ -14,6 +15,7 @@ use zk_protocol::client::OpCode;
 use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::jute::Record as _;
+use zk_tree::Limit;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const SOCKET_BYTES: usize = 1_000;
@@ -72,6 +74,11 @@ impl Client {
 
     async fn request(&mut self, op: OpCode) {
         self.send([1, op.0].map(i32::to_be_bytes).as_flattened()).await;
+    }
+
+    async fn read_root(&mut self) {
+        let header_and_path_length = [1, OpCode::GET_DATA.0, 1].map(i32::to_be_bytes);
+        self.send(&[header_and_path_length.as_flattened(), b"/\0"].concat()).await;
     }
 
     /// Begins a long read behind this many bytes of output. Its reply is passed to the result.
@@ -142,17 +149,39 @@ async fn waiting_for_memory_renews_a_session_for_one_timeout() {
     assert_eq!(client.close_reason(), Some(CloseReason::TimedOut));
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_ping_behind_a_throttled_write_renews_its_session() {
+async fn client_that_waits_for_a_rate() -> Client {
     let mut config = FrontendConfig::default();
-    config.client.request_throttle_max_requests = 1;
-    config.client.throttled_op_wait_ms = i32::MAX;
+    let bytes_per_second = 1.try_into().ok();
+    config.client.limits =
+        [Limit { path: "/".to_owned(), bytes_per_second, ..Limit::default() }].into();
     let mut client = Client::connect(config).await;
-    client.request(OpCode::SYNC).await;
-    client.request(OpCode::SYNC).await;
-    assert!(client.take_activity());
-    client.request(OpCode::PING).await;
-    assert!(client.take_activity());
+    // The reply to the first uses up the rate for more than a minute of the real clock.
+    client.read_root().await;
+    client.read_root().await;
+    assert_eq!(client.connection.lock().input.wait, Some(Wait::Rate));
+    client
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_waits_for_a_rate_and_pings_keeps_its_connection() {
+    let mut client = client_that_waits_for_a_rate().await;
+    for _ in 0..9 {
+        client.run_for(TIMEOUT / 3).await;
+        client.connection.lock().output.buffer.raw(&[0]);
+        client.request(OpCode::PING).await;
+    }
+    assert_eq!(client.close_reason(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_requests_that_wait_for_a_rate_do_not_keep_a_silent_client() {
+    let mut client = client_that_waits_for_a_rate().await;
+    for _ in 0..9 {
+        // Stands for the reply to one of many old requests.
+        client.connection.lock().output.buffer.raw(&[0]);
+        client.run_for(TIMEOUT / 3).await;
+    }
+    assert_eq!(client.close_reason(), Some(CloseReason::TimedOut));
 }
 
 #[tokio::test(start_paused = true)]

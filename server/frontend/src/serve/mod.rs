@@ -7,7 +7,7 @@ mod turn;
 
 pub(crate) use read::{answer_queued_pings, answer_reads_before_write};
 
-use crate::admission::{OUTPUT_HIGH_WATER, Permit, ReadBudget, Requester, SMALL_BYTES, WaitState};
+use crate::admission::{OUTPUT_HIGH_WATER, ReadBudget, Requester, SMALL_BYTES, WaitState};
 use crate::audit::path_in_request;
 use crate::connection::{CloseReason, Connection, Queued, Standing, Wait};
 use crate::consensus::WriteRequest;
@@ -16,7 +16,7 @@ use crate::load::{LARGE_BYTES, one_request};
 use crate::login;
 use crate::replica::LazyWatches;
 use crate::request::{
-    AfterWatches, Class, ClientRequest, NextFrame, RequestBodies, after_watches, announced_length,
+    AfterWatches, Class, ClientRequest, NextFrame, RequestBodies, after_watches, class_of_op,
     class_of_request, is_set_watches, needs_tree, next_frame,
 };
 use crate::serving::Serving;
@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
 use turn::Turn;
+use zk_protocol::client::record::paths_in_request;
 use zk_protocol::client::reply::PING_XID;
 use zk_protocol::client::{ErrorCode, OpCode, keeper};
 use zk_protocol::ids::Zxid;
@@ -38,6 +39,10 @@ const RESERVED_WRITES_MAX: usize = 64;
 
 /// A learner forwards the identities with each write, so more than these count against a rate.
 const USUAL_IDENTITY_BYTES: usize = 1 << 10;
+
+/// The limit on a request's operations times the bytes of its identities. Each operation may compare them all
+/// with an ACL. With the usual identities, no request reaches it.
+const CHECKED_BYTES_MAX: usize = 64 << 20;
 
 /// Logins while the connection's lock is held once. The engine may wait for that lock.
 pub(crate) const LOGINS_AT_ONCE: usize = 8;
@@ -61,7 +66,6 @@ impl Frontend {
     ) -> Served {
         let is_read_only = self.serving() == Some(Serving::ReadOnly);
         let now = Instant::now();
-        let was_woken_by_throttle = self.admission.request_throttle.take_wake_up(connection);
         // The database's lock comes before the connection's, so the need for it is checked first.
         let has_ready_work = connection.lock().has_ready_work();
         let bytes_max = self.config.client.jute_buffer_bytes_max;
@@ -81,7 +85,6 @@ impl Frontend {
             bodies: RequestBodies::default(),
             writes: Vec::new(),
             is_read_only,
-            was_woken_by_throttle,
         };
 
         dispatcher.serve_queue();
@@ -92,10 +95,6 @@ impl Frontend {
         // The engine needs these locks for the writes. The connection's lock stays: a connection
         // that takes over the session closes this one first, and so submits its writes later.
         dispatcher.unlock_tree();
-        if was_woken_by_throttle && dispatcher.writes.is_empty() {
-            // The write was refused, or has to wait for something else.
-            self.admission.request_throttle.wake_next();
-        }
         self.submit(dispatcher.writes);
         Served { consumed: dispatcher.consumed, wait }
     }
@@ -114,7 +113,6 @@ struct Dispatcher<'a> {
     /// They are submitted together at the end.
     writes: Vec<WriteRequest>,
     is_read_only: bool,
-    was_woken_by_throttle: bool,
 }
 
 impl<'a> Dispatcher<'a> {
@@ -148,15 +146,50 @@ impl<'a> Dispatcher<'a> {
                 state: self.turn.state,
                 budget: &self.turn.budget,
                 db: self.db.as_deref(),
-                was_woken_by_throttle: self.was_woken_by_throttle && self.writes.is_empty(),
-                now: self.turn.now,
             };
-            let permit = frontend.admission.admit(request, &from, waiting)?;
-            self.dispatch(request, permit)?;
+            let admitted = frontend.admission.admit(request, &from, waiting);
+            if matches!(admitted, Err(Wait::Rate)) {
+                self.wait_for_rate(request, waiting);
+            }
+            self.dispatch(request, admitted?)?;
+            (waiting.rate_deadline, waiting.ping_due) = (None, None);
+            self.charge_rates(request);
             self.consumed += request.wire_bytes();
             self.turn.received += 1;
         }
         Ok(())
+    }
+
+    /// Keeps the client connected. Its pings wait behind the request, so it gets their replies in advance.
+    #[cold]
+    fn wait_for_rate(&mut self, request: ClientRequest<'_>, waiting: &mut WaitState) {
+        // A client relies on its session after every reply. So each retry needs a lease that is valid then.
+        waiting.read_at = None;
+        let now = self.turn.now;
+        match waiting.ping_due {
+            None => self.turn.record_limited(request.op, request.body),
+            // The reply's zxid must overtake neither other replies nor missed events.
+            Some(due)
+                if now >= due
+                    && self.turn.state.queue.is_empty()
+                    && !is_set_watches(request.op) =>
+            {
+                self.turn.reply_without_tree(PING_XID, OpCode::PING, ErrorCode::OK);
+            }
+            Some(_) => return,
+        }
+        // The client may have been idle for a third of its timeout, and gives up after two thirds.
+        waiting.ping_due = Some(now + self.turn.state.session.timeout() / 6);
+    }
+
+    #[inline]
+    fn charge_rates(&self, request: ClientRequest<'_>) {
+        let Turn { frontend, connection, state, .. } = &self.turn;
+        let mut bytes = request.wire_bytes();
+        if class_of_op(request.op) == Class::Write {
+            bytes += state.identities.bytes.saturating_sub(USUAL_IDENTITY_BYTES);
+        }
+        frontend.admission.rates.charge_request(connection, state, request, bytes);
     }
 
     /// Whether a setWatches stays in the input until the end of a SASL login arrives, which then
@@ -195,15 +228,7 @@ impl<'a> Dispatcher<'a> {
                     return Some(request);
                 }
             }
-            NextFrame::Incomplete => {
-                // A large request is refused before it has arrived.
-                if let Some(len) = announced_length(rest)
-                    && !frontend.admission.large_requests.has_capacity(len)
-                {
-                    self.turn.refuse_large(len);
-                }
-                return None;
-            }
+            NextFrame::Incomplete => return None,
             NextFrame::BadLength(len) => {
                 tracing::warn!(peer = %self.turn.connection.peer, len, jute.maxbuffer = bytes_max,
                     "closing a client's connection: a request's length is negative or exceeds jute.maxbuffer");
@@ -214,7 +239,11 @@ impl<'a> Dispatcher<'a> {
     }
 
     /// Answers, queues or refuses a request. A read or login may still have to wait, without effect.
-    fn dispatch(&mut self, request: ClientRequest<'_>, mut permit: Permit<'_>) -> Result<(), Wait> {
+    fn dispatch(
+        &mut self,
+        request: ClientRequest<'_>,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<(), Wait> {
         let ClientRequest { xid, op, body } = request;
         let Turn { frontend, connection, state, .. } = &mut self.turn;
         match class_of_request(op, body, self.is_read_only) {
@@ -229,9 +258,15 @@ impl<'a> Dispatcher<'a> {
                 frontend.audit.record(refused);
                 login::refuse_unauthenticated(connection, state, xid);
             }
-            _ if permit.is_refused => self.turn.refuse_throttled(xid, op, ErrorCode::THROTTLED_OP),
+            Class::Read | Class::Write if has_too_many_checks(request, state.identities.bytes) => {
+                frontend.report_limit(
+                    state.session.id,
+                    "it has too many operations for a connection with so many identities",
+                );
+                self.turn.refuse(xid, op, ErrorCode::OVER_LIMIT);
+            }
             Class::Read => self.read(request)?,
-            Class::Write => self.write(request, permit.large_write.take()),
+            Class::Write => self.write(request, permit),
             Class::Unknown => {
                 state.output.write_bare_reply(xid, Zxid(-1), ErrorCode::UNIMPLEMENTED);
                 state.close(CloseReason::BadPacket);
@@ -267,37 +302,28 @@ impl<'a> Dispatcher<'a> {
             OpCode::PING => Bytes::new(),
             _ => self.copy_body(request, Class::Read),
         };
-        if self.turn.reserve_large(body.len()) {
-            let (xid, at) = (request.xid, self.turn.now);
-            self.turn.state.queue.push(Queued::Read { xid, op, body, at, cost });
-        }
+        let (xid, at) = (request.xid, self.turn.now);
+        self.turn.state.queue.push(Queued::Read { xid, op, body, at, cost });
         Ok(())
     }
 
-    /// Checks a write against the rates, and submits it. [`Frontend::apply`] writes the reply.
+    /// Submits a write. [`Frontend::apply`] writes the reply.
     fn write(&mut self, request: ClientRequest<'_>, permit: Option<OwnedSemaphorePermit>) {
-        let Turn { frontend, connection, state, .. } = &mut self.turn;
-        let (rates, bytes) = (&frontend.admission.rates, request.wire_bytes());
+        let Turn { frontend, state, .. } = &mut self.turn;
+        let bytes = request.wire_bytes();
         let sample = frontend.load.sample(&mut state.sampler);
-        let is_allowed = rates.allows(connection, state, request);
-        if is_allowed {
-            let identity_bytes = state.identities.bytes.saturating_sub(USUAL_IDENTITY_BYTES);
-            rates.charge(connection, state, request, bytes + identity_bytes);
-        }
-        if !is_allowed {
-            self.turn.refuse_throttled(request.xid, request.op, ErrorCode::OVER_LIMIT);
-        } else if self.is_read_only {
+        if self.is_read_only {
             self.refuse_read_only(request);
         } else if !frontend.announces_keeper_writes() && keeper::has_write(request.op, request.body)
         {
             let reason = "ClickHouse Keeper's writes need every voter to run Zabra";
             frontend.report_limit(state.session.id, reason);
             self.turn.refuse(request.xid, request.op, ErrorCode::UNIMPLEMENTED);
-        } else if self.turn.reserve_large(request.body.len()) {
+        } else {
             self.enqueue_write(request, permit);
         }
         if sample.is_some() || bytes >= LARGE_BYTES {
-            let counts = one_request(bytes, false, !is_allowed);
+            let counts = one_request(bytes, false);
             self.turn.record_load(sample, request.op, request.body, counts);
         }
     }
@@ -335,8 +361,7 @@ impl<'a> Dispatcher<'a> {
             request: Some(request.clone()),
         };
         state.queue.push(queued);
-        frontend.admission.request_throttle.add_write();
-        frontend.admission.write_window.add_submitted(request.body.len());
+        frontend.admission.add_write(request.body.len());
         self.writes.push(WriteRequest { conn: connection.id, number, request, permit });
     }
 
@@ -369,13 +394,8 @@ impl<'a> Dispatcher<'a> {
     /// Returns why the connection waits now, and arranges for it to continue. `input_wait` is why the
     /// next request of the input waits.
     fn begin_wait(&mut self, input_wait: Option<Wait>, waiting: &mut WaitState) -> Option<Wait> {
-        let Turn { frontend, connection, state, budget, lacks_memory, now, .. } = &mut self.turn;
+        let Turn { frontend, connection, state, budget, lacks_memory, .. } = &mut self.turn;
         let admission = &frontend.admission;
-        let is_measured = admission.request_throttle.measures_wait_of(connection);
-        if is_measured {
-            waiting.arrivals.set_waiting(*now, self.input.len() - self.consumed);
-        }
-        waiting.reads_ahead = is_measured && input_wait.is_some();
         // Other connections may wait for a permit that this one could not use.
         drop(waiting.large_write.take());
         budget.continue_later(connection, state.share(), waiting);
@@ -398,4 +418,11 @@ impl<'a> Dispatcher<'a> {
         self.watches.unlock();
         self.db = None;
     }
+}
+
+#[inline]
+fn has_too_many_checks(request: ClientRequest<'_>, identity_bytes: usize) -> bool {
+    identity_bytes > USUAL_IDENTITY_BYTES
+        && matches!(request.op, OpCode::MULTI | OpCode::MULTI_READ)
+        && paths_in_request(request.op, request.body).count() > CHECKED_BYTES_MAX / identity_bytes
 }

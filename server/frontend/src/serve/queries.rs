@@ -1,11 +1,11 @@
 //! Writes the bodies of replies from this member's tree. Source: `FinalRequestProcessor.java`.
 
 use super::results::{Found, Lookup, VirtualNode};
-use crate::admission::watches::WatchLimits;
+use crate::admission::watches::{WatchLimits, WatchesFull};
 use crate::admission::{
     RESULTS_BYTES_MAX, ReadBudget, is_isolated, list_base_bytes, subtract_result,
 };
-use crate::connection::{Budget, ConnState, KeeperClient, Share, Wait, user_name};
+use crate::connection::{ConnState, KeeperClient, Share, Wait, WatchRestore, user_name};
 use crate::frontend::Frontend;
 use crate::replica::{LazyWatches, WATCHES_AT_ONCE};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use zk_protocol::paths::{canonical, is_same_or_below};
 use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, Usage};
 use zk_tree::{
     Database, FrozenDatabase, NodeRef, PreviousWatches, Tenants, WatchEvent, WatchMode,
-    WatcherType, Watches, WatchesFull, session_cost,
+    WatcherType, Watches, session_cost,
 };
 
 /// Why a read is refused or postponed.
@@ -33,6 +33,8 @@ pub(super) enum ReadError {
     WithBody(ErrorCode),
     /// A limit refuses the read, for this reason.
     OverLimit(&'static str),
+    /// The connection must be closed.
+    WatchesFull(WatchesFull),
     /// Nothing was done. The read must be retried later.
     Postponed(Wait),
 }
@@ -52,12 +54,6 @@ impl From<Wait> for ReadError {
 impl From<JuteError> for ReadError {
     fn from(_: JuteError) -> Self {
         ReadError::Bare(ErrorCode::MARSHALLING_ERROR)
-    }
-}
-
-impl From<WatchesFull> for ReadError {
-    fn from(_: WatchesFull) -> Self {
-        ReadError::OverLimit("its watch exceeds watchMaxBytes or sessionWatchMaxBytes")
     }
 }
 
@@ -211,6 +207,7 @@ pub(super) struct ReadContext<'a, 'w, 't> {
     pub(super) share: Option<&'a Arc<Share>>,
     pub(super) frontend: &'a Frontend,
     pub(super) keeper: &'a mut KeeperClient,
+    pub(super) watch_peak_bytes: &'a mut usize,
     pub(super) skip_acl: bool,
     pub(super) has_set_watch: bool,
     /// The first path that the client may not read, for the audit log.
@@ -296,22 +293,15 @@ impl<'a> ReadContext<'a, '_, '_> {
 
     fn add_watch(&mut self, path: &str, kind: WatcherType) -> Result<(), ReadError> {
         let (watches, conn) = (self.watches.lock(), self.conn);
-        let limits = WatchLimits { conn, auth: self.auth };
-        if !limits.allow(watches, path, kind) {
-            return Err(ReadError::OverLimit(
-                "its watch exceeds a key limit.NAME.watchesPerSession",
-            ));
-        }
-        if let Some(share) = self.share {
-            let tables = if kind == WatcherType::Persistent { 2 } else { 1 };
-            if !allows_watches(share, watches, conn, tables * session_cost(path))
-                && !watches.contains(path, conn, kind)
-            {
-                return Err(ReadError::OverLimit(
-                    "its watch exceeds its login's share of watchMaxBytes",
-                ));
-            }
-        }
+        let mut limits = WatchLimits {
+            conn,
+            auth: self.auth,
+            share: self.share,
+            peak_bytes: self.watch_peak_bytes,
+            is_member_missing: self.frontend.admission.is_member_missing(),
+        };
+        limits.admit(watches, path, kind).map_err(ReadError::WatchesFull)?;
+
         let before = watches.len();
         match kind {
             WatcherType::Data | WatcherType::Any => watches.add_data(path, conn),
@@ -320,7 +310,7 @@ impl<'a> ReadContext<'a, '_, '_> {
             WatcherType::PersistentRecursive => {
                 watches.add(path, conn, WatchMode::PersistentRecursive)
             }
-        }?;
+        }
         // This also moves the watches from before a login, which a full share must not take.
         if let Some(share) = self.share.filter(|_| watches.len() > before) {
             watches.charge(conn, share);
@@ -629,31 +619,36 @@ fn sum_costs(mut costs: impl Iterator<Item = usize>) -> usize {
 /// # Errors
 /// [`WatchesFull`]: the client must not rely on any of its watches.
 pub(super) fn restore_watches(
+    frontend: &Frontend,
     db: &Database,
     watches: &mut Watches,
     conn: ConnId,
-    state: &ConnState,
-    skip_acl: bool,
-    request: &mut SetWatches,
+    state: &mut ConnState,
+    WatchRestore { watches: request, at, .. }: &mut WatchRestore,
 ) -> Result<Vec<WatchEvent>, WatchesFull> {
-    let auth = state.identities.all();
+    let (auth, share) = (state.identities.all(), state.account.share());
     let mut part = request.take(WATCHES_AT_ONCE);
     let SetWatches { data, exist, child, persistent, persistent_recursive, .. } = &mut part;
     for paths in [data, exist, child, persistent, persistent_recursive] {
         paths.retain(|path| !is_isolated(db, auth, path));
     }
-    if let Some(share) = state.share() {
-        // A persistent watch is in two tables.
-        let lists = [&part.data, &part.exist, &part.child, &part.persistent_recursive];
-        let paths = lists.into_iter().chain([&part.persistent; 2]).flatten();
-        let bytes = paths.map(|path| session_cost(path)).sum();
-        if bytes == 0 {
-            return Ok(Vec::new());
-        }
-        if !allows_watches(share, watches, conn, bytes) {
-            return Err(WatchesFull);
-        }
+    // A persistent watch is in two tables.
+    let lists = [&part.data, &part.exist, &part.child, &part.persistent_recursive];
+    let paths = lists.into_iter().chain([&part.persistent; 2]).flatten();
+    let bytes = paths.map(|path| session_cost(path)).sum();
+    if bytes == 0 {
+        return Ok(Vec::new());
     }
+
+    let is_member_missing = frontend.admission.is_member_missing();
+    let peak_bytes = &mut state.watch_peak_bytes;
+    let mut limits = WatchLimits { conn, auth, share, peak_bytes, is_member_missing };
+    let is_reconnecting = state.session.is_reconnecting(*at);
+    if is_reconnecting {
+        limits.expect_restored(bytes);
+    }
+    limits.admit_bytes(watches, bytes)?;
+
     let lost = PreviousWatches {
         data: &part.data,
         exist: &part.exist,
@@ -662,16 +657,15 @@ pub(super) fn restore_watches(
         persistent_recursive: &part.persistent_recursive,
     };
     let missed = watches.restore(&db.tree, conn, request.relative_zxid, lost, |list| {
-        skip_acl || list.allows(Perms::READ, auth)
+        frontend.config.auth.skip_acl || list.allows(Perms::READ, auth)
     });
-    if let Some(share) = state.share() {
+    if let Some(share) = share {
         watches.charge(conn, share);
     }
-    missed
-}
-
-fn allows_watches(share: &Share, watches: &Watches, conn: ConnId, bytes: usize) -> bool {
-    share.allows(Budget::Watches, bytes + watches.uncharged_bytes(conn, share), watches.bytes_max())
+    if !is_reconnecting {
+        limits.check_subtrees(watches)?;
+    }
+    Ok(missed)
 }
 
 fn write_count(count: usize, out: &mut Writer) {

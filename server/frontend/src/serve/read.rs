@@ -2,14 +2,13 @@
 
 use super::queries::{Answer, ReadContext, ReadError, WriteBody, restore_watches};
 use super::turn::Turn;
-use crate::admission::watches::WatchLimits;
 use crate::admission::{OUTPUT_HIGH_WATER, ReadBudget, has_long_reply};
 use crate::connection::{CloseReason, ConnState, Connection, Queued, Wait, WatchRestore};
 use crate::frontend::Frontend;
 use crate::load::{LARGE_BYTES, LoadSample, one_request};
 use crate::measurements::record_read;
 use crate::replica::LazyWatches;
-use crate::request::{ClientRequest, is_set_watches};
+use crate::request::ClientRequest;
 use std::sync::Arc;
 use std::time::Instant;
 use zk_admin_api::usage::Counts;
@@ -21,7 +20,7 @@ use zk_protocol::client::watches::SetWatches;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{Xid, Zxid};
 use zk_protocol::jute::Writer;
-use zk_tree::{Database, FrozenDatabase, WatchesFull};
+use zk_tree::{Database, FrozenDatabase};
 
 /// Half of the length at which clients split their watches into several requests. Source:
 /// `ClientCnxn.java` SET_WATCHES_MAX_LENGTH.
@@ -43,8 +42,6 @@ impl Turn<'_> {
         let xid = if op == OpCode::PING { PING_XID } else { request.xid };
         let rates = &frontend.admission.rates;
         let sample = frontend.load.sample(&mut state.sampler);
-        let is_exempt = is_set_watches(op) && state.session.is_reconnecting(at);
-        let is_allowed = is_exempt || rates.allows(connection, state, request);
         let (auth, out) = (state.identities.all(), &mut state.output.buffer);
         let reply_start = out.len();
         let mut context = ReadContext {
@@ -57,25 +54,16 @@ impl Turn<'_> {
             share: state.account.share(),
             frontend,
             keeper: &mut state.keeper,
+            watch_peak_bytes: &mut state.watch_peak_bytes,
             skip_acl: frontend.config.auth.skip_acl,
             has_set_watch: false,
             refused: None,
         };
         let measured = zk_metrics::sample(Site::Read);
         let frame = Frame::begin_reply(out, xid, zxid, ErrorCode::OK);
-        let answer = if is_allowed {
-            context.answer(op, body, out)
-        } else {
-            METRICS.throttled_ops.add(1);
-            Err(ReadError::Bare(ErrorCode::OVER_LIMIT))
-        };
+        let answer = context.answer(op, body, out);
         let ReadContext { has_set_watch, refused, .. } = context;
         let is_long = matches!(answer, Ok(Answer::Long(_)));
-        let mut is_over_limit = !is_allowed;
-        if let Err(ReadError::OverLimit(reason)) = answer {
-            frontend.report_limit(state.session.id, reason);
-            is_over_limit = true;
-        }
         match answer {
             Ok(Answer::Written) => frame.end(out),
             Ok(Answer::Long(write)) => {
@@ -84,9 +72,6 @@ impl Turn<'_> {
             }
             Ok(Answer::Restore(lost)) => {
                 frame.discard(out);
-                if !is_exempt {
-                    rates.charge(connection, state, request, request.wire_bytes());
-                }
                 self.begin_watch_restore(request, lost, at);
                 self.continue_watch_restore(db, watches);
                 return Ok(());
@@ -95,22 +80,27 @@ impl Turn<'_> {
                 frame.discard(out);
                 return Err(wait);
             }
-            Err(error) => end_with_error(frame, &error, xid, zxid, out),
+            Err(ReadError::WatchesFull(full)) => {
+                frame.discard(out);
+                self.record_limited(op, body);
+                self.refuse_watches(full);
+                return Ok(());
+            }
+            Err(error) => {
+                end_with_error(frame, &error, xid, zxid, out);
+                if let ReadError::OverLimit(reason) = error {
+                    frontend.report_limit(state.session.id, reason);
+                    self.record_limited(op, body);
+                }
+            }
         }
         // The reply to a long read is not written yet.
         if !is_long {
             let reply_bytes = self.state.output.buffer.len() - reply_start;
             let bytes = request.wire_bytes() + reply_bytes;
-            if is_allowed {
-                rates.charge(connection, self.state, request, bytes);
-            }
+            rates.charge_reply(connection, self.state, request, reply_bytes);
             if (sample.is_some() || bytes >= LARGE_BYTES) && op != OpCode::PING {
-                self.record_load(
-                    sample,
-                    op,
-                    body,
-                    one_request(bytes, has_set_watch, is_over_limit),
-                );
+                self.record_load(sample, op, body, one_request(bytes, has_set_watch));
             }
         }
         let reply_bytes = self.state.output.buffer.len().checked_sub(reply_start + FRAME_PREFIX);
@@ -124,10 +114,6 @@ impl Turn<'_> {
             let event =
                 || connection.audit_event(self.state).refused(op, refused, ErrorCode::NO_AUTH);
             frontend.audit.record(event);
-        }
-        if !is_allowed && is_set_watches(op) {
-            // Clients ignore this error and would miss events.
-            self.state.close(CloseReason::WatchesFull);
         }
         self.budget.spend(1);
         self.count_reply(zxid, xid, op, at);
@@ -236,7 +222,7 @@ impl Turn<'_> {
             let request = ClientRequest { xid, op, body: &body };
             let bytes = request.wire_bytes() + out.len();
             let path = paths_in_request(op, &body).next().unwrap_or_default();
-            let counts = one_request(bytes, has_set_watch, false);
+            let counts = one_request(bytes, has_set_watch);
             load.record(Some(sample), op, counts, || (client, path));
             // The permit limits the number of views.
             drop(view);
@@ -248,7 +234,7 @@ impl Turn<'_> {
             // before the namespace begins its next one.
             let state = is_counted.then(|| connection.lock());
             if let Some(state) = &state {
-                rates.charge(&connection, state, request, bytes);
+                rates.charge_reply(&connection, state, request, reply.len());
             }
             deliver(reply);
             drop(state);
@@ -270,11 +256,12 @@ impl Turn<'_> {
         at: Instant,
     ) {
         let ClientRequest { xid, op, body } = request;
+        self.state.session.has_restored_watches = true;
         let may_have_more = body.len() >= SPLIT_WATCHES_BYTES_MIN;
         let held_bytes = body.len() + SetWatches::paths_in(body).count() * size_of::<String>();
         self.state.watch_restore =
             Some(Box::new(WatchRestore { xid, op, at, watches, held_bytes, may_have_more }));
-        let counts = one_request(request.wire_bytes(), false, false);
+        let counts = one_request(request.wire_bytes(), false);
         self.record_load(Some(LoadSample::start(1)), op, body, counts);
     }
 
@@ -283,45 +270,41 @@ impl Turn<'_> {
         let Some(mut restoring) = self.state.watch_restore.take() else {
             return;
         };
-        let (conn, lost, watches) = (self.connection.id, &mut restoring.watches, watches.lock());
+        let watches = watches.lock();
         let (before, sample) = (watches.len(), LoadSample::start(1));
-        let (auth, skip_acl) = (self.state.identities.all(), self.frontend.config.auth.skip_acl);
-        let restored = restore_watches(db, watches, conn, self.state, skip_acl, lost);
+        let restored = restore_watches(
+            self.frontend,
+            db,
+            watches,
+            self.connection.id,
+            self.state,
+            &mut restoring,
+        );
         let counts = Counts { watches: (watches.len() - before) as u64, ..Counts::default() };
         self.record_load(Some(sample), restoring.op, &[], counts);
-        let exceeds_limit = !self.state.session.is_reconnecting(restoring.at)
-            && WatchLimits { conn, auth }.are_exceeded(watches);
-        let err = match restored {
-            Ok(_) if exceeds_limit => ErrorCode::OVER_LIMIT,
-            Ok(missed) => {
-                for event in missed {
-                    self.state.output.write_event(&event, None);
-                }
-                if !lost.is_empty() {
-                    self.state.watch_restore = Some(restoring);
-                    self.budget.spend(ReadBudget::NODES);
-                    return;
-                }
-                if lost.ends_at_null { ErrorCode::MARSHALLING_ERROR } else { ErrorCode::OK }
-            }
-            Err(WatchesFull) => ErrorCode::OVER_LIMIT,
+        let missed = match restored {
+            Ok(missed) => missed,
+            Err(full) => return self.refuse_watches(full),
         };
-        let WatchRestore { xid, op, at, .. } = *restoring;
-        // After a reconnect, the client asks for the events since its last reply, even if that was
-        // an error. So its zxid must not advance until all its watches are restored.
-        let zxid = if err == ErrorCode::OVER_LIMIT || restoring.may_have_more {
-            let seen = restoring.watches.relative_zxid.min(db.last_processed());
-            seen.max(self.state.stats.last_zxid)
+        for event in missed {
+            self.state.output.write_event(&event, None);
+        }
+        if !restoring.watches.is_empty() {
+            self.state.watch_restore = Some(restoring);
+            self.budget.spend(ReadBudget::NODES);
+            return;
+        }
+
+        let WatchRestore { xid, op, at, watches: lost, may_have_more, .. } = *restoring;
+        let err = if lost.ends_at_null { ErrorCode::MARSHALLING_ERROR } else { ErrorCode::OK };
+        // After a reconnect, the client asks for the events since its last reply. So its zxid must
+        // not advance until all its watches are restored.
+        let zxid = if may_have_more {
+            lost.relative_zxid.min(db.last_processed()).max(self.state.stats.last_zxid)
         } else {
             db.last_processed()
         };
         self.reply(zxid, xid, op, err, at);
-        if err == ErrorCode::OVER_LIMIT {
-            // Clients ignore this error and would miss events.
-            tracing::warn!(peer = %self.connection.peer, session = %self.state.session.id,
-                "closing a client's connection: its watches exceed watchMaxBytes, sessionWatchMaxBytes or watchesPerSession, or its share");
-            self.state.close(CloseReason::WatchesFull);
-        }
     }
 }
 
@@ -337,7 +320,7 @@ pub(crate) fn answer_reads_before_write(
     if !state.queue.is_first_ready() {
         return;
     }
-    let mut bytes_max = frontend.config.output_bytes_max;
+    let mut bytes_max = frontend.admission.memory.connection_bytes_max();
     if frontend.admission.memory.is_exhausted(state) {
         bytes_max = bytes_max.min(OUTPUT_HIGH_WATER);
     }
@@ -367,7 +350,7 @@ fn end_with_error(frame: Frame, error: &ReadError, xid: Xid, zxid: Zxid, out: &m
         ReadError::OverLimit(_) => {
             end_with_error(frame, &ErrorCode::OVER_LIMIT.into(), xid, zxid, out)
         }
-        ReadError::Postponed(_) => frame.discard(out),
+        ReadError::Postponed(_) | ReadError::WatchesFull(_) => frame.discard(out),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The work that is done for a connection while its lock is held once.
 
 use crate::admission::ReadBudget;
+use crate::admission::watches::WatchesFull;
 use crate::connection::{CloseReason, ConnState, Connection, Queued};
 use crate::frontend::Frontend;
 use crate::load::LoadSample;
@@ -58,12 +59,6 @@ impl<'a> Turn<'a> {
         self.latency.add(1, self.now.duration_since(at));
     }
 
-    /// Refuses, in its turn, a request that exceeds a rate or has waited too long at the throttle.
-    pub(super) fn refuse_throttled(&mut self, xid: Xid, op: OpCode, err: ErrorCode) {
-        METRICS.throttled_ops.add(1);
-        self.refuse(xid, op, err);
-    }
-
     /// Refuses a request in its turn.
     pub(super) fn refuse(&mut self, xid: Xid, op: OpCode, err: ErrorCode) {
         if self.state.queue.is_empty() {
@@ -81,24 +76,26 @@ impl<'a> Turn<'a> {
         });
     }
 
-    /// Counts a request that is about to be queued against `largeRequestMaxBytes`. At that limit,
-    /// closes the connection instead and returns false.
-    #[inline]
-    pub(super) fn reserve_large(&mut self, len_bytes: usize) -> bool {
-        let is_reserved = self.frontend.admission.large_requests.reserve(len_bytes);
-        if !is_reserved {
-            self.refuse_large(len_bytes);
-        }
-        is_reserved
+    /// Closes the connection without a reply, which the client might ignore.
+    #[cold]
+    pub(super) fn refuse_watches(&mut self, WatchesFull(limit): WatchesFull) {
+        tracing::warn!(peer = %self.connection.peer, session = %self.state.session.id,
+            "closing a client's connection: its watches exceed {limit}");
+        self.state.close(CloseReason::WatchesFull);
+        let session = &self.state.session;
+        self.frontend.admission.lockouts.lock().add_refusal(
+            session.id,
+            session.timeout(),
+            session.opened_at,
+            self.now,
+        );
     }
 
-    /// Source: `ZooKeeperServer.java` checkRequestSizeWhenReceivingMessage.
+    /// Reports to `top` and `doctor` that a limit has delayed or refused a request.
     #[cold]
-    pub(super) fn refuse_large(&mut self, len_bytes: usize) {
-        METRICS.large_requests_rejected.add(1);
-        tracing::warn!(peer = %self.connection.peer, len = len_bytes,
-            "closing a client's connection: outstanding large requests would exceed largeRequestMaxBytes");
-        self.state.close(CloseReason::LargeRequestLimit);
+    pub(super) fn record_limited(&self, op: OpCode, body: &[u8]) {
+        let counts = Counts { limited: 1, ..Counts::default() };
+        self.record_load(Some(LoadSample::start(1)), op, body, counts);
     }
 
     pub(super) fn record_load(

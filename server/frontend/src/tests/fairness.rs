@@ -7,7 +7,6 @@ use crate::serve::LOGINS_AT_ONCE;
 use crate::testing::{self, frontend_with, new_frontend, open_connection};
 use crate::{Connection, Frontend, FrontendConfig, Served, Wait, WaitState};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 use zk_protocol::client::OpCode;
@@ -15,7 +14,6 @@ use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::{Reader, Record, Writer};
 use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
-use zk_tree::Limit;
 use zk_tree::{Database, Watches, open_unsafe};
 
 const SESSION: SessionId = SessionId(7);
@@ -399,7 +397,12 @@ fn each_outstanding_write_counts_with_the_identities_of_its_connection() {
     connection.lock().identities.bytes *= 2;
     assert_eq!(frontend.admission.memory.held_bytes(), held_bytes);
     frontend.remove_connection(&connection);
-    assert!(frontend.admission.orphaned_writes.exceeds_limit(&connection.lock()));
+    assert!(
+        frontend
+            .admission
+            .orphaned_writes
+            .exceeds(frontend.admission.memory.connection_bytes_max(), &connection.lock())
+    );
 }
 
 #[test]
@@ -427,66 +430,6 @@ fn requests_that_hold_the_memory_that_they_wait_for_do_not_block_it_forever() {
     }
     assert_eq!(frontend.admission.memory.closed_connections(), 6);
     assert_eq!(serve(&frontend, &small, &long_read).consumed, long_read.len());
-}
-
-#[test]
-fn a_connection_that_does_not_use_the_capacity_of_the_throttle_wakes_the_next() {
-    let mut config = FrontendConfig::default();
-    config.client.request_throttle_max_requests = 1;
-    config.client.throttled_op_wait_ms = 1;
-    let frontend = new_frontend(config);
-    let (xid, op, body) = testing::create(1, "/a");
-    let write = request(xid, op, &body);
-    let mut waiting = [(); 4].map(|()| WaitState::default());
-    let [first, late, closed, last] = &waiting.each_mut().map(|waiting| {
-        let connection = open_connection(&frontend, SessionId(0));
-        frontend.serve(&connection, &write, waiting);
-        connection
-    });
-    let is_woken = Connection::take_wake_up;
-    std::thread::sleep(Duration::from_millis(5));
-    frontend.remove_connection(first);
-    assert!(is_woken(late) && !is_woken(closed));
-    // Its write has waited too long and is refused.
-    assert_eq!(frontend.serve(late, &write, &mut waiting[1]).consumed, write.len());
-    assert!(is_woken(closed) && !is_woken(last));
-    frontend.remove_connection(closed);
-    assert!(is_woken(last));
-}
-
-#[test]
-fn a_connection_that_is_overtaken_at_the_throttle_stays_first() {
-    let mut config = FrontendConfig::default();
-    config.client.request_throttle_max_requests = 1;
-    let frontend = new_frontend(config);
-    let write = request(1, OpCode::MULTI, &[0; 100]);
-    let connect_and_write = || {
-        let connection = open_connection(&frontend, SessionId(0));
-        serve(&frontend, &connection, &write);
-        connection
-    };
-    let [outstanding, overtaken, _later] = [(); 3].map(|()| connect_and_write());
-    frontend.remove_connection(&outstanding);
-    let newcomer = connect_and_write();
-    assert_eq!(serve(&frontend, &overtaken, &write).consumed, 0);
-    frontend.remove_connection(&newcomer);
-    assert!(overtaken.limits.was_woken_by_throttle.load(Ordering::Acquire));
-}
-
-#[test]
-fn refused_writes_count_as_outstanding_only_for_their_connection() {
-    let mut config = FrontendConfig::default();
-    let limit =
-        Limit { path: "/".to_owned(), bytes_per_second: 1.try_into().ok(), ..Limit::default() };
-    config.client.limits = [limit].into();
-    let frontend = new_frontend(config);
-    let connection = open_connection(&frontend, SessionId(0));
-    let (xid, op, body) = testing::create(1, &"/a".repeat(1000));
-    serve(&frontend, &connection, &request(xid, op, &body).repeat(10));
-    assert_eq!(connection.lock().queue.len(), 10);
-    assert_eq!(frontend.admission.outstanding_writes(), 1);
-    frontend.remove_connection(&connection);
-    assert_eq!(frontend.admission.outstanding_writes(), 0);
 }
 
 /// Connections of one login.

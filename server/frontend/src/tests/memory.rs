@@ -16,7 +16,6 @@ const LONG: usize = 1_000;
 fn frontend() -> Arc<Frontend> {
     let mut config = FrontendConfig::default();
     config.client.connection_bytes_max = CONNECTION_BYTES_MAX;
-    config.output_bytes_max = CONNECTION_BYTES_MAX / 4;
     config.client.max_client_cnxns = 0;
     let frontend = new_frontend(config);
     frontend.start_serving(Serving::Follower);
@@ -27,7 +26,7 @@ fn frontend() -> Arc<Frontend> {
 fn watcher(frontend: &Frontend, path: &str) -> Arc<Connection> {
     let connection = open_connection(frontend, SessionId(0));
     let mut watches = frontend.replica.watches();
-    watches.add(path, connection.id, WatchMode::Persistent).unwrap();
+    watches.add(path, connection.id, WatchMode::Persistent);
     connection
 }
 

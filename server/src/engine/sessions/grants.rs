@@ -154,7 +154,9 @@ impl Sessions {
         }
 
         let (committed, voters) = (zab.history().committed(), mode.dialect_of_voters());
-        let heartbeat = LeaderHeartbeat { ping, stamp, committed, voters, leases, grants };
+        let is_member_missing = self.frontend.admission.is_member_missing();
+        let heartbeat =
+            LeaderHeartbeat { ping, stamp, committed, voters, leases, grants, is_member_missing };
         mode.send_to_learner(conn, FromLeader::Heartbeat(Box::new(heartbeat)));
     }
 

@@ -4,6 +4,7 @@ use super::Sessions;
 use super::lease::LEASE_MS_MAX;
 use crate::engine::consensus::Mode;
 use std::collections::BTreeSet;
+use std::mem;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_os::random_bytes;
@@ -27,6 +28,10 @@ pub(super) struct PasswordMode {
     is_ensemble_new: bool,
     /// This leader has had a member that needs Apache's passwords.
     was_mixed: bool,
+    /// The superuser has tried to share the ensemble since the last check.
+    is_sharing_requested: bool,
+    /// At the last check, the ensemble was shared, and a member needed Apache's passwords.
+    has_conflict: bool,
     /// From this time of the session clock on, no client has a keyed password. `None` if this leader has
     /// issued some.
     keys_unused_from: Option<i64>,
@@ -41,6 +46,8 @@ impl PasswordMode {
             changed: None,
             is_ensemble_new: false,
             was_mixed: false,
+            has_conflict: false,
+            is_sharing_requested: false,
             keys_unused_from: None,
             next_check: started,
         }
@@ -78,6 +85,13 @@ impl Sessions {
         self.password_mode.next_check = Instant::now();
     }
 
+    /// Sharing needs keyed passwords. By asking for it, the superuser declares that no missing member is
+    /// Apache's server, and that none will return.
+    pub(crate) fn request_keyed_passwords(&mut self) {
+        self.password_mode.is_sharing_requested = true;
+        self.make_password_check_due();
+    }
+
     /// Returns the passwords to propose if the members require or allow another mode. The default
     /// ones need no node.
     pub(crate) fn next_passwords(&mut self, mode: &Mode) -> Option<SessionPasswords> {
@@ -88,6 +102,15 @@ impl Sessions {
         self.password_mode.next_check = now + CHECK_INTERVAL;
         let members = self.password_support(mode);
         self.password_mode.was_mixed |= members == PasswordSupport::SomeNeedApache;
+        let is_requested = mem::take(&mut self.password_mode.is_sharing_requested);
+        let is_shared = self.frontend.replica.read().tree.tenants().is_some();
+        let has_conflict = is_shared && members == PasswordSupport::SomeNeedApache;
+        if !mem::replace(&mut self.password_mode.has_conflict, has_conflict) && has_conflict {
+            warn!(
+                "a shared ensemble keeps keyed session passwords, although a member has keyedPasswordsDelayMs=-1 or observerMasterPort, or is an Apache server; such a server isolates no tenants, so replace it"
+            );
+        }
+        let needs_keyed = is_shared || (is_requested && members != PasswordSupport::SomeNeedApache);
         let PasswordMode { delay_ms, proposed, changed, is_ensemble_new, was_mixed, .. } =
             &self.password_mode;
         let mode = proposed.mode();
@@ -95,7 +118,11 @@ impl Sessions {
         let is_new = *is_ensemble_new && !was_mixed && changed.is_none();
         let delay_ms = delay_ms.filter(|_| !is_new).unwrap_or(0);
         let unchanged_ms = changed.map_or(0, |changed| zk_os::now().0.saturating_sub(changed.0));
-        let next = mode.next(members, unchanged_ms, delay_ms);
+        let next = if needs_keyed {
+            KeyingMode::Keyed
+        } else {
+            mode.next(members, unchanged_ms, delay_ms)
+        };
         let are_keys_unused = self
             .password_mode
             .keys_unused_from

@@ -296,6 +296,7 @@ impl Sessions {
             voters: mode.dialect_of_voters(),
             leases: Leases::Renewed(Vec::new()),
             grants,
+            is_member_missing: self.frontend.admission.is_member_missing(),
         };
         mode.send_to_learner(conn, FromLeader::Heartbeat(Box::new(heartbeat)));
     }

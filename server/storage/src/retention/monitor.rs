@@ -61,6 +61,8 @@ pub struct WantedFiles {
 pub struct DiskStatus {
     /// The oldest snapshot from which the logs lead to the present.
     pub undo_from: Option<Position>,
+    /// Whether that is less than `autopurge.retainHours` ago, because this process has deleted files for space.
+    pub is_undo_shortened: bool,
     /// The volume's free space.
     pub free_bytes: u64,
     /// The volume's size.
@@ -390,6 +392,11 @@ impl DiskMonitor {
             let reason =
                 if policy.is_purge_due { "autopurge.purgeInterval" } else { "free disk space" };
             info!(files = plan.delete.len(), reason, "deleted old snapshots and logs");
+            if plan.shortens_undo && !mem::replace(&mut self.status.is_undo_shortened, true) {
+                warn!(
+                    "undo reaches less far than autopurge.retainHours, because the disk is too small for these writes: enlarge it, or limit the writers that `top` shows"
+                );
+            }
         }
         if policy.is_purge_due {
             self.next_purge = Instant::now() + self.config.purge.purge_interval;
@@ -433,6 +440,9 @@ impl DiskMonitor {
         let has_damaged_log = self.damaged.iter().any(|it| it.next_log.is_some());
         let base = files.undo_base().filter(|_| !has_damaged_log);
         status.undo_from = base.map(|file| Position { zxid: file.zxid, time: file.modified });
+        if base.is_some_and(|file| file.modified.0 <= policy.now.0 - policy.retain_ms) {
+            status.is_undo_shortened = false;
+        }
         if let Some(damage) = &mut status.last_damage {
             if !damage.is_repaired && self.damaged.is_empty() {
                 info!("the damaged files are replaced: the disk is complete again");

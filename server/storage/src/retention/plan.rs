@@ -239,12 +239,19 @@ pub(crate) struct Plan {
     /// In this order, every remaining snapshot has its logs after each step.
     pub(crate) delete: Vec<PathBuf>,
     pub(crate) deletes_quarantined: bool,
+    /// The oldest snapshot is deleted for space, although `autopurge.retainHours` would keep it.
+    pub(crate) shortens_undo: bool,
     pub(crate) remaining: Inventory,
 }
 
 impl Plan {
     pub(crate) fn new(files: Inventory, policy: &Policy) -> Self {
-        let mut plan = Plan { delete: Vec::new(), deletes_quarantined: false, remaining: files };
+        let mut plan = Plan {
+            delete: Vec::new(),
+            deletes_quarantined: false,
+            shortens_undo: false,
+            remaining: files,
+        };
         while policy.may_delete && plan.delete_next(policy) {}
         plan
     }
@@ -292,6 +299,7 @@ impl Plan {
             self.deletes_quarantined = true;
             return true;
         } else if is_short && may_replace_base.is_some() {
+            self.shortens_undo = true;
             0
         } else {
             return false;

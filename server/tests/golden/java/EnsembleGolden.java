@@ -1,6 +1,6 @@
 // Records what passes between Apache ZooKeeper 3.9.5's clients and servers where one server as it
 // comes is not enough: a login by SASL, a member without a quorum, local sessions, sessions that
-// move, reconfigurations, and requests that had to wait. For server/tests/golden_client.
+// move, and reconfigurations. For server/tests/golden_client.
 //
 // Compile and run with ZooKeeper's server and its jars on the class path:
 //   javac -cp JARS -d OUT ClientGolden.java EnsembleGolden.java
@@ -14,7 +14,6 @@
 //   ports ID QUORUM ELECTION CLIENT
 //   c1 open leader          to whom; `follower` is the one with the lowest number, `other` the next
 //   pause, resume           followers are stopped, and go on
-//   wait MS                 nothing happens for so long
 //   end                     the servers are killed; what is behind it means nothing
 import java.io.File;
 import java.io.IOException;
@@ -247,7 +246,6 @@ public class EnsembleGolden {
             localSessions();
             moved();
             reconfigured();
-            throttled();
             System.exit(0);
         } catch (Throwable e) {
             e.printStackTrace();
@@ -444,36 +442,6 @@ public class EnsembleGolden {
             scene.resume();
             one.read();
             one.read();
-        }
-    }
-
-    static void throttled() throws Exception {
-        try (Scene scene = new Scene("requests that had to wait", 3, 3, null, "request_throttle_max_requests=1", "throttled_op_wait_time=500")) {
-            scene.to("leader");
-            ClientGolden.Raw one = new Session().open("somebody", false);
-            scene.pause();
-            ClientGolden.say("create, which waits for a quorum, and requests behind it");
-            one.send(create(1, "/first", 0));
-            one.send(create(2, "/second", 0));
-            one.send(request(3, GET_DATA).text("/zookeeper").bool(false));
-            one.send(request(4, SET_DATA).text("/zookeeper").buffer(new byte[0]).intField(-1));
-            one.send(multi(5, "/third", 0));
-            one.send(request(6, 9).text("/"));
-            one.send(request(-8, 105).longField(1).texts("/").texts().texts().texts().texts());
-            ClientGolden.pings = true;
-            one.send(request(-2, PING));
-            scene.quiet();
-            // Longer than throttled_op_wait_time.
-            ClientGolden.line("wait 2000");
-            Thread.sleep(2000);
-            scene.resume();
-            for (int n = 0; n < 8; n++) {
-                one.read();
-            }
-            scene.quiet();
-            ClientGolden.pings = false;
-            one.ask("create, which does not wait", create(7, "/fourth", 0));
-            one.ask("nothing came of the others", request(8, EXISTS).text("/second").bool(false));
         }
     }
 }

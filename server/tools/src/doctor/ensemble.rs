@@ -264,6 +264,13 @@ fn disk_status(member: &MemberFacts, report: &mut DoctorReport) {
         let problem = format!("At its present growth, a disk of {name} will be full at {time}.");
         report.add(Warning, Check::DiskSpace, problem, enlarge);
     }
+    if disk.undo_shortened {
+        let problem = format!(
+            "{name} has deleted logs for space, so undo reaches less far than autopurge.retainHours."
+        );
+        let advice = "Enlarge the disks (spec.storage), or limit the writers that `top` shows.";
+        report.add(Warning, Check::DiskSpace, problem, advice);
+    }
     if let Some(damage) = &disk.last_damage {
         let (problem, is_repaired) = (&damage.problem, damage.repaired);
         let verb = if is_repaired { "replaced" } else { "has" };
@@ -392,7 +399,7 @@ fn load(members: &[MemberFacts], report: &mut DoctorReport) {
         for client in &page.clients {
             let Client { address, session, user } = &client.key;
             let name = format!("The client {address} (session {session}, {user})");
-            let Counts { requests, bytes, refused, .. } = client.counts;
+            let Counts { requests, bytes, limited, .. } = client.counts;
             let measures = [
                 ("requests", requests, total.requests, DOMINANT_REQUESTS_PER_SECOND_MIN),
                 ("bytes", bytes, total.bytes, DOMINANT_BYTES_PER_SECOND_MIN),
@@ -400,9 +407,9 @@ fn load(members: &[MemberFacts], report: &mut DoctorReport) {
             let dominant = measures
                 .into_iter()
                 .find(|(_, own, all, rate_min)| *own > all / 2 && own / seconds >= *rate_min);
-            if refused > 0 {
+            if limited > 0 {
                 report.add(Warning, Check::Load,
-                    format!("{name} exceeds a limit or quota. Requests refused in the last {seconds} s: {refused}."),
+                    format!("{name} exceeds a limit or quota. Requests delayed or refused in the last {seconds} s: {limited}."),
                     "Fix the client, or raise its limit or quota.",
                 );
             } else if let Some((unit, own, all, _)) = dominant

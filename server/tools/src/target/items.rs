@@ -23,7 +23,7 @@ impl Target {
         self.check_member(member).await?;
         let name = || member.name.clone();
         let unreachable = |source| TargetError::Unreachable { member: name(), source };
-        let host = member.endpoint.address.to_string();
+        let host = self.host_header(member);
         let request =
             Request { method: Method::GET, host: &host, path, digest: self.proof_for(member) };
         let response = self.connect(&member.endpoint, |stream| request.send(stream));

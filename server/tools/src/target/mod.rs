@@ -7,6 +7,7 @@ mod items;
 mod kubernetes;
 mod local;
 mod options;
+mod proof;
 mod session;
 mod tls;
 
@@ -36,6 +37,7 @@ use zk_admin_api::member::MemberReport;
 use zk_auth::Credentials;
 use zk_client::http::{Method, Request, Response};
 use zk_client::{Login, RESPONSE_BYTES_MAX, within};
+use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::{Ensemble, HostPort};
 
 type Stream = Box<dyn Connection>;
@@ -60,6 +62,10 @@ pub enum TargetError {
     NotSuperuser(String),
     #[error("the password is not sent to {0} without TLS; use --admin https://HOST:PORT")]
     PasswordNeedsTls(String),
+    #[error(
+        "the program at {0} is no member of this ensemble, or the password is wrong; the password was not sent"
+    )]
+    Unproven(String),
     #[error("{1}")]
     Kubernetes(Exit, String),
     #[error("can't reach {member}: {}", printable(&.source.to_string()))]
@@ -83,9 +89,10 @@ impl TargetError {
             | Self::NoPassword
             | Self::PasswordFile(..)
             | Self::PasswordNeedsTls(_) => Exit::Usage,
-            Self::NotSuperuser(_) | Self::NeedsSuperuser | Self::Page { status: 401 | 403, .. } => {
-                Exit::Denied
-            }
+            Self::NotSuperuser(_)
+            | Self::Unproven(_)
+            | Self::NeedsSuperuser
+            | Self::Page { status: 401 | 403, .. } => Exit::Denied,
             Self::Unreachable { source, .. }
                 if source.kind() == io::ErrorKind::PermissionDenied =>
             {
@@ -117,6 +124,8 @@ pub(crate) struct MemberAddress {
     /// The pod's name, or the address of the AdminServer.
     pub(crate) name: String,
     endpoint: Endpoint,
+    /// The member that should be there, if the address is only derived from another member's.
+    guessed_for: Option<ServerId>,
 }
 
 impl MemberAddress {
@@ -126,7 +135,11 @@ impl MemberAddress {
 
     fn at(host: &str, port: u16, uses_tls: bool) -> Self {
         let address = HostPort::new(host, port);
-        MemberAddress { name: address.to_string(), endpoint: Endpoint { address, uses_tls } }
+        MemberAddress {
+            name: address.to_string(),
+            endpoint: Endpoint { address, uses_tls },
+            guessed_for: None,
+        }
     }
 }
 
@@ -303,6 +316,14 @@ impl Target {
         }
     }
 
+    /// A member trusts a forwarded port only if the request names no other host.
+    fn host_header(&self, member: &MemberAddress) -> String {
+        match self.route {
+            Route::Kubernetes(_) => "localhost".to_owned(),
+            Route::Direct { .. } => member.endpoint.address.to_string(),
+        }
+    }
+
     fn proof_for(&self, member: &MemberAddress) -> Option<&str> {
         let Some(Login::Digest(proof)) = &self.login else {
             return None;
@@ -327,7 +348,7 @@ impl Target {
         path: &str,
         proof: Option<&str>,
     ) -> Result<T, TargetError> {
-        let host = member.endpoint.address.to_string();
+        let host = self.host_header(member);
         let request = Request { method, host: &host, path, digest: proof };
         let Response { status, body } = self
             .connect(&member.endpoint, |stream| request.fetch(stream, RESPONSE_BYTES_MAX))
@@ -393,7 +414,8 @@ fn configured_members(first: &MemberAddress, report: &MemberReport) -> Option<Ve
         let host = &member.address().host;
         hosts.insert(host).then_some(())?;
         if report.server_id != member.id {
-            members.push(MemberAddress::at(host, address.port, *uses_tls));
+            let guessed = MemberAddress::at(host, address.port, *uses_tls);
+            members.push(MemberAddress { guessed_for: Some(member.id), ..guessed });
         }
     }
     Some(members)
@@ -402,7 +424,6 @@ fn configured_members(first: &MemberAddress, report: &MemberReport) -> Option<Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zk_protocol::ids::ServerId;
 
     #[test]
     fn one_admin_server_names_the_others_unless_they_share_a_host() {
@@ -416,7 +437,13 @@ mod tests {
         };
         assert_eq!(
             members("server.1=a:1:2\nserver.2=b:1:2"),
-            Some(vec![first.clone(), MemberAddress::at("a", 9090, true)])
+            Some(vec![
+                first.clone(),
+                MemberAddress {
+                    guessed_for: Some(ServerId(1)),
+                    ..MemberAddress::at("a", 9090, true)
+                }
+            ])
         );
         assert_eq!(members("server.1=a:1:2\nserver.2=a:3:4"), None);
     }

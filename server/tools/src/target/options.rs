@@ -94,7 +94,7 @@ impl<T: ClientTls + 'static, M: FindMember> Location for AddressOptions<T, M> {
 impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
     fn selection(&self) -> Vec<String> {
         let file = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
-        let admins = self.admin.iter().map(|MemberAddress { name, endpoint }| {
+        let admins = self.admin.iter().map(|MemberAddress { name, endpoint, .. }| {
             format!("{}{name}", if endpoint.uses_tls { "https://" } else { "" })
         });
         let mut words = option_words([

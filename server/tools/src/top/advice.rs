@@ -48,9 +48,8 @@ pub(super) fn advice(target: &Target, view: &View, live: &Settings) -> Vec<Advic
             Some(format!(", at {} {measure}/s", live.get(&format!("{limit}.{field}"))?))
         });
         let rates = String::from_iter(rates.into_iter().flatten());
-        let finding = printable(&format!(
-            "{limit} is in effect for {user}{rates}. REQ/S includes the refused requests."
-        ));
+        let finding =
+            printable(&format!("{limit} is in effect for {user}{rates}. Faster requests wait."));
         Some(Advice { finding, steps: vec![lift(target, limit, live)] })
     });
     flood.into_iter().chain(limits).collect()

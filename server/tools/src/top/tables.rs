@@ -9,7 +9,7 @@ type Line = StyledContent<String>;
 
 const MEMBER_HEADINGS: [&str; 7] =
     ["LAG", "REQ/S", "READ MS", "WRITE MS", "FSYNC MS", "CONNS", "DISK FREE"];
-const LOAD_HEADINGS: [&str; 6] = ["SHARE", "REQ/S", "BYTES/S", "WATCH/S", "MS/S", "REFUSED/S"];
+const LOAD_HEADINGS: [&str; 6] = ["SHARE", "REQ/S", "BYTES/S", "WATCH/S", "MS/S", "LIMITED/S"];
 
 /// With at most `rows` rows in each list of load. Names are cut to fit `width`.
 pub(super) fn lines(view: &View, sort: Measure, rows: usize, width: usize) -> Vec<Line> {
@@ -73,7 +73,7 @@ impl LoadTable {
                 format_bytes(rates.get(Measure::Bytes) as u64),
                 number(rates.get(Measure::Watches)),
                 number(rates.get(Measure::Time)),
-                number(rates.get(Measure::Refused)),
+                number(rates.get(Measure::Limited)),
             ];
             let label =
                 pod.as_ref().map_or_else(|| label(key), |pod| format!("{pod} {}", label(key)));

@@ -91,7 +91,7 @@ impl Rates {
 
 impl Serialize for Rates {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let names = ["requests", "bytes", "watches", "timeMs", "refused"];
+        let names = ["requests", "bytes", "watches", "timeMs", "limited"];
         let names = names.iter().map(|name| format!("{name}PerSecond"));
         serializer.collect_map(names.zip(self.0))
     }

@@ -1,15 +1,18 @@
 //! An access list, shared by its nodes. Every read, write and watch event checks one, so the cost
 //! of a check must not grow with the length that a client chose.
 
-use super::acl::{Network, is_super, matches};
-use crate::hash::{HashMap, RandomState};
+use super::acl::{Address, Network, is_super, matches};
+use crate::hash::RandomState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher as _;
 use std::ops::Deref;
 use zk_protocol::client::{Acl, Id, Perms};
 
 /// Longer lists are indexed. Nearly all have one or two entries.
-const SCANNED_MAX: usize = 16;
+const SCANNED_MAX: usize = 4;
+/// A list with a longer `ip` entry is indexed too, because a scan parses the entry each time. Leading
+/// zeros can make it a megabyte long.
+const SCANNED_NETWORK_BYTES_MAX: usize = 64;
 
 /// An access list, with an index where it is long.
 #[derive(Debug)]
@@ -50,7 +53,9 @@ impl From<&[Acl]> for AccessList {
     fn from(entries: &[Acl]) -> Self {
         const OVERHEAD_BYTES: usize = 100;
         let entry_bytes = |acl: &Acl| OVERHEAD_BYTES + acl.id.scheme.len() + acl.id.id.len();
-        let index = entries.len() > SCANNED_MAX;
+        let is_long_network =
+            |acl: &Acl| acl.id.scheme == "ip" && acl.id.id.len() > SCANNED_NETWORK_BYTES_MAX;
+        let index = entries.len() > SCANNED_MAX || entries.iter().any(is_long_network);
         AccessList {
             index: index.then(|| Box::new(Index::of(entries))),
             is_open: matches!(entries, [only] if only.perms == Perms::ALL && is_open(only)),
@@ -96,9 +101,22 @@ struct Index {
     /// For each identity, the index of its first entry and its permissions.
     named: HashTable<(u32, Perms)>,
     hasher: RandomState,
-    networks: HashMap<Network, Perms>,
-    /// One network for each prefix length: there are few, whatever a client sends.
-    prefixes: Vec<Network>,
+    /// For each single permission, the networks that have it. They are sorted, and none contains another.
+    networks: [(Perms, Box<[Network]>); 5],
+}
+
+fn networks_by_permission(entries: &[Acl]) -> [(Perms, Box<[Network]>); 5] {
+    let of_ip = entries.iter().filter(|acl| acl.id.scheme == "ip");
+    let mut all: Vec<_> =
+        of_ip.filter_map(|acl| Some((Network::parse(&acl.id.id)?, acl.perms))).collect();
+    all.sort_unstable_by_key(|(network, _)| network.sort_key());
+
+    [Perms::READ, Perms::WRITE, Perms::CREATE, Perms::DELETE, Perms::ADMIN].map(|perm| {
+        let granted = all.iter().filter(|(_, perms)| perms.allows(perm));
+        let mut networks: Vec<_> = granted.map(|(network, _)| *network).collect();
+        networks.dedup_by(|later, kept| kept.contains(later.first_address()));
+        (perm, networks.into())
+    })
 }
 
 impl Index {
@@ -108,20 +126,18 @@ impl Index {
             sasl_super: Perms(0),
             named: HashTable::new(),
             hasher: RandomState::default(),
-            networks: HashMap::default(),
-            prefixes: Vec::new(),
+            networks: networks_by_permission(entries),
         };
         // 32 bits are enough: a list has fewer entries than a request has bytes.
         for (place, acl) in (0_u32..).zip(entries) {
             match acl.id.scheme.as_str() {
                 _ if is_open(acl) => index.everyone.add(acl.perms),
-                "ip" => index.add_network(acl),
                 "sasl" => {
                     index.sasl_super.add(acl.perms);
                     index.add_named(entries, place, acl);
                 }
                 "digest" | "x509" => index.add_named(entries, place, acl),
-                // Matches nobody.
+                // A network, or a scheme that matches nobody.
                 _ => {}
             }
         }
@@ -140,25 +156,16 @@ impl Index {
         named.get_mut().1.add(acl.perms);
     }
 
-    fn add_network(&mut self, acl: &Acl) {
-        let Some(network) = Network::parse(&acl.id.id) else {
-            return;
-        };
-        self.networks.entry(network).or_insert(Perms(0)).add(acl.perms);
-        let same = |other: &Network| other.has_same_prefix_length(network);
-        if !self.prefixes.iter().any(same) {
-            self.prefixes.push(network);
-        }
-    }
-
     fn allows(&self, entries: &[Acl], wanted: Perms, id: &Id) -> bool {
         match id.scheme.as_str() {
-            "ip" => {
-                let around = |prefix: &Network| Network::containing(&id.id, *prefix);
-                let networks = self.prefixes.iter().filter_map(around);
-                let mut granted = networks.filter_map(|network| self.networks.get(&network));
-                granted.any(|perms| perms.allows(wanted))
-            }
+            "ip" => Address::parse(&id.id).is_some_and(|address| {
+                let mut granted = self.networks.iter().filter(|(perm, _)| perm.allows(wanted));
+                granted.any(|(_, networks)| {
+                    let begun =
+                        networks.partition_point(|network| network.first_address() <= address);
+                    networks[..begun].last().is_some_and(|network| network.contains(address))
+                })
+            }),
             "sasl" if id.id == "super" => self.sasl_super.allows(wanted),
             "sasl" | "digest" | "x509" => {
                 let hash = self.hasher.hash_one(id);
@@ -247,5 +254,13 @@ mod tests {
             let expected = scan(&long, Perms(wanted), &ids);
             prop_assert_eq!(long.allows(Perms(wanted), &ids), expected);
         }
+    }
+
+    #[test]
+    fn a_long_network_is_parsed_only_once() {
+        let id = Id::new("ip", format!("{}10.0.0.1", "0".repeat(100_000)));
+        let list = AccessList::from(&[Acl { perms: Perms::READ, id }][..]);
+        assert!(list.index.is_some());
+        assert!(list.allows(Perms::READ, &[Id::new("ip", "10.0.0.1")]));
     }
 }

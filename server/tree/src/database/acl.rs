@@ -190,14 +190,18 @@ impl Network {
         Some(address.network(prefix_bits))
     }
 
-    /// The network of `address` with the prefix length of `other`. `None` for another family.
-    pub(super) fn containing(address: &str, other: Network) -> Option<Self> {
-        let address = Address::parse(address)?;
-        (address.bits == other.family_bits).then(|| address.network(other.prefix_bits))
+    pub(super) fn contains(self, address: Address) -> bool {
+        address.bits == self.family_bits && address.network(self.prefix_bits) == self
     }
 
-    pub(super) fn has_same_prefix_length(self, other: Network) -> bool {
-        (self.prefix_bits, self.family_bits) == (other.prefix_bits, other.family_bits)
+    pub(super) fn first_address(self) -> Address {
+        let value = self.prefix.checked_shl(self.family_bits - self.prefix_bits).unwrap_or(0);
+        Address { bits: self.family_bits, value }
+    }
+
+    /// In this order, a network comes directly before those that it contains.
+    pub(super) fn sort_key(self) -> (Address, u32) {
+        (self.first_address(), self.prefix_bits)
     }
 }
 
@@ -207,19 +211,19 @@ fn java_int(text: &str) -> Option<i32> {
 }
 
 fn ip_matches(id: &str, expression: &str) -> bool {
-    let network = Network::parse(expression);
-    network.is_some_and(|network| Network::containing(id, network) == Some(network))
+    let parsed = Address::parse(id).zip(Network::parse(expression));
+    parsed.is_some_and(|(address, network)| network.contains(address))
 }
 
 /// An IPv4 address mapped into IPv6 stays IPv6, as in Java.
-#[derive(Clone, Copy)]
-struct Address {
-    value: u128,
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Address {
     bits: u32,
+    value: u128,
 }
 
 impl Address {
-    fn parse(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         if text.contains(':') {
             Self::parse_v6(text)
         } else if text.contains('.') {

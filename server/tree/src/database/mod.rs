@@ -55,9 +55,10 @@ pub use snapshot::{SnapshotPart, read_leader_snapshot, scan_snapshot};
 pub use store::Tree;
 pub use tenants::Tenants;
 pub(crate) use tenants::{UsageTable, node_usage, usage_roots};
-pub use watch_memory::{WatchAccount, WatchLimits, WatchesFull, session_cost};
+pub use watch_memory::{WatchAccount, WatchLimits, session_cost};
 pub use watches::{
-    EventKind, EventSink, FiredEvent, PreviousWatches, WatchEvent, WatchMode, WatcherType, Watches,
+    EventKind, EventSink, FiredEvent, PreviousWatches, Recipient, WatchEvent, WatchMode,
+    WatcherType, Watches,
 };
 
 use std::collections::VecDeque;

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use zk_protocol::client::Id;
 use zk_protocol::paths::{CONFIG_NODE, canonical, is_same_or_below};
 use zk_protocol::quota::QUOTA_ROOT;
-use zk_protocol::tenant::{Access, Principal, ROOT, SETTINGS_ROOT, Tenant, TenantSettings, Usage};
+use zk_protocol::tenant::{
+    Access, NamespaceQuota, Principal, ROOT, SETTINGS_ROOT, Tenant, TenantSettings, Usage,
+};
 
 /// The settings of a shared ensemble's tenants.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +25,14 @@ impl Tenants {
     #[must_use]
     pub fn get(&self, tenant: Tenant<'_>) -> Option<&TenantSettings> {
         Some(self.settings.get(tenant.namespace)?.get(tenant.name)?)
+    }
+
+    /// The limits of a namespace. Each of its tenants has them; if they differ, the first name counts.
+    #[must_use]
+    pub fn namespace_quota(&self, namespace: &str) -> NamespaceQuota {
+        let settings = self.settings.get(namespace).into_iter().flat_map(BTreeMap::values);
+        let mut quotas = settings.map(|settings| settings.namespace);
+        quotas.find(|quota| *quota != NamespaceQuota::default()).unwrap_or_default()
     }
 
     /// All tenants that have settings, sorted by namespace.

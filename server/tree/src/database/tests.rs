@@ -82,9 +82,9 @@ fn a_clients_cversion_counts_creates_and_deletes_and_the_stored_one_only_creates
 fn a_connection_that_watches_data_and_children_gets_one_deletion_event() {
     let mut world = World::default();
     world.apply(&create(1, "/a", false, 1));
-    world.watches.add_data("/a", ConnId(1)).unwrap();
-    world.watches.add_child("/a", ConnId(1)).unwrap();
-    world.watches.add_child("/", ConnId(2)).unwrap();
+    world.watches.add_data("/a", ConnId(1));
+    world.watches.add_child("/a", ConnId(1));
+    world.watches.add_child("/", ConnId(2));
     world.apply(&delete(2, "/a"));
     assert_eq!(
         world.events(),
@@ -103,8 +103,8 @@ fn watchers_are_added_and_removed_fast_among_many_others() {
     let mut world = World::default();
     world.apply(&create(1, "/a", false, 1));
     for conn in 0..WATCHERS {
-        world.watches.add_data("/a", ConnId(conn)).unwrap();
-        world.watches.add_child("/a", ConnId(WATCHERS + conn)).unwrap();
+        world.watches.add_data("/a", ConnId(conn));
+        world.watches.add_child("/a", ConnId(WATCHERS + conn));
     }
     for conn in 0..WATCHERS / 2 {
         world.watches.remove_some(ConnId(conn), usize::MAX);
@@ -119,9 +119,9 @@ fn the_watches_of_a_closed_connection_are_removed_in_parts() {
     let mut watches = Watches::new();
     for number in 0..5 {
         let path = format!("/{number}");
-        watches.add(&path, ConnId(1), WatchMode::Persistent).unwrap();
+        watches.add(&path, ConnId(1), WatchMode::Persistent);
     }
-    watches.add_data("/0", ConnId(2)).unwrap();
+    watches.add_data("/0", ConnId(2));
     let mut left = Vec::new();
     while watches.remove_some(ConnId(1), 2) {
         left.push(watches.len());
@@ -132,34 +132,11 @@ fn the_watches_of_a_closed_connection_are_removed_in_parts() {
 }
 
 #[test]
-fn watches_are_refused_above_the_memory_limits_of_a_session_and_of_the_server() {
-    let long = |n: u64| format!("/{n}{}", "x".repeat(10_000));
-    let limits = WatchLimits { bytes_max: 45_000, session_bytes_max: 25_000 };
-    let mut watches = Watches::with_limits(limits);
-    for conn in 1..=2 {
-        let mut add = |n| watches.add_data(&long(conn * 10 + n), ConnId(conn));
-        assert_eq!([add(0), add(1), add(2)], [Ok(()), Ok(()), Err(WatchesFull)]);
-        assert_eq!(add(0), Ok(()), "it is watched already");
-    }
-    assert!((40_000..=limits.bytes_max).contains(&watches.bytes()));
-    assert_eq!(watches.add_child(&long(5), ConnId(3)), Err(WatchesFull));
-    watches.remove(&long(10), ConnId(1), WatcherType::Any);
-    // A persistent watch takes the memory of two: it is also one of the node's children.
-    let mut add = |mode| watches.add(&long(5), ConnId(3), mode);
-    assert_eq!(add(WatchMode::Persistent), Err(WatchesFull));
-    assert_eq!(add(WatchMode::PersistentRecursive), Ok(()));
-    for conn in 1..=3 {
-        watches.remove_some(ConnId(conn), usize::MAX);
-    }
-    assert_eq!(watches.bytes(), 0);
-}
-
-#[test]
 fn a_one_shot_watch_fires_once_and_a_persistent_one_every_time() {
     let mut world = World::default();
     world.apply(&create(1, "/a", false, 1));
-    world.watches.add_data("/a", ConnId(1)).unwrap();
-    world.watches.add("/a", ConnId(2), WatchMode::Persistent).unwrap();
+    world.watches.add_data("/a", ConnId(1));
+    world.watches.add("/a", ConnId(2), WatchMode::Persistent);
     world.apply(&set_data(2, "/a", 1));
     assert_eq!(world.events().len(), 2);
     world.apply(&set_data(3, "/a", 2));
@@ -174,8 +151,8 @@ fn a_one_shot_watch_fires_once_and_a_persistent_one_every_time() {
 fn a_recursive_watch_fires_for_nodes_below_but_never_for_changed_children() {
     let mut world = World::default();
     let mode = WatchMode::PersistentRecursive;
-    world.watches.add("/", ConnId(1), mode).unwrap();
-    world.watches.add("/a", ConnId(1), mode).unwrap();
+    world.watches.add("/", ConnId(1), mode);
+    world.watches.add("/a", ConnId(1), mode);
     world.apply(&create(1, "/a", false, 1));
     world.apply(&create(2, "/a/b", false, 1));
     world.apply(&delete(3, "/a/b"));
@@ -211,7 +188,7 @@ fn a_reconnected_client_gets_missed_events_and_its_other_watches_are_restored() 
         persistent: &persistent,
         persistent_recursive: &[],
     };
-    let missed = world.watches.restore(&world.db.tree, ConnId(1), Zxid(9), lost, |_| true).unwrap();
+    let missed = world.watches.restore(&world.db.tree, ConnId(1), Zxid(9), lost, |_| true);
     let missed: Vec<(EventKind, &str)> = missed.iter().map(|e| (e.kind, &*e.path)).collect();
     assert_eq!(
         missed,
@@ -389,4 +366,18 @@ fn freezing_copies_no_nodes_and_a_later_change_copies_few() {
     world.apply(&set_data(10_001, "/5000", 1));
     let (shared, _) = frozen.slab.leaves_shared_with(&world.db.tree.slab);
     assert_eq!(shared, leaves - 1);
+}
+
+/// This would take many minutes if each event visited the ordinary watchers of its ancestors.
+#[test]
+fn an_event_visits_only_the_recursive_watchers_of_its_ancestors() {
+    const COUNT: i32 = 100_000;
+    let mut world = World::default();
+    world.apply(&create(1, "/a", false, 1));
+    world.watches.add("/", ConnId(0), WatchMode::PersistentRecursive);
+    (1..COUNT as u64).for_each(|conn| world.watches.add_data("/", ConnId(conn)));
+    for version in 1..=COUNT {
+        world.apply(&set_data((version + 1).into(), "/a", version));
+    }
+    assert_eq!(world.fired.len(), COUNT as usize);
 }

@@ -1,6 +1,6 @@
 //! The memory that watches take, and its limits.
 
-/// Limits on the memory of watches; none by default.
+/// Limits on the memory of watches; none by default. The frontend enforces them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatchLimits {
     /// Bytes of all watches of this server.
@@ -14,11 +14,6 @@ impl Default for WatchLimits {
         WatchLimits { bytes_max: usize::MAX, session_bytes_max: usize::MAX }
     }
 }
-
-/// The watch was not set, because it would exceed one of [`WatchLimits`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the watch would exceed watchMaxBytes or sessionWatchMaxBytes")]
-pub struct WatchesFull;
 
 /// Sums up the [`session_cost`] of several connections' watches.
 pub trait WatchAccount: std::fmt::Debug + Send + Sync {

@@ -1,7 +1,7 @@
 //! Sets of connections: those that watch a path, and those that get an event. Usually there is one,
 //! but lookups have to be fast among a hundred thousand too.
 
-use crate::hash::{HashMap, HashSet};
+use crate::hash::HashMap;
 use zk_protocol::ids::ConnId;
 
 /// The most connections in a list; larger sets use a hash table.
@@ -94,23 +94,27 @@ impl Watchers {
 /// The connections that get an event, each once.
 #[derive(Debug, Default)]
 pub(super) struct Recipients {
-    pub(crate) conns: Vec<ConnId>,
-    /// The same connections, for lookups once there are many.
-    known: HashSet<ConnId>,
+    /// Each with the number of its watches that match.
+    pub(crate) conns: Vec<(ConnId, usize)>,
+    /// Their positions, for lookups once there are many.
+    positions: HashMap<ConnId, usize>,
 }
 
 impl Recipients {
     pub(super) fn add(&mut self, conn: ConnId) {
-        let is_new = if self.conns.len() < FEW_MAX {
-            !self.conns.contains(&conn)
+        let end = self.conns.len();
+        let mut known = self.conns.iter().map(|(known, _)| *known);
+        let position = if end < FEW_MAX {
+            known.position(|known| known == conn).unwrap_or(end)
         } else {
-            if self.known.is_empty() {
-                self.known.extend(&self.conns);
+            if self.positions.is_empty() {
+                self.positions.extend(known.zip(0..));
             }
-            self.known.insert(conn)
+            *self.positions.entry(conn).or_insert(end)
         };
-        if is_new {
-            self.conns.push(conn);
+        match self.conns.get_mut(position) {
+            Some((_, watches)) => *watches += 1,
+            None => self.conns.push((conn, 1)),
         }
     }
 }
@@ -148,6 +152,7 @@ mod tests {
         for n in (0..100).chain(50..150) {
             recipients.add(ConnId(n));
         }
-        assert!(recipients.conns.iter().copied().eq((0..150).map(ConnId)));
+        let expected = (0..150).map(|n| (ConnId(n), if (50..100).contains(&n) { 2 } else { 1 }));
+        assert!(recipients.conns.into_iter().eq(expected));
     }
 }

@@ -9,9 +9,7 @@ use super::limit::Limit;
 use super::path_set::PathSet;
 use super::sharded::ShardedTable;
 use super::store::Tree;
-use super::watch_memory::{
-    PATH_BYTES, WATCHER_BYTES, WatchAccount, WatchLimits, WatchesFull, session_cost,
-};
+use super::watch_memory::{PATH_BYTES, WATCHER_BYTES, WatchAccount, WatchLimits, session_cost};
 use super::watchers::{Recipients, Watchers};
 use crate::hash::{HashMap, HashSet, RandomState};
 use crate::sparse_tables::{ShrinkIfSparse as _, shrunk_capacity};
@@ -52,11 +50,22 @@ pub struct WatchEvent {
 pub struct FiredEvent {
     /// The connection that set the watch.
     pub conn: ConnId,
+    /// How many of its watches match.
+    pub watches: usize,
     /// The event.
     pub event: WatchEvent,
     /// The event is sent only if this list lets the connection read (`NIOServerCnxn.java` process).
     /// `None` allows every connection.
     pub acl: Option<Arc<AccessList>>,
+}
+
+/// The state of the connection that an event was for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Recipient {
+    /// It gets further events.
+    Open,
+    /// The watches that fired are removed, because one transaction may fire them thousands of times.
+    Closed,
 }
 
 /// Receives events one by one: a transaction may fire more than fit into memory.
@@ -65,12 +74,13 @@ pub trait EventSink {
     fn begin(&mut self, _kind: EventKind, _watchers: usize) {}
 
     /// Receives one event.
-    fn fire(&mut self, event: FiredEvent);
+    fn fire(&mut self, event: FiredEvent) -> Recipient;
 }
 
 impl EventSink for Vec<FiredEvent> {
-    fn fire(&mut self, event: FiredEvent) {
+    fn fire(&mut self, event: FiredEvent) -> Recipient {
         self.push(event);
+        Recipient::Open
     }
 }
 
@@ -144,6 +154,8 @@ struct Table {
     by_conn: HashMap<ConnId, ConnWatches>,
     /// Paths with recursive watches.
     recursive: PathSet,
+    /// Their connections, apart from the other watchers, which an event further down must not visit.
+    recursive_watchers: HashMap<Arc<str>, Watchers>,
     /// See [`Watches::subtree_limits`].
     subtrees: Vec<SubtreeCounts>,
     total: usize,
@@ -224,6 +236,7 @@ impl Table {
         }
         if !before & mode.bit() & WatchMode::PersistentRecursive.bit() != 0 {
             self.recursive.add(path);
+            self.recursive_watchers.entry(Arc::clone(path)).or_default().set(conn, mode.bit());
         }
     }
 
@@ -281,6 +294,13 @@ impl Table {
         }
         if before & !after & WatchMode::PersistentRecursive.bit() != 0 {
             self.recursive.remove(path);
+            if let Some(watchers) = self.recursive_watchers.get_mut(path) {
+                watchers.set(conn, 0);
+                if watchers.is_empty() {
+                    self.recursive_watchers.remove(path);
+                    self.recursive_watchers.shrink_if_sparse();
+                }
+            }
         }
     }
 
@@ -347,11 +367,10 @@ impl Table {
         for parent in self.recursive.prefixes_of(path) {
             // Watches name the root "/".
             let parent = if parent.is_empty() { "/" } else { parent };
-            let watched = self.watched(parent).into_iter();
-            for (conn, modes) in watched.flat_map(|watched| watched.watchers.iter()) {
-                if modes & WatchMode::PersistentRecursive.bit() != 0 {
-                    recipients.add(conn);
-                }
+            for (conn, _) in
+                self.recursive_watchers.get(parent).into_iter().flat_map(Watchers::iter)
+            {
+                recipients.add(conn);
             }
         }
     }
@@ -389,12 +408,6 @@ impl Watches {
         Self::default()
     }
 
-    /// No watches, with these limits.
-    #[must_use]
-    pub fn with_limits(limits: WatchLimits) -> Self {
-        Watches { limits, ..Self::default() }
-    }
-
     /// Replaces the limits. Existing watches stay, and count against the new ones.
     pub fn set_limits(&mut self, memory: WatchLimits, limits: &[Limit]) {
         self.limits = memory;
@@ -405,10 +418,10 @@ impl Watches {
         }
     }
 
-    /// The limit of [`Watches::bytes`].
+    /// The limits of [`Watches::bytes`] and [`Watches::bytes_of`].
     #[must_use]
-    pub fn bytes_max(&self) -> usize {
-        self.limits.bytes_max
+    pub fn limits(&self) -> WatchLimits {
+        self.limits
     }
 
     /// The bytes that [`Watches::charge`] would move to `account`, as after a login.
@@ -446,54 +459,47 @@ impl Watches {
     }
 
     /// Adds a one-shot watch of getData, or of exists (where the node may be missing).
-    ///
-    /// # Errors
-    /// [`WatchesFull`], and nothing has changed.
-    pub fn add_data(&mut self, path: &str, conn: ConnId) -> Result<(), WatchesFull> {
-        self.check_limits(path, conn, &[&self.data])?;
+    pub fn add_data(&mut self, path: &str, conn: ConnId) {
         let path = self.shared_path(path);
         self.data.add(&path, conn, WatchMode::Standard);
-        Ok(())
     }
 
     /// Adds a one-shot watch of getChildren.
-    ///
-    /// # Errors
-    /// [`WatchesFull`], and nothing has changed.
-    pub fn add_child(&mut self, path: &str, conn: ConnId) -> Result<(), WatchesFull> {
-        self.check_limits(path, conn, &[&self.child])?;
+    pub fn add_child(&mut self, path: &str, conn: ConnId) {
         let path = self.shared_path(path);
         self.child.add(&path, conn, WatchMode::Standard);
-        Ok(())
     }
 
     /// Adds a persistent or recursive watch, for addWatch. Source: `DataTree.java` addWatch.
-    ///
-    /// # Errors
-    /// [`WatchesFull`], and nothing has changed.
-    pub fn add(&mut self, path: &str, conn: ConnId, mode: WatchMode) -> Result<(), WatchesFull> {
+    pub fn add(&mut self, path: &str, conn: ConnId, mode: WatchMode) {
         let is_recursive = mode == WatchMode::PersistentRecursive;
-        let tables = [&self.data, &self.child];
-        self.check_limits(path, conn, &tables[..if is_recursive { 1 } else { 2 }])?;
         let path = self.shared_path(path);
         self.data.add(&path, conn, mode);
         if !is_recursive {
             self.child.add(&path, conn, mode);
         }
-        Ok(())
     }
 
-    /// Checks whether a watch may be added to `tables`. If the connection already watches the path
-    /// there, the watch takes no more memory and is always allowed.
-    fn check_limits(&self, path: &str, conn: ConnId, tables: &[&Table]) -> Result<(), WatchesFull> {
-        let new = tables.iter().filter(|table| table.modes(path, conn) == 0);
-        let cost = new.count() * session_cost(path);
-        let owned = [&self.data, &self.child]
-            .map(|table| table.by_conn.get(&conn).map_or(0, |owned| owned.bytes));
-        let WatchLimits { bytes_max, session_bytes_max } = self.limits;
-        let fits =
-            owned[0] + owned[1] + cost <= session_bytes_max && self.bytes() + cost <= bytes_max;
-        if fits || cost == 0 { Ok(()) } else { Err(WatchesFull) }
+    /// The [`session_cost`] that a watch would add. It takes no more memory in a table in which the
+    /// connection already watches the path.
+    #[must_use]
+    pub fn cost_of(&self, path: &str, conn: ConnId, kind: WatcherType) -> usize {
+        let cost =
+            |table: &Table| if table.modes(path, conn) == 0 { session_cost(path) } else { 0 };
+        match kind {
+            WatcherType::Children => cost(&self.child),
+            WatcherType::Persistent => cost(&self.data) + cost(&self.child),
+            WatcherType::Data | WatcherType::Any | WatcherType::PersistentRecursive => {
+                cost(&self.data)
+            }
+        }
+    }
+
+    /// The [`session_cost`] of all watches of a connection.
+    #[must_use]
+    pub fn bytes_of(&self, conn: ConnId) -> usize {
+        let bytes = |table: &Table| table.by_conn.get(&conn).map_or(0, |owned| owned.bytes);
+        bytes(&self.data) + bytes(&self.child)
     }
 
     /// The tables' copy of the path, or a new one.
@@ -598,9 +604,6 @@ impl Watches {
     ///
     /// A node whose access list fails `may_read` counts as unchanged (CVE-2026-59739). Only dropping its
     /// event would not be enough: checkWatches would show whether the watch was set.
-    ///
-    /// # Errors
-    /// [`WatchesFull`], with only some watches restored.
     pub fn restore(
         &mut self,
         tree: &Tree,
@@ -608,7 +611,7 @@ impl Watches {
         relative_zxid: Zxid,
         lost: PreviousWatches<'_>,
         may_read: impl Fn(&AccessList) -> bool,
-    ) -> Result<Vec<WatchEvent>, WatchesFull> {
+    ) -> Vec<WatchEvent> {
         let mut missed = Vec::new();
         let mut add_missed = |kind, path: &str| {
             missed.push(WatchEvent { kind, path: path.into(), zxid: Zxid(-1) });
@@ -622,7 +625,7 @@ impl Watches {
                 {
                     add_missed(EventKind::NodeDataChanged, path)
                 }
-                Some(_) => self.add_data(path, conn)?,
+                Some(_) => self.add_data(path, conn),
             }
         }
         for path in lost.exist {
@@ -630,7 +633,7 @@ impl Watches {
                 Some(node) if may_read(node.access_list()) => {
                     add_missed(EventKind::NodeCreated, path)
                 }
-                _ => self.add_data(path, conn)?,
+                _ => self.add_data(path, conn),
             }
         }
         for path in lost.child {
@@ -642,22 +645,22 @@ impl Watches {
                 {
                     add_missed(EventKind::NodeChildrenChanged, path)
                 }
-                Some(_) => self.add_child(path, conn)?,
+                Some(_) => self.add_child(path, conn),
             }
         }
         for path in lost.persistent {
-            self.add(path, conn, WatchMode::Persistent)?;
+            self.add(path, conn, WatchMode::Persistent);
         }
         for path in lost.persistent_recursive {
-            self.add(path, conn, WatchMode::PersistentRecursive)?;
+            self.add(path, conn, WatchMode::PersistentRecursive);
         }
-        Ok(missed)
+        missed
     }
 
     pub(super) fn trigger_created(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
         let mut recipients = Recipients::default();
         self.data.trigger(at.path, &mut recipients);
-        at.fire(EventKind::NodeCreated, at.path, &recipients, at.acl, fired);
+        self.fire(at.zxid, EventKind::NodeCreated, at.path, &recipients, at.acl, fired);
         self.trigger_children_changed(at, fired);
     }
 
@@ -666,39 +669,19 @@ impl Watches {
         let mut recipients = Recipients::default();
         self.data.trigger(at.path, &mut recipients);
         self.child.trigger(at.path, &mut recipients);
-        at.fire(EventKind::NodeDeleted, at.path, &recipients, at.acl, fired);
+        self.fire(at.zxid, EventKind::NodeDeleted, at.path, &recipients, at.acl, fired);
         self.trigger_children_changed(at, fired);
     }
 
     pub(super) fn trigger_data_changed(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
         let mut recipients = Recipients::default();
         self.data.trigger(at.path, &mut recipients);
-        at.fire(EventKind::NodeDataChanged, at.path, &recipients, at.acl, fired);
+        self.fire(at.zxid, EventKind::NodeDataChanged, at.path, &recipients, at.acl, fired);
     }
 
-    fn trigger_children_changed(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
-        let parent = match at.path.rsplit_once('/') {
-            Some(("", _)) | None => "/",
-            Some((parent, _)) => parent,
-        };
-        let mut recipients = Recipients::default();
-        self.child.trigger(parent, &mut recipients);
-        let kind = EventKind::NodeChildrenChanged;
-        at.fire(kind, parent, &recipients, at.parent_acl, fired);
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Change<'a> {
-    pub path: &'a str,
-    pub zxid: Zxid,
-    pub acl: &'a Arc<AccessList>,
-    pub parent_acl: &'a Arc<AccessList>,
-}
-
-impl Change<'_> {
     fn fire(
-        &self,
+        &mut self,
+        zxid: Zxid,
         kind: EventKind,
         path: &str,
         recipients: &Recipients,
@@ -710,12 +693,43 @@ impl Change<'_> {
         }
         let path: Arc<str> = path.into();
         fired.begin(kind, recipients.conns.len());
-        for conn in &recipients.conns {
-            fired.fire(FiredEvent {
-                conn: *conn,
-                event: WatchEvent { kind, path: Arc::clone(&path), zxid: self.zxid },
-                acl: Some(Arc::clone(acl)),
-            });
+        for &(conn, watches) in &recipients.conns {
+            let event = WatchEvent { kind, path: Arc::clone(&path), zxid };
+            if fired.fire(FiredEvent { conn, watches, event, acl: Some(Arc::clone(acl)) })
+                == Recipient::Closed
+            {
+                self.remove_matching(&path, conn);
+            }
         }
     }
+
+    /// Removes the watches of a connection that an event at `path` fires.
+    #[cold]
+    fn remove_matching(&mut self, path: &str, conn: ConnId) {
+        let lengths: Vec<_> = self.data.recursive.prefixes_of(path).map(str::len).collect();
+        for length in lengths {
+            // Watches name the root "/".
+            self.data.remove(path.get(..length.max(1)).unwrap_or("/"), conn, u8::MAX);
+        }
+        self.remove(path, conn, WatcherType::Any);
+    }
+
+    fn trigger_children_changed(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
+        let parent = match at.path.rsplit_once('/') {
+            Some(("", _)) | None => "/",
+            Some((parent, _)) => parent,
+        };
+        let mut recipients = Recipients::default();
+        self.child.trigger(parent, &mut recipients);
+        let kind = EventKind::NodeChildrenChanged;
+        self.fire(at.zxid, kind, parent, &recipients, at.parent_acl, fired);
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Change<'a> {
+    pub path: &'a str,
+    pub zxid: Zxid,
+    pub acl: &'a Arc<AccessList>,
+    pub parent_acl: &'a Arc<AccessList>,
 }

@@ -1,7 +1,6 @@
 //! Prepares setData, setACL, delete and check. Source: `PrepRequestProcessor.java` pRequest2Txn.
 
 use super::changes::NodeState;
-use super::small_writes::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use std::borrow::Cow;
 use zk_protocol::client::borrowed::SetData;
@@ -138,13 +137,15 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_acl(&node, Perms::WRITE)?;
         self.check_settings(&path, data)?;
         let length = data.map_or(0, <[u8]>::len);
-        if self.small_writes.is_some() && length >= node.data_length {
-            return Err(REFUSED);
-        }
         let bytes = to_i64(length) - to_i64(node.data_length);
         self.check_quota(&path, 0, bytes)?;
         let version = raise(next_version(node.stat().version, version)?, options);
         self.charge(&path, || Usage { nodes: 0, bytes })?;
+        if bytes >= 0
+            && let Some(cost) = &mut self.cost
+        {
+            cost.add_written(&path, length, &[]);
+        }
         node.set_data(&path, data, version, self.zxid, self.now);
         self.push(&path, node);
         Ok(Txn::SetData { path, data: data.map(Cow::Borrowed), version })
@@ -165,15 +166,15 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_expected(&path, options.first())?;
         let acl = self.fix_up(&acl)?;
         let version = raise(next_version(node.stat().aversion, version)?, options.first());
-        if let Some(budget) = self.small_writes {
-            budget.spend(&path, 0, &acl)?;
-        }
         node.change_stat(|stat| stat.aversion = version);
         let released = -node.usage(&path);
         // Later requests are checked against the new list, as the order of transactions demands.
         // Java uses the old one until the change is applied.
         node.acl = Some(self.db.tree.shared_list(&acl));
         self.charge(&path, || node.usage(&path) + released)?;
+        if let Some(cost) = &mut self.cost {
+            cost.add_written(&path, 0, &acl);
+        }
         self.push(&path, node);
         Ok(Txn::SetAcl { path, acl, version })
     }

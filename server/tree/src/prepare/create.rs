@@ -1,7 +1,6 @@
 //! Prepares creates. Source: `PrepRequestProcessor.java` pRequest2TxnCreate.
 
 use super::changes::NodeState;
-use super::small_writes::REFUSED;
 use super::{OwnLimit, PrepareContext, Prepared, marshalling_error, to_i64};
 use crate::database::{StatPersisted, is_reserved};
 use std::borrow::Cow;
@@ -13,7 +12,7 @@ use zk_protocol::ephemeral::{CONTAINER_OWNER, EphemeralKind, ttl_owner};
 use zk_protocol::ids::SessionId;
 use zk_protocol::jute::Reader;
 use zk_protocol::paths;
-use zk_protocol::tenant::{Access, Principal};
+use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT};
 use zk_protocol::txn::{SessionCheck, Txn};
 
 impl<'r> PrepareContext<'_, 'r> {
@@ -91,18 +90,14 @@ impl<'r> PrepareContext<'_, 'r> {
         if self.changes.exists(&self.db.tree, &path) {
             return Err(ErrorCode::NODE_EXISTS);
         }
+        if path == SETTINGS_ROOT {
+            self.check_sharing_may_begin()?;
+        }
         let extended = self.settings.extended_types;
         if EphemeralKind::of(parent.stat().ephemeral_owner, extended).is_session() {
             return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
         }
         let length = data.map_or(0, <[u8]>::len);
-        if let Some(budget) = self.small_writes {
-            // Curator's LeaderLatch does not retry a refused create of its node or the parents.
-            if !mode.is_ephemeral() && op != OpCode::CREATE_CONTAINER {
-                return Err(REFUSED);
-            }
-            budget.spend(&path, length, &acl)?;
-        }
         self.check_quota(&path, 1, to_i64(length))?;
         self.check_children(parent_path, parent.num_children)?;
 
@@ -117,6 +112,14 @@ impl<'r> PrepareContext<'_, 'r> {
         let shared = self.db.tree.shared_list(&acl);
         let node = NodeState::created(&path, data, stat, shared);
         self.charge(&path, || node.usage(&path))?;
+        if let Some(cost) = &mut self.cost {
+            cost.add_written(&path, length, &acl);
+            if op == OpCode::CREATE_CONTAINER {
+                cost.container_bytes += node.usage(&path).bytes - to_i64(length);
+            } else if mode.is_ephemeral() {
+                cost.ephemeral_bytes += node.usage(&path).bytes;
+            }
+        }
         // Applying never lowers the counter, so it stays at its maximum.
         if parent_cversion > counter {
             parent.change_stat(|stat| {

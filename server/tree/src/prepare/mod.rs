@@ -4,10 +4,13 @@
 //! applied, so they need not wait for those. A refused request becomes a transaction too: it has a
 //! zxid, so that every member replies in order.
 
+mod budgets;
 mod change;
 mod changes;
 mod compatibility;
+mod cost;
 mod create;
+mod log_shares;
 mod multi;
 mod own_limit;
 mod reconfig;
@@ -27,6 +30,8 @@ use crate::database::acl;
 use crate::database::acl::{AuthExpansionLimit, Schemes};
 use crate::database::{DIGEST_VERSION, Database, SECRET_NODE, secret_access_list};
 use changes::{Changes, NodeState};
+use cost::WriteCost;
+use log_shares::LogShares;
 use small_writes::SmallWriteBudget;
 use std::borrow::Cow;
 use zk_protocol::client::restore::RestoreOptions;
@@ -78,6 +83,7 @@ pub struct Preparer {
     changes: Changes,
     /// `Some` while writes that add data are refused.
     small_writes: Option<SmallWriteBudget>,
+    log_shares: LogShares,
     compatibility: Compatibility,
     exceeded: Option<OwnLimit>,
 }
@@ -91,6 +97,7 @@ impl Preparer {
             ensemble: None,
             changes: Changes::default(),
             small_writes: None,
+            log_shares: LogShares::default(),
             compatibility: Compatibility::default(),
             exceeded: None,
         }
@@ -107,11 +114,14 @@ impl Preparer {
         now: WallMs,
     ) -> TxnEntry<'r> {
         self.changes.remove_applied(db.last_processed());
+        let has_budgets = self.small_writes.is_some() || db.tree.tenants().is_some();
         let mut context = PrepareContext {
             settings: &self.settings,
             ensemble: self.ensemble.as_ref(),
             changes: &mut self.changes,
             small_writes: &mut self.small_writes,
+            log_shares: &mut self.log_shares,
+            cost: has_budgets.then(WriteCost::default),
             compatibility: &self.compatibility,
             exceeded: &mut self.exceeded,
             db,
@@ -124,7 +134,7 @@ impl Preparer {
                 db.tree.tenants().is_some(),
             ),
         };
-        let prepared = match request.op {
+        let mut prepared = match request.op {
             // Checked first: this error shows the member that now has the session that the
             // transaction does not answer a request of its own client.
             _ if session == SessionCheck::Moved && needs_session(request.op) => {
@@ -141,6 +151,11 @@ impl Preparer {
                 Ok(()) => context.prepare_single(op),
             },
         };
+        if prepared.is_ok()
+            && let Err(err) = context.spend_budgets()
+        {
+            prepared = Err(err);
+        }
         let mut header = TxnHeader {
             client_id: request.session,
             cxid: request.xid,
@@ -276,6 +291,9 @@ struct PrepareContext<'a, 'r> {
     ensemble: Option<&'a EnsembleView>,
     changes: &'a mut Changes,
     small_writes: &'a mut Option<SmallWriteBudget>,
+    log_shares: &'a mut LogShares,
+    /// `None` if no budget applies.
+    cost: Option<WriteCost>,
     compatibility: &'a Compatibility,
     exceeded: &'a mut Option<OwnLimit>,
     db: &'a Database,

@@ -1,7 +1,8 @@
 //! Prepares multis. Source: `PrepRequestProcessor.java` pRequestHelper, case multi.
 
-use super::small_writes::{SMALL_BYTES_MAX, SmallWriteBudget};
-use super::{PrepareContext, Prepared, marshalling_error};
+use super::cost::WriteCost;
+use super::small_writes::SESSION_BYTES;
+use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use zk_protocol::client::borrowed::Operation;
 use zk_protocol::client::restore::RestoreOptions;
 use zk_protocol::client::{ErrorCode, OpCode};
@@ -32,7 +33,6 @@ impl<'r> PrepareContext<'_, 'r> {
         self.db.tree.prefetch(paths);
         let mut txns = Vec::with_capacity(parts.len());
         let mut failed = false;
-        let budget_before = self.small_writes.unwrap_or_default();
         for part in parts {
             let op = part.op();
             let error = |err| (OpCode::ERROR, Txn::Error { err });
@@ -44,15 +44,15 @@ impl<'r> PrepareContext<'_, 'r> {
                 Ok(txn) => txns.push((stored_op(op, &txn), txn)),
                 // Java throws here, which refuses the whole multi.
                 Err(ErrorCode::MARSHALLING_ERROR) => {
-                    self.roll_back(budget_before);
+                    self.roll_back();
                     return Err(ErrorCode::MARSHALLING_ERROR);
                 }
                 Err(err) => {
                     failed = true;
                     // With the scheme `auth`, the parts can be larger than the request.
-                    let bytes = self.roll_back(budget_before).max(self.request.body.len());
+                    let bytes = self.roll_back().max(to_i64(self.request.body.len()));
                     // Logging the parts would use up the disks' reserve.
-                    if self.small_writes.is_some() && bytes > SMALL_BYTES_MAX {
+                    if self.small_writes.is_some() && bytes > SESSION_BYTES {
                         return Err(err);
                     }
                     txns.push(error(err));
@@ -72,10 +72,14 @@ impl<'r> PrepareContext<'_, 'r> {
         })
     }
 
-    /// Undoes the parts so far. Returns the bytes that they had spent of the budget for small writes.
-    fn roll_back(&mut self, budget_before: SmallWriteBudget) -> usize {
+    /// Undoes the parts so far and their cost. Returns the bytes that they would have written.
+    fn roll_back(&mut self) -> i64 {
         self.changes.roll_back(self.zxid);
-        self.small_writes.as_mut().map_or(0, |it| it.refund(budget_before))
+        let Some(cost) = &mut self.cost else {
+            return 0;
+        };
+        *cost = WriteCost { failed_bytes: cost.written_bytes, ..WriteCost::default() };
+        cost.failed_bytes
     }
 
     #[inline(always)]

@@ -9,6 +9,8 @@ pub enum OwnLimit {
     Children,
     TenantPath,
     TenantSettings,
+    LogShare,
+    ComputablePasswords,
     AuthExpansion,
     ReconfigLength,
     ReconfigSecurePort,
@@ -29,8 +31,12 @@ impl OwnLimit {
             }
             OwnLimit::TenantPath => "a path in a tenant's subtree may have at most 4096 bytes",
             OwnLimit::TenantSettings => {
-                "a child of /zookeeper/config/tenants needs the name NAMESPACE.NAME, and a JSON object with any of nodes, bytes, namespaceBytes, requestsPerSecond, bytesPerSecond and grants"
+                "a child of /zookeeper/config/tenants needs the name NAMESPACE.NAME, and a JSON object with any of nodes, bytes, requestsPerSecond, bytesPerSecond, namespace and grants"
             }
+            OwnLimit::LogShare => {
+                "its namespace has used its logBytesPerDay, so only small writes and deletes succeed"
+            }
+            OwnLimit::ComputablePasswords => zk_protocol::tenant::SHARING_WAITS,
             OwnLimit::ReconfigLength => "the reconfig is too long",
             OwnLimit::ReconfigSecurePort => {
                 "a reconfig can't add or change a secure port in server.N, or keep one while a member may run Apache's server: set secureClientPort in zoo.cfg instead"
@@ -44,13 +50,15 @@ impl OwnLimit {
         }
     }
 
-    /// The client's error. Clients of 3.4 know all of these.
+    /// The client's error. Clients of 3.4 know all of these, except that of a tenant's quota.
     #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
             OwnLimit::Children => ErrorCode::OVER_LIMIT,
             OwnLimit::AuthExpansion => ErrorCode::INVALID_ACL,
-            OwnLimit::TenantPath
+            OwnLimit::LogShare => ErrorCode::QUOTA_EXCEEDED,
+            OwnLimit::ComputablePasswords
+            | OwnLimit::TenantPath
             | OwnLimit::TenantSettings
             | OwnLimit::ReconfigLength
             | OwnLimit::ReconfigSecurePort

@@ -3,8 +3,11 @@
 use super::changes::NodeState;
 use super::{OwnLimit, PrepareContext};
 use crate::database::{Tenants, acl, usage_roots};
+use crate::sessions::{KeyingMode, SessionPasswords};
 use zk_protocol::client::ErrorCode;
-use zk_protocol::tenant::{Access, PATH_BYTES_MAX, SETTINGS_ROOT, Tenant, TenantSettings, Usage};
+use zk_protocol::tenant::{
+    Access, CONSENT_NODE, PATH_BYTES_MAX, SETTINGS_ROOT, Tenant, TenantSettings, Usage,
+};
 
 impl PrepareContext<'_, '_> {
     /// The node after all proposed changes, for a client. The refusal comes first, so that no other
@@ -46,18 +49,39 @@ impl PrepareContext<'_, '_> {
         Ok(())
     }
 
-    /// Counts the change of a node against its tenant's quota. This must be an operation's last
-    /// check, because only a refused multi is rolled back.
+    /// Counts the change of a node against its tenant's quota, and for the budgets. This must be an
+    /// operation's last check, because only a refused multi is rolled back.
     #[inline(always)]
     pub(super) fn charge(
         &mut self,
         path: &str,
         change: impl FnOnce() -> Usage,
     ) -> Result<(), ErrorCode> {
+        let Some(cost) = &mut self.cost else {
+            return Ok(());
+        };
+        let change = change();
+        cost.grown_bytes += change.bytes;
         let Some(tenants) = self.db.tree.tenants() else {
             return Ok(());
         };
-        self.charge_tenant(tenants, path, change())
+        if self.small_writes.is_some() && cost.namespace.is_none() {
+            cost.namespace = Tenant::of_path(path).map(|(tenant, _)| tenant.namespace.to_owned());
+        }
+        self.charge_tenant(tenants, path, change)
+    }
+
+    /// A shared ensemble resumes no session with Apache's password, because every tenant could. So
+    /// sharing must not begin while clients depend on such sessions.
+    #[cold]
+    pub(super) fn check_sharing_may_begin(&mut self) -> Result<(), ErrorCode> {
+        let passwords = SessionPasswords::of(self.db);
+        let sessions = self.db.sessions().iter().map(|(session, _)| *session);
+        let mut others = sessions.filter(|session| *session != self.request.session);
+        let has_consent = self.changes.exists(&self.db.tree, CONSENT_NODE);
+        let may_begin = passwords.mode() == KeyingMode::Keyed
+            && (has_consent || !others.any(|session| passwords.is_computable(session)));
+        if may_begin { Ok(()) } else { Err(self.refuse(OwnLimit::ComputablePasswords)) }
     }
 
     fn charge_tenant(
@@ -80,7 +104,7 @@ impl PrepareContext<'_, '_> {
             let is_within = |quota: &TenantSettings| {
                 (change.nodes == 0 || fits(own.nodes, quota.nodes))
                     && fits(own.bytes, quota.bytes)
-                    && fits(namespace.bytes, quota.namespace_bytes)
+                    && fits(namespace.bytes, tenants.namespace_quota(tenant.namespace).bytes)
             };
             if !tenants.get(tenant).is_some_and(is_within) {
                 return Err(ErrorCode::QUOTA_EXCEEDED);

@@ -4,6 +4,7 @@
 use super::session::DELETED_NODES_MAX;
 use super::*;
 use crate::database::{DigestCheck, Watches, open_unsafe};
+use crate::sessions::{KeyingMode, SessionPasswords};
 use bytes::Bytes;
 use std::sync::Arc;
 use zk_protocol::client::change::{PathVersion, ReconfigRequest, SetAclRequest, SetDataRequest};
@@ -506,23 +507,32 @@ fn an_invalid_access_list_is_reported_first_and_a_valid_one_is_expanded_only_wit
 }
 
 #[test]
-fn a_refusal_allows_small_ephemeral_nodes_and_containers_within_a_budget() {
+fn sessions_that_fill_a_refusals_budget_leave_a_reserve_for_an_election() {
     let mut leader = Leader::new();
     leader.preparer.set_refuses_data(true);
-    assert_eq!(leader.create("/a", 0), error(ErrorCode::NOT_READ_ONLY));
-    let parent = leader.ask(OpCode::CREATE_CONTAINER, &creation("/a", 4));
-    assert!(matches!(parent, Txn::CreateContainer { .. }));
-    let creates = |leader: &mut Leader, bytes| {
-        leader.preparer.set_refuses_data(true);
-        let mut request = creation("/a/n", 3);
-        request.data = Some(vec![0; bytes].into());
-        matches!(leader.ask(OpCode::CREATE, &request), Txn::Create { .. })
+    let mut creates = |session, flags, bytes| {
+        let request = CreateRequest { data: Some(vec![0; bytes].into()), ..creation("/n", flags) };
+        matches!(leader.ask_from(session, OpCode::CREATE, request.to_vec()), Txn::Create { .. })
     };
-    assert!(!creates(&mut leader, 5000));
-    let created = (0..1100).filter(|_| creates(&mut leader, 3900)).count();
-    assert!((1000..1100).contains(&created), "{created}");
-    leader.preparer.set_refuses_data(false);
-    assert!(creates(&mut leader, 3900));
+    let (persistent, ephemeral) = (2, 3);
+    assert_eq!((0..100).filter(|_| creates(1, persistent, 1000)).count(), 3);
+    assert_eq!((0..100).filter(|_| creates(2, ephemeral, 100_000)).count(), 2);
+    let sessions = (10..2000).filter(|session| creates(*session, persistent, 3000)).count();
+    assert!((500..600).contains(&sessions), "{sessions}");
+    assert!(creates(3, ephemeral, 100) && creates(3, persistent, 3000));
+}
+
+#[test]
+fn a_lock_changes_hands_for_ever_during_a_refusal() {
+    let mut leader = Leader::new();
+    leader.preparer.set_refuses_data(true);
+    let lock = CreateRequest { data: Some(vec![0; 3000].into()), ..creation("/lock", 1) };
+    for _ in 0..3000 {
+        assert!(matches!(leader.ask(OpCode::CREATE, &lock), Txn::Create { .. }));
+        leader.ask(OpCode::DELETE, &version("/lock", -1));
+        // It is also the time in milliseconds.
+        leader.zxid += 1000;
+    }
 }
 
 #[test]
@@ -611,6 +621,15 @@ fn a_tenants_usage_is_the_same_when_proposed_when_applied_and_in_a_snapshot() {
     const NODE: &str = "/namespaces/a/b/x";
     let mut leader = Leader::new();
     leader.auth = Arc::from([Id::new("super", "")]);
+    let keyed = SessionPasswords::default().with_mode(KeyingMode::Keyed, [0; 32], []).unwrap();
+    leader.zxid = 1;
+    leader.waiting.push(leader.preparer.prepare_secret(
+        &leader.db,
+        Some(keyed.encode()),
+        Zxid(1),
+        WallMs(1),
+    ));
+    leader.apply_waiting();
     for path in [zk_protocol::tenant::SETTINGS_ROOT, "/namespaces", ROOTS[0], ROOTS[1]] {
         leader.create(path, 0);
         leader.apply_waiting();

@@ -25,6 +25,8 @@
 //! that clients have stay valid, however often the mode changes. Sessions of earlier generations get
 //! Apache's password when their client reconnects, so that it can continue at all members.
 //!
+//! **A shared ensemble** accepts and issues only keyed passwords, whatever a session's id is.
+//!
 //! Each generation has its own key, because Apache's servers do not protect the node as well: their
 //! AdminServer gives a snapshot to everybody by default.
 
@@ -112,6 +114,8 @@ pub struct SessionPasswords {
     mode: KeyingMode,
     /// Oldest first, at most one for each number.
     generations: Vec<Generation>,
+    /// Follows from the tree, and is not stored with the keys.
+    is_shared: bool,
 }
 
 /// Without the keys.
@@ -130,12 +134,13 @@ impl SessionPasswords {
     #[must_use]
     pub fn of(database: &Database) -> Self {
         let secret = database.tree.secret();
-        secret.map_or_else(Self::default, |(data, _)| Self::decode(data))
+        let stored = secret.map_or_else(Self::default, |(data, _)| Self::decode(data));
+        SessionPasswords { is_shared: database.tree.tenants().is_some(), ..stored }
     }
 
     /// Without keys. A leader creates one after the delay.
     pub fn waiting() -> Self {
-        SessionPasswords { mode: KeyingMode::Waiting, generations: Vec::new() }
+        SessionPasswords { mode: KeyingMode::Waiting, ..Self::default() }
     }
 
     /// Decodes the node's data. Data of an unknown format counts as none.
@@ -152,7 +157,7 @@ impl SessionPasswords {
         let (generations, _) = generations.as_chunks::<GENERATION_BYTES>();
         let generations =
             generations.iter().map(|[number, key @ ..]| Generation { number: *number, key: *key });
-        SessionPasswords { mode, generations: generations.collect() }
+        SessionPasswords { mode, generations: generations.collect(), is_shared: false }
     }
 
     /// Encodes the node's data.
@@ -198,7 +203,7 @@ impl SessionPasswords {
         new_key: Key,
         sessions: impl IntoIterator<Item = SessionId>,
     ) -> Option<Self> {
-        let mut next = SessionPasswords { mode, generations: self.generations.clone() };
+        let mut next = SessionPasswords { mode, ..self.clone() };
         if mode == KeyingMode::Keyed {
             let mut is_used = [false; 256];
             for session in sessions {
@@ -235,7 +240,7 @@ impl SessionPasswords {
     #[must_use]
     pub fn password(&self, session: SessionId) -> Password {
         match self.current() {
-            Some(current) if current.number == generation_of(session) => {
+            Some(current) if self.is_shared || current.number == generation_of(session) => {
                 let hash = keyed_hash(&current.key, session).finalize().into_bytes();
                 std::array::from_fn(|at| hash[at])
             }
@@ -249,14 +254,20 @@ impl SessionPasswords {
         let number = generation_of(session);
         let mut generations = self.generations.iter();
         let generation = generations.find(|generation| generation.number == number);
-        let is_keyed = generation.is_some_and(|generation| {
+        let is_keyed = generation.into_iter().chain(self.current()).any(|generation| {
             // Takes the same time for all passwords.
             let verified = keyed_hash(&generation.key, session).verify_truncated_left(given);
             verified.is_ok()
         });
-        let is_current = self.current().is_some_and(|it| it.number == number);
-        let is_apaches = !is_current && *given == apache_password(session);
+        let is_apaches = self.is_computable(session) && *given == apache_password(session);
         session.0 != 0 && (is_keyed || is_apaches)
+    }
+
+    /// Whether anybody who knows the session's id can resume it.
+    #[must_use]
+    pub fn is_computable(&self, session: SessionId) -> bool {
+        !self.is_shared
+            && self.current().is_none_or(|current| current.number != generation_of(session))
     }
 
     /// The generation of new sessions.

@@ -27,6 +27,8 @@ pub struct LeaderHeartbeat {
     pub leases: Leases,
     /// The answers to the oldest [`Report`]s that have none yet.
     pub grants: Vec<Grant>,
+    /// A member of the configuration is not in sync with the leader, so the others get its clients.
+    pub is_member_missing: bool,
 }
 
 /// The fields of [`LeaderMessage::Ping`](crate::LeaderMessage::Ping).
@@ -193,6 +195,7 @@ impl LeaderHeartbeat {
             out.long(grant.length_ms);
             write_sessions(&grant.refused, out);
         });
+        out.boolean(self.is_member_missing);
     }
 
     pub(super) fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
@@ -206,7 +209,8 @@ impl LeaderHeartbeat {
         let grants = read_list(input, |input| {
             Ok(Grant { length_ms: input.long()?, refused: read_sessions(input)? })
         })?;
-        Ok(LeaderHeartbeat { ping, stamp, committed, voters, leases, grants })
+        let is_member_missing = input.boolean()?;
+        Ok(LeaderHeartbeat { ping, stamp, committed, voters, leases, grants, is_member_missing })
     }
 }
 

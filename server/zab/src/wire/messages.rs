@@ -536,6 +536,7 @@ mod tests {
             voters: Dialect::Apache34,
             leases: Leases::Renewed(vec![LEASE]),
             grants: vec![Grant { length_ms: 7, refused: vec![SessionId(4)] }],
+            is_member_missing: true,
         }
     }
 
@@ -556,7 +557,8 @@ mod tests {
 
         let leases = [&int(1)[..], &long(5), &int(-6)].concat();
         let grants = [&int(1)[..], &long(7), &int(1), &long(4)].concat();
-        let expected = [&long(8)[..], &[1], &long(9), &long(6), &int(0), &[0], &leases, &grants];
+        let expected =
+            [&long(8)[..], &[1], &long(9), &long(6), &int(0), &[0], &leases, &grants, &[1]];
         let heartbeat = FromLeader::Heartbeat(Box::new(leader_heartbeat()));
         assert_eq!(of_leader(heartbeat), (100, expected.concat()));
 

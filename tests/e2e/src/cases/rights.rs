@@ -18,8 +18,10 @@ const ACCOUNTS: &str = "create serviceaccounts";
 const CERTIFICATES: &str = "create certificates.cert-manager.io";
 const DATA: &str = "delete persistentvolumeclaims";
 const NETWORK: &str = "create networkpolicies.networking.k8s.io";
+const DELETE: &str = "delete zookeeperclusters.zookeeper.ensemble.dev";
 /// Each of these rights has a group of its name.
-const RIGHTS: [&str; 9] = [
+const RIGHTS: [&str; 10] = [
+    DELETE,
     PODS,
     SECRETS,
     SERVICES,
@@ -116,6 +118,11 @@ fn check_changes(kube: &Kube) -> Outcome {
     let change = json!({"metadata": {"annotations": {consent: "accept-loss-of"}}});
     ensure_refused(patch(&all_but(DATA), &change), consent, DATA)?;
 
+    let nobody = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "0"});
+    let change = json!({"metadata": {"ownerReferences": [nobody]}});
+    ensure_refused(patch(&all_but(DELETE), &change), "metadata.ownerReferences", DELETE)?;
+    patch(&author(&[DELETE]), &change)?;
+
     let unrelated = json!({
         "metadata": {"finalizers": ["example.com/keep"], "annotations": {"team": "a"}},
         "spec": {"replicas": 3, "restartedAt": "now", "backup": {"schedule": "0 4 * * *"}},
@@ -145,7 +152,7 @@ fn create_roles(kube: &Kube) -> Outcome {
         items.extend(grant(right, rule));
     }
     let groups = ["zookeeper.ensemble.dev", "zookeeper.pravega.io"];
-    let rule = json!({"apiGroups": groups, "resources": ["*"], "verbs": ["*"]});
+    let rule = json!({"apiGroups": groups, "resources": ["*"], "verbs": ["get", "list", "create", "patch"]});
     items.extend(grant("system:authenticated", rule));
     kube.create(&json!({"apiVersion": "v1", "kind": "List", "items": items}))?;
     wait_until("the last binding is in effect", TIMEOUT, || {

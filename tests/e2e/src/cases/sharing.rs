@@ -106,7 +106,5 @@ fn share(suite: &Suite, [one, other, stranger]: &[Kube; 3]) -> Outcome {
     for (action, node) in [("set", "/public"), ("get", "/private"), ("get", "/missing")] {
         request(other, action, node, "NoAuthError")?;
     }
-    wait_until("the rate applies", LOGIN_TIMEOUT, || {
-        request(one, "flood", "/private", "SystemZookeeperError")
-    })
+    wait_until("the rate applies", LOGIN_TIMEOUT, || request(one, "flood", "/private", "delayed"))
 }

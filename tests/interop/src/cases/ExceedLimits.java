@@ -17,7 +17,7 @@ public class ExceedLimits {
             for (int number = 0; number < 1000; number++) {
                 request.send(number);
             }
-        } catch (KeeperException.SystemErrorException expected) {
+        } catch (KeeperException.SystemErrorException | KeeperException.ConnectionLossException expected) {
             return;
         }
         throw new AssertionError("no request was refused");
@@ -27,12 +27,17 @@ public class ExceedLimits {
         ZooKeeper zk = new ZooKeeper(arguments[0], 10_000, event -> {});
         zk.create("/children", null, OPEN_ACL_UNSAFE, PERSISTENT);
         zk.create("/rate", null, OPEN_ACL_UNSAFE, PERSISTENT);
-        exceed(number -> zk.exists("/watches/" + number, true));
-        exceed(number -> zk.exists("/memory/" + number, true));
         exceed(number -> zk.create("/children/" + number, null, OPEN_ACL_UNSAFE, PERSISTENT));
         exceed(number -> zk.multi(List.of(Op.create("/children/x", null, OPEN_ACL_UNSAFE, PERSISTENT))));
-        exceed(number -> zk.exists("/rate", false));
-        exceed(number -> zk.setData("/rate", null, -1));
+        for (int number = 0; number < 3; number++) {
+            zk.setData("/rate", null, -1);
+        }
+        // Each of these closes its connection.
+        for (String parent : List.of("/watches/", "/memory/")) {
+            ZooKeeper watcher = new ZooKeeper(arguments[0], 10_000, event -> {});
+            exceed(number -> watcher.exists(parent + number, true));
+            watcher.close();
+        }
         zk.close();
     }
 }

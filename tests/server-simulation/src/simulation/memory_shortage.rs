@@ -66,7 +66,7 @@ fn wait_until_created(ensemble: &Ensemble, member: usize, path: &str) -> Outcome
 
 fn create(ensemble: &Ensemble, member: usize, path: &str) -> Outcome<i32> {
     let mut client = ensemble.connect_as_superuser(member).context("connect")?;
-    client.create(path, &[0; 100], create_mode::PERSISTENT).context(format_args!("create {path}"))
+    client.create(path, &[0; 5000], create_mode::PERSISTENT).context(format_args!("create {path}"))
 }
 
 fn delete(ensemble: &Ensemble, member: usize, path: &str) -> Outcome<i32> {

@@ -8,7 +8,7 @@
 //!    happened, and [`coverage`] how often.
 //! 4. [`search`] does all that for many seeds.
 //!
-//! The [`scenarios`] have one scripted fault each, and tighter bounds.
+//! The [`scenarios`] have one scripted fault each, and tighter bounds. [`overload`] has no fault but its load.
 
 mod applications;
 mod burst;
@@ -20,6 +20,7 @@ mod ensemble;
 mod frozen_topology;
 mod memory_shortage;
 mod nemesis;
+mod overload;
 mod plan;
 mod promises;
 mod run;
@@ -47,6 +48,9 @@ struct Arguments {
     /// Run this scripted fault. The seed decides only the timing.
     #[arg(long, requires = "seed", value_parser = scenarios::ALL.map(|it| it.0))]
     scenario: Option<String>,
+    /// Offer this kind of ensemble ten times the writes that it can take.
+    #[arg(long, requires = "seed", conflicts_with = "scenario")]
+    overload: Option<overload::Sharing>,
     /// Print the names of the scenarios.
     #[arg(long, exclusive = true)]
     list_scenarios: bool,
@@ -73,7 +77,13 @@ pub(crate) fn main() -> ExitCode {
             simulate(seed, arguments.log_level, move || scenarios::run(scenario, seed))
                 .and_then(|run| run.result)
         }
-        (Some(seed), None) => run_seed(seed, &arguments),
+        (Some(seed), None) => match arguments.overload {
+            Some(sharing) => {
+                simulate(seed, arguments.log_level, move || overload::run(sharing, seed))
+                    .and_then(|run| run.result)
+            }
+            None => run_seed(seed, &arguments),
+        },
         (None, _) => arguments.search.run(arguments.checker.as_deref()),
     };
     outcome

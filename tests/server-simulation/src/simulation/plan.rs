@@ -29,9 +29,7 @@ const SETTINGS: &[(&str, u8, &[&str])] = &[
     ("autopurge.retainHours", 70, &["0"]),
     ("diskCheckIntervalSeconds", 30, &["10", "60"]),
     ("diskReserveMaxBytes", 50, &["0", "65536"]),
-    ("largeRequestMaxBytes", 50, &["100000"]),
     ("sslQuorum", 25, &["true"]),
-    ("largeRequestThreshold", 20, &["1000"]),
     ("keyedPasswordsDelayMs", 30, &["-1", "0"]),
 ];
 
@@ -58,7 +56,7 @@ pub(super) struct Plan {
     pub(super) init_limit: u32,
     pub(super) has_reconfigs: bool,
     pub(super) has_observer_masters: bool,
-    settings: Vec<(&'static str, &'static str)>,
+    pub(super) settings: Vec<(&'static str, &'static str)>,
     pub(super) workload: workload::Settings,
     pub(super) applications: Vec<Application>,
     pub(super) lock_holders: usize,
@@ -90,6 +88,9 @@ impl Plan {
         // After a reconfig, the other voters may be no quorum.
         let may_damage = faults.contains(&Fault::Damage) && voters >= 3 && !has_reconfigs;
         let applications = Application::choose(random, voters);
+        // Sharing needs keyed passwords.
+        let is_shared = applications.contains(&Application::Tenants);
+        settings.retain(|setting| !is_shared || *setting != ("keyedPasswordsDelayMs", "-1"));
         Plan {
             seed,
             fragile: may_damage.then(|| random.usize(..voters + observers)),
@@ -99,7 +100,7 @@ impl Plan {
             sync_limit: if tick == DEFAULT_TICK { 5 } else { random.pick(&[3, 5]) },
             init_limit: random.pick(&[10, 20]),
             has_reconfigs,
-            has_observer_masters: observers > 0 && random.chance(50),
+            has_observer_masters: observers > 0 && random.chance(50) && !is_shared,
             settings,
             workload: workload::Settings {
                 clients: random.usize(1..=4),
@@ -146,9 +147,7 @@ impl Plan {
 
     /// Whether the settings let a client send many large writes at once.
     pub(super) fn allows_bursts(&self) -> bool {
-        let limits_large_requests =
-            self.settings.iter().any(|(key, _)| *key == "largeRequestThreshold");
-        self.voters >= 2 && self.sync_limit >= 5 && !limits_large_requests
+        self.voters >= 2 && self.sync_limit >= 5
     }
 
     pub(super) fn log_dir(&self) -> &'static str {

@@ -1,5 +1,6 @@
 //! One run, on the simulation's first host.
 
+use super::applications::Application;
 use super::checks::{
     check_bursts, check_errors, check_locks, check_replies, check_service, true_time,
 };
@@ -9,7 +10,7 @@ use super::ensemble::Ensemble;
 use super::nemesis::Nemesis;
 use super::plan::{DATA_DIR, Plan};
 use super::{applications, promises, timeline, wrong_tree};
-use harness::wire::{code, create_mode};
+use harness::wire::{Encoder, code, create_mode, op};
 use harness::{Context as _, Outcome};
 use histories::checks::{self, expiry, final_tree};
 use histories::history::{History, Request};
@@ -46,6 +47,9 @@ impl Summary {
 pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
     let mut ensemble = Ensemble::start(plan)?;
     ensemble.wait_until_all_serve()?;
+    if plan.applications.contains(&Application::Tenants) {
+        use_keyed_passwords(&ensemble)?;
+    }
     let workload = start_workload(plan, &ensemble)?;
     create_nodes(plan, &ensemble)?;
     let clients = Clients::start(plan, &ensemble);
@@ -100,6 +104,21 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
         ..Summary::default()
     };
     Ok((history, summary))
+}
+
+/// Shares the ensemble for a moment. Later sessions then get keyed passwords, and don't delay the sharing.
+fn use_keyed_passwords(ensemble: &Ensemble) -> Outcome {
+    let mut superuser = ensemble.connect_as_superuser(0).context("connect to share")?;
+    superuser.share_ensemble()?;
+    let mut delete = Encoder::default();
+    delete.string("/zookeeper/config/tenants").int(-1);
+    superuser
+        .ask(op::DELETE, &delete.0)
+        .and_then(|_| superuser.close())
+        .context("end the sharing")?;
+    // Until every member has applied that.
+    sleep(Duration::from_secs(1));
+    Ok(())
 }
 
 /// Creates the nodes of all clients but the workload's. Those must exist already, because a shared

@@ -179,4 +179,9 @@ replace! {
         ((*machine).totalram, (*machine).mem_unit) = (4 << 30, 1);
         Ok(0)
     }
+
+    fn getrlimit64(_resource: c_uint, limit: *mut libc::rlimit64) -> c_int {
+        limit.write(libc::rlimit64 { rlim_cur: libc::RLIM64_INFINITY, rlim_max: libc::RLIM64_INFINITY });
+        Ok(0)
+    }
 }
