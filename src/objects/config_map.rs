@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use std::fmt;
 use std::fmt::Write;
 use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::memory::{COMMIT_LOG_BYTES_MIN, CONNECTION_BYTES_MIN, WATCH_BYTES_MIN};
 
 /// The file with zoo.cfg and the server list.
 pub(crate) const ZOO_CFG_FILE: &str = "zoo.cfg";
@@ -167,14 +168,13 @@ fn shared_budgets(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fm
         return;
     }
     let eighth = smallest_memory_bytes(cluster).unwrap_or(0) / 8;
-    // The least that the server's own defaults are.
     for (key, bytes_min) in [
-        ("commitLogMaxBytes", 4 << 20),
-        ("connectionMemoryMaxBytes", 32 << 20),
-        ("watchMaxBytes", 16 << 20),
+        ("commitLogMaxBytes", COMMIT_LOG_BYTES_MIN),
+        ("connectionMemoryMaxBytes", CONNECTION_BYTES_MIN),
+        ("watchMaxBytes", WATCH_BYTES_MIN),
     ] {
         if !cluster.config.contains_key(key) {
-            line(key, &eighth.max(bytes_min));
+            line(key, &eighth.max(bytes_min as i64));
         }
     }
 }

@@ -162,10 +162,10 @@ fn check_no_early_deletion(archiver: &Archiver, before: &Catalog, archive: &Arch
     let (listed, oldest) = (&archive.catalog, retention_start(archiver));
     let gone = before.snapshots.difference(&listed.snapshots);
     let gone = gone.chain(before.segments.difference(&listed.segments));
-    let gone = gone.filter(|it| it.time > oldest && !listed.damaged.contains(it));
+    let gone = gone.filter(|object| object.time > oldest && !listed.damaged.contains(object));
     let lost = gone.chain(archive.missing.difference(&before.damaged));
     let mut names = BTreeSet::from_iter(lost.map(Object::name));
-    names.retain(|name| archive.inventory.as_ref().is_none_or(|it| !it.lost.contains(name)));
+    names.retain(|name| archive.inventory.as_ref().is_none_or(|known| !known.lost.contains(name)));
     let Some(first) = names.first() else {
         return Ok(());
     };
@@ -203,7 +203,7 @@ fn find_expired(
 
 /// The oldest snapshot that stays; `None` if nothing has expired.
 fn new_base<'a>(catalog: &'a Catalog, expired: &[Object]) -> Option<&'a Object> {
-    let base = catalog.snapshots.iter().find(|it| !expired.contains(it));
+    let base = catalog.snapshots.iter().find(|snapshot| !expired.contains(snapshot));
     base.filter(|_| !expired.is_empty())
 }
 
@@ -215,13 +215,15 @@ fn expire(
 ) -> Result<()> {
     let base = new_base(catalog, expired);
     let mut journals = objects.list_journals()?;
-    for (name, known) in inventory.iter().flat_map(|it| &it.journals) {
+    for (name, known) in inventory.iter().flat_map(|inventory| &inventory.journals) {
         let journal = journals.entry(name.clone()).or_insert(*known);
         journal.bytes = journal.bytes.max(known.bytes);
     }
     let snapshots = catalog.snapshots.iter().chain(&catalog.damaged);
-    let mut kept =
-        Inventory::of(archiver.origin.clone(), snapshots.filter(|it| !expired.contains(it)));
+    let mut kept = Inventory::of(
+        archiver.origin.clone(),
+        snapshots.filter(|snapshot| !expired.contains(snapshot)),
+    );
     kept.lost = missing.iter().map(Object::name).collect();
     (journals, kept.journals) = journals.into_iter().partition(|(_, journal)| {
         base.is_some_and(|base| journal.uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS)

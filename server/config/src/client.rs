@@ -5,6 +5,7 @@ use crate::key::{
     COUNT_MAX, Key, computed, eighth_of_memory, flag, number, protection, section, text, words,
 };
 use crate::settings::RawSettings;
+use zk_admin_api::memory::{CONNECTION_BYTES_MIN, WATCH_BYTES_MIN};
 use zk_protocol::server_list::HostPort;
 use zk_tree::Limit;
 use zk_tree::WatchLimits;
@@ -69,11 +70,11 @@ section! {
         /// Bytes of unanswered requests and unread replies of all connections. Above it, the server
         /// closes the connections that hold most.
         connection_bytes_max: usize =
-            number("connectionMemoryMaxBytes", 1 << 20, usize::MAX, eighth_of_memory(32 << 20))
+            number("connectionMemoryMaxBytes", 1 << 20, usize::MAX, eighth_of_memory(CONNECTION_BYTES_MIN))
                 .default_text("an eighth of the memory").only_here();
         /// Bytes of all watches. A member takes twice as many for the clients of a failed member.
         watch_bytes_max: usize =
-            number("watchMaxBytes", 1 << 10, usize::MAX, eighth_of_memory(16 << 20))
+            number("watchMaxBytes", 1 << 10, usize::MAX, eighth_of_memory(WATCH_BYTES_MIN))
                 .default_text("an eighth of the memory").only_here();
         /// Bytes of the watches of one session.
         session_watch_bytes_max: Option<usize> =

@@ -8,6 +8,7 @@ use crate::key::{
 };
 use crate::settings::RawSettings;
 use std::time::Duration;
+use zk_admin_api::memory::COMMIT_LOG_BYTES_MIN;
 use zk_protocol::dialect::Dialect;
 
 /// How snapshots are compressed. Source: `SnapStream.java` StreamMode.
@@ -43,7 +44,7 @@ section! {
         commit_log_count: usize = number("commitLogCount", 0, 10_000_000, 500);
         /// Bytes that these transactions may take.
         commit_log_bytes_max: usize =
-            number("commitLogMaxBytes", 0, usize::MAX, eighth_of_memory(4 << 20))
+            number("commitLogMaxBytes", 0, usize::MAX, eighth_of_memory(COMMIT_LOG_BYTES_MIN))
                 .default_text("an eighth of the memory").only_here();
         /// A learner gets missing transactions from the log on disk while they are at most this
         /// share of the tree's size, and otherwise the whole tree. A negative value always sends the

@@ -28,7 +28,11 @@ impl Series {
 }
 
 #[derive(Default)]
-pub(crate) struct Lockouts(BTreeMap<SessionId, Series>);
+pub(crate) struct Lockouts {
+    series: BTreeMap<SessionId, Series>,
+    /// Finished series are removed when their number has doubled, so a refusal has a constant cost.
+    len_after_sweep: usize,
+}
 
 impl Lockouts {
     /// Records that a connection was closed for its watches. It was opened at `opened_at`.
@@ -39,22 +43,23 @@ impl Lockouts {
         opened_at: Instant,
         now: Instant,
     ) {
-        if self.0.len().is_power_of_two() {
-            self.0.retain(|_, series| !series.is_over(now));
+        if self.series.len() > 2 * self.len_after_sweep {
+            self.series.retain(|_, series| !series.is_over(now));
+            self.len_after_sweep = self.series.len();
         }
         let has_worked = now >= opened_at + timeout / 2;
-        let series = match self.0.remove(&session) {
+        let series = match self.series.remove(&session) {
             Some(series) if !series.is_over(now) && !has_worked => {
                 Series { refusals: series.refusals.saturating_add(1), last_at: now, ..series }
             }
             _ => Series { refusals: 1, first_at: now, last_at: now, timeout },
         };
-        self.0.insert(session, series);
+        self.series.insert(session, series);
     }
 
     /// Whether the session must not be resumed here.
     pub(crate) fn contains(&self, session: SessionId, now: Instant) -> bool {
-        self.0.get(&session).is_some_and(|series| {
+        self.series.get(&session).is_some_and(|series| {
             series.refusals >= REFUSALS_MIN
                 && series.last_at >= series.first_at + series.timeout
                 && !series.is_over(now)

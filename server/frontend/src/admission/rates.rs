@@ -189,8 +189,8 @@ impl RateLimits {
     ) {
         if self.applies(state, request.op) {
             let now_ns = self.now_ns();
+            let discount = if is_restore(state, request.op) { RESTORE_DISCOUNT } else { 1 };
             visit_rates(&self.all.read(), connection, state, request, |_, rate| {
-                let discount = if is_restore(state, request.op) { RESTORE_DISCOUNT } else { 1 };
                 rate.buckets.take(
                     rate.operations.div_ceil(discount),
                     bytes.div_ceil(discount),

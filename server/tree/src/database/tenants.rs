@@ -16,28 +16,33 @@ use zk_protocol::tenant::{
 /// The settings of a shared ensemble's tenants.
 #[derive(Clone, Debug, Default)]
 pub struct Tenants {
-    /// By namespace, then by name.
-    settings: BTreeMap<String, BTreeMap<String, Arc<TenantSettings>>>,
+    namespaces: BTreeMap<String, Namespace>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Namespace {
+    /// By the tenant's name.
+    settings: BTreeMap<String, Arc<TenantSettings>>,
+    /// Derived from `settings`, because each write needs it.
+    quota: NamespaceQuota,
 }
 
 impl Tenants {
     /// The settings of one tenant.
     #[must_use]
     pub fn get(&self, tenant: Tenant<'_>) -> Option<&TenantSettings> {
-        Some(self.settings.get(tenant.namespace)?.get(tenant.name)?)
+        Some(self.namespaces.get(tenant.namespace)?.settings.get(tenant.name)?)
     }
 
     /// The limits of a namespace. Each of its tenants has them; if they differ, the first name counts.
     #[must_use]
     pub fn namespace_quota(&self, namespace: &str) -> NamespaceQuota {
-        let settings = self.settings.get(namespace).into_iter().flat_map(BTreeMap::values);
-        let mut quotas = settings.map(|settings| settings.namespace);
-        quotas.find(|quota| *quota != NamespaceQuota::default()).unwrap_or_default()
+        self.namespaces.get(namespace).map(|namespace| namespace.quota).unwrap_or_default()
     }
 
     /// All tenants that have settings, sorted by namespace.
     pub fn iter(&self) -> impl Iterator<Item = (Tenant<'_>, &TenantSettings)> {
-        self.settings.iter().flat_map(|(namespace, by_name)| {
+        self.namespaces.iter().flat_map(|(namespace, Namespace { settings: by_name, .. })| {
             by_name.iter().map(|(name, settings)| (Tenant { namespace, name }, &**settings))
         })
     }
@@ -77,13 +82,16 @@ impl Tenants {
     }
 
     fn set(&mut self, tenant: Tenant<'_>, settings: Option<TenantSettings>) {
-        let by_name = self.settings.entry(tenant.namespace.to_owned()).or_default();
+        let Namespace { settings: by_name, quota } =
+            self.namespaces.entry(tenant.namespace.to_owned()).or_default();
         match settings {
             Some(settings) => by_name.insert(tenant.name.to_owned(), Arc::new(settings)),
             None => by_name.remove(tenant.name),
         };
+        let mut quotas = by_name.values().map(|settings| settings.namespace);
+        *quota = quotas.find(|quota| *quota != NamespaceQuota::default()).unwrap_or_default();
         if by_name.is_empty() {
-            self.settings.remove(tenant.namespace);
+            self.namespaces.remove(tenant.namespace);
         }
     }
 }
