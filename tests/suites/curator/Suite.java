@@ -7,8 +7,11 @@ import java.net.BindException;
 import java.net.ServerSocket;
 import java.nio.file.Path;
 import java.util.Set;
+import javassist.CannotCompileException;
 import javassist.ClassPool;
 import javassist.Modifier;
+import javassist.expr.ExprEditor;
+import javassist.expr.MethodCall;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.launcher.TestExecutionListener;
@@ -40,6 +43,7 @@ public class Suite {
         spec.getDeclaredMethod("getRandomPort").setBody("return org.apache.curator.test.Suite.nextPort();");
         spec.writeFile(directory);
         makeInjectedExpiryAtomic(directory);
+        countLeaseBeforeWakingTest(directory);
         if (System.getProperty("suite.server") != null) {
             // The client's jar contains Apache's server. No test may pass by using that one.
             var server = ClassPool.getDefault().get("org.apache.zookeeper.server.ZooKeeperServer");
@@ -83,6 +87,26 @@ public class Suite {
         readResponse.insertBefore(
             "if (this$0.state == ZooKeeper$States.CLOSED) throw new java.io.IOException(\"the client is closed\");");
         sendThread.writeFile(directory);
+    }
+
+    /**
+     * In testKilledServerWithEnsembleProvider, the holder of a lease wakes the test, and then increments the counter
+     * that the test checks. That is a race with any server, so this swaps the two calls.
+     */
+    private static void countLeaseBeforeWakingTest(String directory) throws Exception {
+        var pool = ClassPool.getDefault();
+        var holder = pool.get("org.apache.curator.framework.recipes.locks.TestInterProcessSemaphoreCluster$2");
+        holder.instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                switch (call.getMethodName()) {
+                    case "release" -> call.replace("{}");
+                    case "incrementAndGet" -> call.replace("{ $_ = $proceed(); val$acquiredSemaphore.release(); }");
+                    default -> {}
+                }
+            }
+        });
+        holder.writeFile(directory);
     }
 
     /** A free port of this JVM's range. The kernel would hand out the port of a server that is stopped or starting. */
