@@ -2,6 +2,7 @@
 //! the default tickTime and syncLimit. One fails only if its condition did not apply.
 
 use super::Case;
+use super::cgroup::{self, Cgroup};
 use harness::wire::{Encoder, code, op};
 use harness::{Client, Connect, Context as _, Outcome, PATIENCE, Server, request, wait_for};
 use histories::ensemble::{Ensemble, HUNG};
@@ -9,7 +10,6 @@ use histories::environment::Environment;
 use std::fs;
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
@@ -40,10 +40,15 @@ fn cpu_limit(environment: &Environment) -> Outcome<String> {
     let mut limits = Vec::new();
     let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
     for member in &ensemble.members {
-        limits.push(CpuLimit::apply(member.pid()?).context("limit the CPU")?);
+        let cgroup = Cgroup::enter(cgroup::CPU, member.pid()?).context("create a cgroup")?;
+        // Kubernetes' limit of 100m.
+        cgroup.set_limit(10_000).context("limit the CPU")?;
+        limits.push(cgroup);
     }
     let (report, _) = measure(environment, &ensemble, FULL, |_| Ok(()))?;
-    let read = |key| limits.iter().map(|it| it.read(key).unwrap_or(0)).collect::<Vec<_>>();
+    let read = |key| {
+        limits.iter().map(|cgroup| cgroup.cpu_statistic(key).unwrap_or(0)).collect::<Vec<_>>()
+    };
     let (throttled, all) = (read("nr_throttled"), read("nr_periods"));
     let report = format!("{report}; throttled in {throttled:?} of {all:?} periods");
     if throttled.iter().any(|count| *count > 0) { Ok(report) } else { Err(report) }
@@ -170,35 +175,6 @@ fn write_until(
 /// Full load writes gigabytes of logs, and autopurge runs only every hour.
 fn purge(member: &Server) -> io::Result<()> {
     histories::nemesis::list_logs(&member.dir)?.iter().rev().skip(4).try_for_each(fs::remove_file)
-}
-
-/// A cgroup with Kubernetes' CPU limit of 100m.
-struct CpuLimit(PathBuf);
-
-impl CpuLimit {
-    fn apply(pid: u32) -> io::Result<Self> {
-        let (root, file) = match Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
-            true => ("/sys/fs/cgroup", "cpu.max"),
-            false => ("/sys/fs/cgroup/cpu", "cpu.cfs_quota_us"),
-        };
-        let limit = CpuLimit(format!("{root}/histories-{pid}").into());
-        fs::create_dir(&limit.0)?;
-        // Microseconds of each period, which is 100 ms by default.
-        fs::write(limit.0.join(file), "10000")?;
-        fs::write(limit.0.join("cgroup.procs"), pid.to_string())?;
-        Ok(limit)
-    }
-
-    fn read(&self, key: &str) -> Option<u64> {
-        let stat = fs::read_to_string(self.0.join("cpu.stat")).ok()?;
-        stat.lines().find_map(|line| line.strip_prefix(key)?.trim().parse().ok())
-    }
-}
-
-impl Drop for CpuLimit {
-    fn drop(&mut self) {
-        let _never_created = fs::remove_dir(&self.0);
-    }
 }
 
 /// A proxy that delays all bytes, because not every kernel has netem.

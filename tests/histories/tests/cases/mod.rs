@@ -2,6 +2,7 @@
 
 mod addresses;
 pub(crate) mod bad_days;
+mod cgroup;
 mod disks;
 pub(crate) mod elections;
 mod expiry;
@@ -10,6 +11,7 @@ mod hung_disks;
 mod invalid_histories;
 mod leases;
 mod pods;
+mod resize;
 mod run;
 mod sessions;
 
@@ -87,6 +89,7 @@ pub(crate) const LONG: &[Case] = &[
     Case { name: "a_delayed_write_of_a_moved_session_is_refused", run: sessions::delayed_write },
     Case { name: "idle_sessions_expire_after_their_timeout", run: expiry::run },
     Case { name: "pods_serve_with_only_ipv6_and_with_the_ids_of_openshift", run: pods::run },
+    Case { name: "budgets_follow_the_memory_limit_of_a_running_member", run: resize::run },
 ];
 
 /// Tests with Apache's servers, if `ZOOKEEPER_CLASSPATH` is set. They run only on
