@@ -170,8 +170,14 @@ impl<'a> ClientRequest<'a> {
 const LOOK_AHEAD: usize = 64;
 
 /// Whether any of the next requests in `input` is answered from the tree. Only the first one is
-/// checked for being a malformed write: `serve` retries with the lock for a later one.
-pub(crate) fn needs_tree(mut input: &[u8], jute_max_buffer: usize, read_only: bool) -> bool {
+/// checked for being a malformed write: `serve` retries with the lock for a later one. `is_malformed` keeps
+/// the result of that check for the next call.
+pub(crate) fn needs_tree(
+    mut input: &[u8],
+    jute_max_buffer: usize,
+    read_only: bool,
+    is_malformed: &mut Option<bool>,
+) -> bool {
     for at in 0..LOOK_AHEAD {
         let NextFrame::Complete(frame) = next_frame(input, jute_max_buffer) else {
             return false;
@@ -179,11 +185,14 @@ pub(crate) fn needs_tree(mut input: &[u8], jute_max_buffer: usize, read_only: bo
         let Some(ClientRequest { op, body, .. }) = ClientRequest::parse(frame) else {
             return false;
         };
-        let class = match at {
-            0 => class_of_request(op, body, read_only),
-            _ => class_of_op(op),
+        let is_read = match class_of_op(op) {
+            Class::Read => op != OpCode::PING,
+            Class::Write if at == 0 && !read_only => {
+                *is_malformed.get_or_insert_with(|| !record::is_well_formed(op, body))
+            }
+            _ => false,
         };
-        if class == Class::Read && op != OpCode::PING {
+        if is_read {
             return true;
         }
         input = &input[FRAME_PREFIX + frame.len()..];

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)]
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::num::NonZeroU64;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,13 +18,14 @@ use zk_protocol::client::OpCode;
 use zk_protocol::client::change::SetDataRequest;
 use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::client::create::CreateRequest;
+use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Zxid};
 use zk_protocol::jute::{Reader, Record, Writer};
 use zk_protocol::txn::{SessionCheck, TxnEntry};
 use zk_storage::{LogOptions, TxnLog};
 use zk_tree::prepare::{PrepareSettings, Preparer};
 use zk_tree::sessions::Password;
-use zk_tree::{Database, open_unsafe};
+use zk_tree::{Database, Limit, open_unsafe};
 use zk_zab::Batch;
 use zk_zab::wire::BatchEncoder;
 
@@ -35,7 +37,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// outstanding requests or 256 KiB of unread replies.
 const REQUESTS: usize = 800;
 const DATA: [u8; 100] = [7; 100];
+const PARENT: &str = "/application";
 const NODE: &str = "/application/node";
+/// A setData that fires a recursive watch.
+const WATCHED: &str = "watched";
+/// A long multi that waits for a rate.
+const DELAYED: &str = "delayed";
 /// Steps of a write in their order. A read has only the first one.
 const STEPS: [&str; 5] = ["serve", "prepare", "codec", "log", "apply"];
 
@@ -60,8 +67,9 @@ struct Server {
 }
 
 impl Server {
-    fn new() -> Self {
-        let config = FrontendConfig { server_id: ServerId(1), ..FrontendConfig::default() };
+    fn new(limits: &[Limit]) -> Self {
+        let mut config = FrontendConfig { server_id: ServerId(1), ..FrontendConfig::default() };
+        config.client.limits = limits.into();
         let submitted = Arc::new(Submitted::default());
         let backends = Backends::new(submitted.clone());
         let frontend = Frontend::new(config, Database::new(), backends, WallMs(0));
@@ -74,8 +82,8 @@ impl Server {
         }
     }
 
-    fn connect(&mut self) -> Arc<Connection> {
-        let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+    fn connect(&mut self, host: u8) -> Arc<Connection> {
+        let peer = SocketAddr::from((Ipv4Addr::new(127, 0, 0, host), 1));
         let connection = self.frontend.accept(peer).unwrap();
         let request = ConnectRequest {
             protocol_version: 0,
@@ -88,6 +96,23 @@ impl Server {
         self.frontend.connect(&connection, &request.to_vec());
         self.finish_writes();
         connection
+    }
+
+    /// Gives [`PARENT`] one recursive watcher, and many ordinary ones. Those must add nothing to the cost
+    /// of an event further down, because no budget counts them.
+    fn watch_parent(&mut self) {
+        // Source: `ZooDefs.java` AddWatchModes.
+        const PERSISTENT: i32 = 0;
+        const PERSISTENT_RECURSIVE: i32 = 1;
+        for host in 1..=250 {
+            let mut body = Writer::new();
+            body.string(PARENT);
+            body.int(if host == 1 { PERSISTENT_RECURSIVE } else { PERSISTENT });
+            let request = frame(OpCode::ADD_WATCH, body.as_slice());
+            let connection = self.connect(host);
+            let served = self.frontend.serve(&connection, &request, &mut WaitState::default());
+            assert_eq!(served.consumed, request.len());
+        }
     }
 
     fn submitted(&self) -> Vec<WriteRequest> {
@@ -131,7 +156,7 @@ fn create(path: String) -> Vec<u8> {
 fn request(kind: &str, number: usize) -> Vec<u8> {
     match kind {
         "create" => create(format!("{NODE}-{number:04}")),
-        "setData" => {
+        "setData" | WATCHED => {
             let request =
                 SetDataRequest { path: NODE.into(), data: Some(DATA.to_vec().into()), version: -1 };
             frame(OpCode::SET_DATA, &request.to_vec())
@@ -146,6 +171,25 @@ fn request(kind: &str, number: usize) -> Vec<u8> {
     }
 }
 
+/// A retry must not cost more for a longer request: the client can cause one with each byte that it sends.
+fn retry_delayed_multi(count: usize) {
+    let header = |op, done| MultiHeader { op, done, err: -1 }.to_vec();
+    let set_data = SetDataRequest { path: NODE.into(), data: None, version: -1 };
+    let operations = [header(OpCode::SET_DATA, false), set_data.to_vec()].concat().repeat(100);
+    let multi = frame(OpCode::MULTI, &[operations, header(OpCode(-1), true)].concat());
+
+    let bytes_per_second = Some(NonZeroU64::MIN);
+    let mut server =
+        Server::new(&[Limit { path: PARENT.into(), bytes_per_second, ..Limit::default() }]);
+    let (connection, mut waiting) = (server.connect(1), WaitState::default());
+    let mut serve = || server.frontend.serve(&connection, &multi, &mut waiting).consumed;
+    // This one uses up the rate for an hour.
+    assert_eq!(serve(), multi.len());
+    for _ in 0..count {
+        assert_eq!(serve(), 0);
+    }
+}
+
 fn main() {
     let arguments = std::env::args().skip(1).collect::<Vec<_>>();
     let [kind, step, count] = arguments.as_slice() else {
@@ -153,9 +197,13 @@ fn main() {
             println!("setData {step}\ncreate {step}");
         }
         println!("getData {}", STEPS[0]);
+        println!("{WATCHED} apply\n{DELAYED} serve");
         return;
     };
     let count = count.parse::<usize>().unwrap();
+    if kind == DELAYED {
+        return retry_delayed_multi(count);
+    }
     let step = STEPS.iter().position(|name| name == step).unwrap();
     // All requests go through the steps before the measured one, and none through those after it.
     let count_at = |at: usize| match at.cmp(&step) {
@@ -163,11 +211,14 @@ fn main() {
         std::cmp::Ordering::Equal => count,
         std::cmp::Ordering::Greater => 0,
     };
-    let mut server = Server::new();
-    let (connection, mut waiting) = (server.connect(), WaitState::default());
-    for path in ["/application", NODE] {
+    let mut server = Server::new(&[]);
+    let (connection, mut waiting) = (server.connect(1), WaitState::default());
+    for path in [PARENT, NODE] {
         server.frontend.serve(&connection, &create(path.into()), &mut waiting);
         server.finish_writes();
+    }
+    if kind == WATCHED {
+        server.watch_parent();
     }
     let requests = (0..REQUESTS).map(|number| request(kind, number));
     let requests = requests.collect::<Vec<_>>();

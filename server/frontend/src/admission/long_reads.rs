@@ -57,6 +57,15 @@ impl<'a> ReadBudget<'a> {
         }
     }
 
+    /// Allows nothing while the task is in the queue for a permit. Otherwise each retry would look up the
+    /// nodes of the long read again.
+    pub(crate) fn for_task(long_reads: &'a LongReads, waiting: &mut WaitState) -> Self {
+        ReadBudget {
+            needs_permit: waiting.long_read.is_requested(),
+            ..Self::new(long_reads, waiting.long_read.take())
+        }
+    }
+
     pub(crate) fn urgent(long_reads: &'a LongReads) -> Self {
         ReadBudget {
             nodes_left: Self::URGENT_NODES,

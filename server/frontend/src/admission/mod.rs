@@ -78,6 +78,7 @@ pub(crate) use memory::{
     SMALL_BYTES, has_long_reply, is_isolated, list_base_bytes, subtract_result,
 };
 pub(crate) use newcomers::Stage;
+pub(crate) use wait_state::NextRequest;
 pub use wait_state::WaitState;
 pub use write_window::WriteWindow;
 
@@ -240,7 +241,7 @@ impl Admission {
         {
             return Err(Wait::Backlog);
         }
-        self.rates.admit(from.connection, from.state, request, waiting)?;
+        self.rates.admit(from.connection, from.state, request, &mut waiting.next.rates)?;
         if self.memory.is_scarce(from.state)
             && from.db.is_some_and(|db| has_long_reply(db, from.state.identities.all(), op, body))
         {

@@ -6,18 +6,18 @@
 //! for each connection, which makes the next waits longer.
 
 use super::memory::SMALL_BYTES;
-use super::wait_state::WaitState;
+use super::wait_state::RateCheck;
 use crate::connection::{ConnState, Connection, Debt, RateBuckets, Rates, Share, Wait};
 use crate::request::{ClientRequest, is_limitable, is_set_watches};
 use parking_lot::RwLock;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use zk_metrics::METRICS;
+use zk_protocol::client::OpCode;
 use zk_protocol::client::record::paths_in_request;
 use zk_protocol::client::watches::SetWatches;
-use zk_protocol::client::{Id, OpCode};
 use zk_protocol::paths::is_same_or_below;
 use zk_tree::Limit;
 
@@ -34,7 +34,17 @@ fn is_restore(state: &ConnState, op: OpCode) -> bool {
 enum Scope<'a> {
     Tenant,
     Namespace,
-    Limit(&'a str),
+    Limit { name: &'a str, root: &'a str },
+}
+
+impl<'a> Scope<'a> {
+    /// The subtree whose operations count.
+    fn root(self) -> &'a str {
+        match self {
+            Scope::Tenant | Scope::Namespace => "/",
+            Scope::Limit { root, .. } => root,
+        }
+    }
 }
 
 impl fmt::Display for Scope<'_> {
@@ -43,17 +53,15 @@ impl fmt::Display for Scope<'_> {
         match self {
             Scope::Tenant => write!(f, "the tenant's "),
             Scope::Namespace => write!(f, "the namespace's "),
-            Scope::Limit(name) => write!(f, "limit.{name}."),
+            Scope::Limit { name, .. } => write!(f, "limit.{name}."),
         }
     }
 }
 
-/// One of the rates that apply to a request.
+/// One of the rates that apply to a client.
 struct AppliedRate<'a> {
     buckets: &'a RateBuckets,
     per_second: Rates,
-    /// The request's operations that count against it.
-    operations: usize,
 }
 
 /// The number of the request's operations that count against a rate of the subtree `root`.
@@ -72,11 +80,6 @@ struct RateLimit {
 }
 
 impl RateLimit {
-    /// The number of the request's operations that count against this limit.
-    fn operations(&self, auth: &[Id], request: ClientRequest<'_>) -> usize {
-        if self.limit.applies_to(auth) { operations_in(&self.limit.path, request) } else { 0 }
-    }
-
     /// Calls `visit` with the buckets of a connection. `index` is the position of this limit.
     fn with_buckets<T>(
         &self,
@@ -145,37 +148,61 @@ impl RateLimits {
         connection: &Connection,
         state: &ConnState,
         request: ClientRequest<'_>,
-        waiting: &mut WaitState,
+        check: &mut RateCheck,
     ) -> Result<(), Wait> {
         if !self.applies(state, request.op) {
             return Ok(());
         }
+        if matches!(check, RateCheck::Due) {
+            *check = self.check(connection, state, request);
+        }
+        if let RateCheck::Waiting { root, until_ns } = check {
+            // A change of the rate ends its debt early.
+            let (now_ns, mut has_debt) = (self.now_ns(), false);
+            visit_rates(&self.all.read(), connection, state, |scope, rate| {
+                has_debt |= *scope.root() == **root && rate.buckets.debt(now_ns).is_some();
+            });
+            if has_debt && now_ns < *until_ns {
+                return Err(Wait::Rate);
+            }
+            *check = RateCheck::Passed;
+        }
+        Ok(())
+    }
+
+    /// Finds the longest debt among the rates of a request.
+    fn check(
+        &self,
+        connection: &Connection,
+        state: &ConnState,
+        request: ClientRequest<'_>,
+    ) -> RateCheck {
         // The holder of a lock must get its pings through after a reconnect, whatever others have used.
         if is_restore(state, request.op)
             && !state.session.has_restored_watches
             && request.body.len() <= SMALL_BYTES
         {
-            return Ok(());
+            return RateCheck::Passed;
         }
 
         let (limits, now_ns) = (self.all.read(), self.now_ns());
         let mut longest = None;
-        visit_rates(&limits, connection, state, request, |scope, rate| {
-            longest = longest.max(rate.buckets.debt(now_ns).zip(Some(scope)));
+        visit_rates(&limits, connection, state, |scope, rate| {
+            if let Some(debt) = rate.buckets.debt(now_ns)
+                && operations_in(scope.root(), request) > 0
+            {
+                longest = longest.max(Some((debt, scope)));
+            }
         });
         let Some((Debt { ns, key }, scope)) = longest else {
-            return Ok(());
+            return RateCheck::Passed;
         };
 
-        let now = Instant::now();
-        let deadline = waiting.rate_deadline.get_or_insert_with(|| {
-            METRICS.throttled_ops.add(1);
-            tracing::warn!(peer = %connection.peer, session = %state.session.id,
-                user = %connection.load_key(state).user.escape_debug(),
-                "delaying requests: they exceed {scope}{key}");
-            now + Duration::from_nanos(ns)
-        });
-        if now < *deadline { Err(Wait::Rate) } else { Ok(()) }
+        METRICS.throttled_ops.add(1);
+        tracing::warn!(peer = %connection.peer, session = %state.session.id,
+            user = %connection.load_key(state).user.escape_debug(),
+            "delaying requests: they exceed {scope}{key}");
+        RateCheck::Waiting { root: scope.root().into(), until_ns: now_ns.saturating_add(ns) }
     }
 
     /// Counts an admitted request, with this many `bytes`.
@@ -190,13 +217,16 @@ impl RateLimits {
         if self.applies(state, request.op) {
             let now_ns = self.now_ns();
             let discount = if is_restore(state, request.op) { RESTORE_DISCOUNT } else { 1 };
-            visit_rates(&self.all.read(), connection, state, request, |_, rate| {
-                rate.buckets.take(
-                    rate.operations.div_ceil(discount),
-                    bytes.div_ceil(discount),
-                    rate.per_second,
-                    now_ns,
-                );
+            visit_rates(&self.all.read(), connection, state, |scope, rate| {
+                let operations = operations_in(scope.root(), request).div_ceil(discount);
+                if operations > 0 {
+                    rate.buckets.take(
+                        operations,
+                        bytes.div_ceil(discount),
+                        rate.per_second,
+                        now_ns,
+                    );
+                }
             });
         }
     }
@@ -212,18 +242,20 @@ impl RateLimits {
     ) {
         if self.applies(state, request.op) {
             let now_ns = self.now_ns();
-            visit_rates(&self.all.read(), connection, state, request, |_, rate| {
-                rate.buckets.take(0, bytes, rate.per_second, now_ns);
+            visit_rates(&self.all.read(), connection, state, |scope, rate| {
+                if operations_in(scope.root(), request) > 0 {
+                    rate.buckets.take(0, bytes, rate.per_second, now_ns);
+                }
             });
         }
     }
 }
 
+/// Visits the rates of a client, for all subtrees.
 fn visit_rates<'a>(
     limits: &'a [RateLimit],
     connection: &Connection,
     state: &ConnState,
-    request: ClientRequest<'_>,
     mut visit: impl FnMut(Scope<'a>, AppliedRate<'_>),
 ) {
     if let Some(share) = state.share() {
@@ -232,26 +264,18 @@ fn visit_rates<'a>(
         {
             let rates = rates.read();
             if rates.per_second != Rates::default() {
-                let operations = operations_in("/", request);
-                visit(
-                    scope,
-                    AppliedRate {
-                        buckets: &rates.buckets,
-                        per_second: rates.per_second,
-                        operations,
-                    },
-                );
+                visit(scope, AppliedRate { buckets: &rates.buckets, per_second: rates.per_second });
             }
         }
     }
     for (index, rate) in limits.iter().enumerate() {
-        let operations = rate.operations(state.identities.all(), request);
-        if operations > 0 {
-            let limit = &rate.limit;
+        let limit = &rate.limit;
+        if limit.applies_to(state.identities.all()) {
+            let scope = Scope::Limit { name: &limit.name, root: &limit.path };
             let per_second =
                 Rates { requests: limit.requests_per_second, bytes: limit.bytes_per_second };
             rate.with_buckets(connection, index, |buckets| {
-                visit(Scope::Limit(&limit.name), AppliedRate { buckets, per_second, operations });
+                visit(scope, AppliedRate { buckets, per_second })
             });
         }
     }

@@ -17,12 +17,33 @@ pub struct WaitState {
     pub(crate) overtaking: Option<Range<usize>>,
     pub(crate) long_read: PermitSlot,
     pub(crate) large_write: PermitSlot,
-    /// Until when the next request waits for a rate at most. `None` if no rate has delayed it.
-    pub(crate) rate_deadline: Option<Instant>,
-    /// When the client is next told that the server is alive, during that wait.
-    pub(crate) ping_due: Option<Instant>,
+    pub(crate) next: NextRequest,
     /// When the newest bytes of the input were read. `None` stands for now.
     pub(crate) read_at: Option<Instant>,
+}
+
+/// What is known about the first request of the input. A retry must not decode it again: it may have a
+/// megabyte, and the client can cause a retry with each byte that it sends.
+#[derive(Default)]
+pub(crate) struct NextRequest {
+    /// Whether it is a write that can't be decoded. `None` until that is checked.
+    pub(crate) is_malformed: Option<bool>,
+    pub(crate) rates: RateCheck,
+    /// When the client is next told that the server is alive, during a wait for a rate.
+    pub(crate) ping_due: Option<Instant>,
+}
+
+/// How far a request has come with the rates.
+#[derive(Default)]
+pub(crate) enum RateCheck {
+    #[default]
+    Due,
+    /// For a rate of the subtree `root`, at most until this time of the rates' clock.
+    Waiting {
+        root: Box<str>,
+        until_ns: u64,
+    },
+    Passed,
 }
 
 impl WaitState {
@@ -32,7 +53,7 @@ impl WaitState {
     }
 
     pub(crate) fn has_requested_permit(&self) -> bool {
-        self.long_read.requested.is_some() || self.large_write.requested.is_some()
+        self.long_read.is_requested() || self.large_write.is_requested()
     }
 }
 
@@ -72,6 +93,10 @@ impl PermitSlot {
             // The future joins the queue only when the task polls it.
             connection.wake();
         }
+    }
+
+    pub(crate) fn is_requested(&self) -> bool {
+        self.requested.is_some()
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> bool {

@@ -7,7 +7,9 @@ mod turn;
 
 pub(crate) use read::{answer_queued_pings, answer_reads_before_write};
 
-use crate::admission::{OUTPUT_HIGH_WATER, ReadBudget, Requester, SMALL_BYTES, WaitState};
+use crate::admission::{
+    NextRequest, OUTPUT_HIGH_WATER, ReadBudget, Requester, SMALL_BYTES, WaitState,
+};
 use crate::audit::path_in_request;
 use crate::connection::{CloseReason, Connection, Queued, Standing, Wait};
 use crate::consensus::WriteRequest;
@@ -69,13 +71,14 @@ impl Frontend {
         // The database's lock comes before the connection's, so the need for it is checked first.
         let has_ready_work = connection.lock().has_ready_work();
         let bytes_max = self.config.client.jute_buffer_bytes_max;
-        let wants_tree = has_ready_work || needs_tree(input, bytes_max, is_read_only);
+        let wants_tree = has_ready_work
+            || needs_tree(input, bytes_max, is_read_only, &mut waiting.next.is_malformed);
         let db = wants_tree.then(|| self.replica.read());
         let mut state = connection.lock();
         if self.admission.shares.is_outdated(&state) {
             self.admission.shares.assign(connection, &mut state);
         }
-        let budget = ReadBudget::new(&self.admission.long_reads, waiting.long_read.take());
+        let budget = ReadBudget::for_task(&self.admission.long_reads, waiting);
         let mut dispatcher = Dispatcher {
             turn: Turn::new(self, connection, &mut state, budget, now),
             db,
@@ -152,7 +155,7 @@ impl<'a> Dispatcher<'a> {
                 self.wait_for_rate(request, waiting);
             }
             self.dispatch(request, admitted?)?;
-            (waiting.rate_deadline, waiting.ping_due) = (None, None);
+            waiting.next = NextRequest::default();
             self.charge_rates(request);
             self.consumed += request.wire_bytes();
             self.turn.received += 1;
@@ -166,7 +169,7 @@ impl<'a> Dispatcher<'a> {
         // A client relies on its session after every reply. So each retry needs a lease that is valid then.
         waiting.read_at = None;
         let now = self.turn.now;
-        match waiting.ping_due {
+        match waiting.next.ping_due {
             None => self.turn.record_limited(request.op, request.body),
             // The reply's zxid must overtake neither other replies nor missed events.
             Some(due)
@@ -179,7 +182,7 @@ impl<'a> Dispatcher<'a> {
             Some(_) => return,
         }
         // The client may have been idle for a third of its timeout, and gives up after two thirds.
-        waiting.ping_due = Some(now + self.turn.state.session.timeout() / 6);
+        waiting.next.ping_due = Some(now + self.turn.state.session.timeout() / 6);
     }
 
     #[inline]

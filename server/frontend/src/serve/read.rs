@@ -168,7 +168,7 @@ impl Turn<'_> {
 
     fn must_postpone_reads(&self) -> bool {
         !self.budget.is_urgent
-            && (self.budget.is_exhausted() || !self.state.output.pending_replies.is_empty())
+            && (self.budget.check().is_err() || !self.state.output.pending_replies.is_empty())
     }
 
     fn first_lacks_memory(&mut self, db: &Database) -> bool {

@@ -443,6 +443,31 @@ fn of_namespace<const N: usize>(frontend: &Frontend, name: &str) -> [Arc<Connect
 }
 
 #[test]
+fn a_long_read_is_not_tried_again_before_its_permit_is_granted() {
+    let list = request(1, OpCode::GET_CHILDREN, &watched_read("/p"));
+    for (is_queued, input) in [(false, &list[..]), (true, &[])] {
+        let (frontend, _connection) = frontend();
+        let [reader] = of_namespace::<1>(&frontend, "a");
+        let mut running = ReadBudget::new(&frontend.admission.long_reads, None);
+        assert_eq!(running.try_spend(CHILDREN as usize, reader.lock().share()), Ok(false));
+        if is_queued {
+            enqueue_read(&reader, 1, OpCode::GET_CHILDREN, "/p");
+        }
+        let waiting = &mut WaitState::default();
+        frontend.serve(&reader, input, waiting);
+
+        // Another try would succeed now.
+        drop(running);
+        frontend.serve(&reader, input, waiting);
+        assert_eq!(packets(&reader), []);
+
+        assert!(poll_permit(waiting));
+        frontend.serve(&reader, input, waiting);
+        assert_eq!(packets(&reader).len(), 1);
+    }
+}
+
+#[test]
 fn a_namespace_runs_one_long_read_at_a_time() {
     let (frontend, _connection) = frontend();
     let ([a], [b]) = (of_namespace::<1>(&frontend, "a"), of_namespace::<1>(&frontend, "b"));

@@ -367,17 +367,3 @@ fn freezing_copies_no_nodes_and_a_later_change_copies_few() {
     let (shared, _) = frozen.slab.leaves_shared_with(&world.db.tree.slab);
     assert_eq!(shared, leaves - 1);
 }
-
-/// This would take many minutes if each event visited the ordinary watchers of its ancestors.
-#[test]
-fn an_event_visits_only_the_recursive_watchers_of_its_ancestors() {
-    const COUNT: i32 = 100_000;
-    let mut world = World::default();
-    world.apply(&create(1, "/a", false, 1));
-    world.watches.add("/", ConnId(0), WatchMode::PersistentRecursive);
-    (1..COUNT as u64).for_each(|conn| world.watches.add_data("/", ConnId(conn)));
-    for version in 1..=COUNT {
-        world.apply(&set_data((version + 1).into(), "/a", version));
-    }
-    assert_eq!(world.fired.len(), COUNT as usize);
-}
