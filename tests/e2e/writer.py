@@ -19,6 +19,7 @@ Needs kazoo 2.11, whose automatic retries only concern the connection.
 
 import argparse
 import json
+import logging
 import signal
 import sys
 import threading
@@ -49,12 +50,15 @@ EPHEMERAL_TIMEOUT = 30
 VERIFY_TIMEOUT = 15
 CONCURRENT_READS = 400
 ERRORS_SHOWN = 25
+LOG_LINES_SHOWN = 30
 
 
-def client(hosts, session_timeout, authorities=None):
+def client(hosts, session_timeout, authorities=None, logger=None):
     # Reconnects at least every half second, so that gaps between writes are the ensemble's.
     retry = {"max_tries": -1, "delay": 0.1, "backoff": 1.5, "max_delay": 0.5, "max_jitter": 0.1}
-    return KazooClient(hosts, timeout=session_timeout, connection_retry=retry, use_ssl=bool(authorities), ca=authorities)
+    return KazooClient(
+        hosts, timeout=session_timeout, connection_retry=retry, use_ssl=bool(authorities), ca=authorities, logger=logger
+    )
 
 
 def payload(sequence, path):
@@ -71,6 +75,18 @@ class Journal:
         with self.lock:
             self.file.write(line)
             self.file.flush()
+
+
+class EphemeralLog(logging.Handler):
+    """Records what kazoo says about its connections. After an expiry, that tells a silent address from a wrong reply."""
+
+    def __init__(self, journal):
+        super().__init__()
+        self.journal = journal
+        self.setFormatter(logging.Formatter("%(asctime)s %(message)s"))
+
+    def emit(self, record):
+        self.journal.record("ephemeral-log", line=self.format(record))
 
 
 class Writer:
@@ -125,7 +141,9 @@ class Writer:
 
     def create_ephemeral(self):
         """Opens a second session, which must never expire, and creates an ephemeral node in it."""
-        self.ephemeral_session = zk = client(self.hosts, EPHEMERAL_TIMEOUT, self.authorities)
+        logger = logging.Logger("ephemeral", logging.INFO)
+        logger.addHandler(EphemeralLog(self.journal))
+        self.ephemeral_session = zk = client(self.hosts, EPHEMERAL_TIMEOUT, self.authorities, logger)
         zk.add_listener(lambda state: self.journal.record("ephemeral-state", state=str(state)))
         zk.start(timeout=60)
         _, stat = zk.create(f"{self.root}/ephemeral", b"", ephemeral=True, include_data=True)
@@ -197,6 +215,7 @@ class Expected:
         self.set_counts = {}  # key -> number of acknowledged sets
         self.unknown_sets = {}  # key -> data
         self.ephemeral = None
+        self.ephemeral_log = []
         self.acknowledged = self.unknown = 0
         self.zxids = {}  # sequence -> zxid
         self.stopped = False
@@ -237,8 +256,11 @@ class Expected:
             self.deleting.add(event["path"])
         elif kind == "ephemeral":
             self.ephemeral = event
+        elif kind == "ephemeral-log":
+            self.ephemeral_log.append(event["line"])
         elif kind == "ephemeral-state" and event["state"] == KazooState.LOST and self.ephemeral:
-            self.errors.append(f"the session {self.ephemeral['session']} of the ephemeral node expired")
+            log = "\n".join(self.ephemeral_log[-LOG_LINES_SHOWN:])
+            self.errors.append(f"the session {self.ephemeral['session']} of the ephemeral node expired:\n{log}")
         elif kind == "contradiction":
             self.errors.append(f"{event['op']} {event['path']} failed with {event['error']}")
         elif kind == "stopped":
