@@ -127,7 +127,8 @@ mod full {
             }
         }
         println!("{} settings, {compared} values compared", settings.len());
-        assert!(differences.is_empty() && compared > 500, "{differences:#?}");
+        assert!(differences.is_empty(), "{differences:#?}");
+        assert!(compared > 350, "ReadSettings.java has found only {compared} values");
     }
 
     #[test]

@@ -156,12 +156,17 @@ async fn old_client(ensemble: &mut Ensemble) -> Outcome<String> {
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into_owned());
     }
-    for key in ["watchesPerSession", "sessionWatchMaxBytes", "children", "requestsPerSecond"] {
-        server.wait_for_line(&["refusing", key])?;
+    for reaction_and_key in [
+        ["refusing", "children"],
+        ["delaying", "requestsPerSecond"],
+        ["closing", "watchesPerSession"],
+        ["closing", "sessionWatchMaxBytes"],
+    ] {
+        server.wait_for_line(&reaction_and_key)?;
     }
     match server.metric("zk_requests_over_limit")? {
-        6 => Ok("6 refusals".into()),
-        count => Err(format!("{server} counts {count} of 6 refusals")),
+        2 => Ok("2 refusals".into()),
+        count => Err(format!("{server} counts {count} of 2 refusals")),
     }
 }
 
