@@ -44,6 +44,7 @@ public class Suite {
         spec.writeFile(directory);
         makeInjectedExpiryAtomic(directory);
         countLeaseBeforeWakingTest(directory);
+        notifyOnlyEarlierListeners(directory);
         if (System.getProperty("suite.server") != null) {
             // The client's jar contains Apache's server. No test may pass by using that one.
             var server = ClassPool.getDefault().get("org.apache.zookeeper.server.ZooKeeperServer");
@@ -107,6 +108,23 @@ public class Suite {
             }
         });
         holder.writeFile(directory);
+    }
+
+    /**
+     * Curator iterates over a live map of listeners. A test that wakes at CONNECTED and starts a cache may add the
+     * cache's listener during that iteration, and the cache then reports a reconnect. So this iterates over a copy.
+     */
+    private static void notifyOnlyEarlierListeners(String directory) throws Exception {
+        var listeners = ClassPool.getDefault().get("org.apache.curator.framework.listen.MappingListenerManager");
+        listeners.getDeclaredMethod("forEach").instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (call.getMethodName().equals("values")) {
+                    call.replace("{ $_ = new java.util.ArrayList($proceed()); }");
+                }
+            }
+        });
+        listeners.writeFile(directory);
     }
 
     /** A free port of this JVM's range. The kernel would hand out the port of a server that is stopped or starting. */
