@@ -98,6 +98,8 @@ pub(crate) fn as_controller_user(program: &Path) -> Vec<String> {
 pub(crate) fn scheduler(pki: &Pki) -> Vec<String> {
     vec![
         format!("--kubeconfig={}", pki.kubeconfig("scheduler")),
+        // The scheduler can miss that a pod's claim was bound. By default, it looks again after five minutes.
+        "--pod-max-in-unschedulable-pods-duration=10s".into(),
         "--leader-elect=false".into(),
         "--secure-port=0".into(),
         "--profiling=false".into(),
