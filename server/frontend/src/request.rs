@@ -60,9 +60,17 @@ pub(crate) fn class_of_op(op: OpCode) -> Class {
 
 /// Like [`class_of_op`], but a write whose bytes can't be decoded is refused in its turn, like a
 /// read. A read-only server refuses all writes without decoding them.
-pub(crate) fn class_of_request(op: OpCode, body: &[u8], read_only: bool) -> Class {
+///
+/// `is_malformed` keeps the result of the decoding for the next call with this request.
+#[inline]
+pub(crate) fn class_of_request(
+    ClientRequest { op, body, .. }: ClientRequest<'_>,
+    read_only: bool,
+    is_malformed: &mut Option<bool>,
+) -> Class {
+    let decode = || !record::is_well_formed(op, body);
     match class_of_op(op) {
-        Class::Write if !read_only && !record::is_well_formed(op, body) => Class::Read,
+        Class::Write if !read_only && *is_malformed.get_or_insert_with(decode) => Class::Read,
         class => class,
     }
 }
@@ -170,8 +178,8 @@ impl<'a> ClientRequest<'a> {
 const LOOK_AHEAD: usize = 64;
 
 /// Whether any of the next requests in `input` is answered from the tree. Only the first one is
-/// checked for being a malformed write: `serve` retries with the lock for a later one. `is_malformed` keeps
-/// the result of that check for the next call.
+/// checked for being a malformed write: `serve` retries with the lock for a later one. `is_malformed` is
+/// that of [`class_of_request`] for the first one.
 pub(crate) fn needs_tree(
     mut input: &[u8],
     jute_max_buffer: usize,
@@ -182,17 +190,14 @@ pub(crate) fn needs_tree(
         let NextFrame::Complete(frame) = next_frame(input, jute_max_buffer) else {
             return false;
         };
-        let Some(ClientRequest { op, body, .. }) = ClientRequest::parse(frame) else {
+        let Some(request) = ClientRequest::parse(frame) else {
             return false;
         };
-        let is_read = match class_of_op(op) {
-            Class::Read => op != OpCode::PING,
-            Class::Write if at == 0 && !read_only => {
-                *is_malformed.get_or_insert_with(|| !record::is_well_formed(op, body))
-            }
-            _ => false,
+        let class = match at {
+            0 => class_of_request(request, read_only, is_malformed),
+            _ => class_of_op(request.op),
         };
-        if is_read {
+        if class == Class::Read && request.op != OpCode::PING {
             return true;
         }
         input = &input[FRAME_PREFIX + frame.len()..];

@@ -173,10 +173,10 @@ fn request(kind: &str, number: usize) -> Vec<u8> {
 
 /// A retry must not cost more for a longer request: the client can cause one with each byte that it sends.
 fn retry_delayed_multi(count: usize) {
-    let header = |op, done| MultiHeader { op, done, err: -1 }.to_vec();
+    let header = MultiHeader { op: OpCode::SET_DATA, done: false, err: -1 };
     let set_data = SetDataRequest { path: NODE.into(), data: None, version: -1 };
-    let operations = [header(OpCode::SET_DATA, false), set_data.to_vec()].concat().repeat(100);
-    let multi = frame(OpCode::MULTI, &[operations, header(OpCode(-1), true)].concat());
+    let operations = [header.to_vec(), set_data.to_vec()].concat().repeat(100);
+    let multi = frame(OpCode::MULTI, &[operations, MultiHeader::END.to_vec()].concat());
 
     let bytes_per_second = Some(NonZeroU64::MIN);
     let mut server =

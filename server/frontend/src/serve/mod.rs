@@ -154,7 +154,10 @@ impl<'a> Dispatcher<'a> {
             if matches!(admitted, Err(Wait::Rate)) {
                 self.wait_for_rate(request, waiting);
             }
-            self.dispatch(request, admitted?)?;
+            let permit = admitted?;
+            let class =
+                class_of_request(request, self.is_read_only, &mut waiting.next.is_malformed);
+            self.dispatch(request, class, permit)?;
             waiting.next = NextRequest::default();
             self.charge_rates(request);
             self.consumed += request.wire_bytes();
@@ -245,11 +248,12 @@ impl<'a> Dispatcher<'a> {
     fn dispatch(
         &mut self,
         request: ClientRequest<'_>,
+        class: Class,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Result<(), Wait> {
         let ClientRequest { xid, op, body } = request;
         let Turn { frontend, connection, state, .. } = &mut self.turn;
-        match class_of_request(op, body, self.is_read_only) {
+        match class {
             Class::Auth => {
                 self.log_in(request)?;
                 self.turn.frontend.admission.shares.assign(self.turn.connection, self.turn.state);
