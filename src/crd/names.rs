@@ -67,6 +67,10 @@ pub const ANNOTATION_OPERATOR: &str = in_api_group!("operator");
 pub const ANNOTATION_ALLOW_VERSION: &str = in_api_group!("allow-version-change");
 /// On the StatefulSet of an adoption's source: when the operator has stopped its rolling updates.
 pub const ANNOTATION_FROZEN_AT: &str = in_api_group!("frozen-at");
+/// On a pod of an adoption's source: when the operator has taken it out of the Services.
+pub const ANNOTATION_DRAINED_AT: &str = in_api_group!("drained-at");
+/// On a pod of an adopted ensemble: `true`. The source's Services select by it while pods are replaced.
+pub const LABEL_ACCEPTS_CLIENTS: &str = in_api_group!("accepts-clients");
 /// With these, Helm, Argo CD and Flux keep an object that is removed from their manifests.
 pub const KEEP_ANNOTATIONS: [(&str, &str); 3] = [
     ("helm.sh/resource-policy", "keep"),

@@ -2,6 +2,7 @@
 
 use super::own_objects::split_by_owner;
 use super::{ObserveError, get_existing, live_object, read_error, read_object};
+use crate::crd::names::LABEL_ACCEPTS_CLIENTS;
 use crate::objects::{ADOPTION_FILE, Kind, claim_name, text_files};
 use crate::plan::adoption::{
     ObservedAdoption, Record, SourceKind, SourceObjects, SourceRef, survey,
@@ -15,7 +16,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// Observes the adoption of a cluster that has `spec.adopt`.
 pub(crate) async fn observe_adoption(
@@ -91,6 +92,11 @@ async fn read_source(
     let found = try_join_all(wanted.into_iter().map(read)).await?;
     let mut objects: SourceObjects = found.into_iter().flatten().collect();
     let labels = &set["spec"]["template"]["metadata"]["labels"];
+    // Only the adoption adds its label to a selector, and has to find that Service even without a record.
+    let selects_pods = |selector: &Map<String, Value>| {
+        selector.contains_key(LABEL_ACCEPTS_CLIENTS)
+            || selector.iter().all(|(key, value)| labels[key] == *value)
+    };
     for (kind, field) in [
         (SourceKind::Service, "/spec/selector"),
         (SourceKind::NetworkPolicy, "/spec/podSelector/matchLabels"),
@@ -99,7 +105,7 @@ async fn read_source(
         for object in all.map_err(read_error(format!("each {kind:?} in {namespace}")))? {
             let selector = object.data.pointer(field).and_then(Value::as_object);
             let selector = selector.filter(|it| !it.is_empty());
-            if selector.is_some_and(|it| it.iter().all(|(key, value)| labels[key] == *value)) {
+            if selector.is_some_and(selects_pods) {
                 objects.insert(SourceRef(kind, object.name_any()), live_object(&object));
             }
         }

@@ -44,12 +44,8 @@ pub(crate) struct NextPod {
 /// The pods to try: that of the next restart, and the first missing one of each StatefulSet.
 pub(crate) fn pods_to_try(observed: &Observed, plan: &Plan) -> Vec<NextPod> {
     let members = || plan.roster.members.iter();
-    let restarted = match &plan.action {
-        Action::Restart(restart) => members().find(|member| member.id == restart.id),
-        // A leader that cannot return need not hand over.
-        Action::HandOver(request) if plan.is_stale(&request.member) => Some(&request.member),
-        _ => None,
-    };
+    // A member that cannot return need not hand over, or leave the Services.
+    let restarted = members().find(|member| Some(member.id) == plan.restarting);
     let missing = observed.objects.stateful_sets.iter().filter_map(|(role, set)| {
         let mut own = members().filter(|it| it.role == *role && Some(it.ordinal) < set.replicas);
         own.find(|member| !observed.pods.contains_key(&member.pod))

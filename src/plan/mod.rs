@@ -117,6 +117,8 @@ pub(crate) enum Waiting {
     Person,
     /// These managers of an adoption's source have to be stopped.
     Managers(Vec<String>),
+    /// The Services have to stop sending clients to this pod, which runs Apache's server.
+    Drain(String),
     /// The StatefulSet controller has to process the newest StatefulSet.
     StatefulSetNotObserved,
     /// An ensemble that never had a quorum bootstraps with another size once its old pods are gone.
@@ -148,6 +150,8 @@ pub(crate) struct Plan {
     pub effective: EffectiveCluster,
     /// The next step.
     pub action: Action,
+    /// The member that the action restarts, or prepares for its restart.
+    pub restarting: Option<ServerId>,
     /// The member that archives, and the commands that are sent beside the action.
     pub archiving: archive::Archiving,
     /// The changes of logins that are written beside the action.
@@ -232,6 +236,7 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
     let (rendered, update) = update::choose(requested, &effective, observed, unsupported.as_ref());
     let mut plan = Plan {
         action: Action::Nothing,
+        restarting: None,
         adoption: None,
         archiving: archive::plan(requested, observed, &ensemble),
         users: users::UsersRefresh::default(),
@@ -255,8 +260,15 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
         peer_tls_goal: changes_tls.then_some(requested.peer_tls),
         effective,
     };
-    plan.adoption = Adoption::new(requested, observed).map(|adoption| adoption.state(&plan));
-    plan.action = decide(requested, observed, &mut plan);
+    let adoption = Adoption::new(requested, observed);
+    plan.adoption = adoption.map(|adoption| adoption.state(&plan));
+    let next = decide(requested, observed, &mut plan);
+    plan.restarting = match &next {
+        Action::Restart(restart) => Some(restart.id),
+        Action::HandOver(request) if plan.is_stale(&request.member) => Some(request.member.id),
+        _ => None,
+    };
+    plan.action = adoption.and_then(|adoption| adoption.drain_before(&next)).unwrap_or(next);
     let context = build_context(requested, observed, &plan, &plan.roster);
     plan.users = users::refresh(&plan.effective, observed, &plan.roster, &context);
     if is_update_complete(observed, &plan) {

@@ -86,6 +86,10 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
             MANAGER_SILENCE.as_secs(),
             managers.iter().map(|manager| format!(". Stop {manager}")).collect::<String>()
         )),
+        Waiting::Drain(pod) => Reason::RollingRestart.with(format!(
+            "waiting until the Services send no new clients to {pod}; {}",
+            restarts_left(plan)
+        )),
         Waiting::StatefulSetNotObserved => Reason::WaitingForStatefulSet
             .with("waiting for the StatefulSet controller to observe the newest template"),
         Waiting::Rebootstrap => Reason::FirstQuorumPending.with(

@@ -88,29 +88,40 @@ impl TestCluster {
         self.set_adopt("approvedPlan", plan_id);
     }
 
-    /// One pass, in which the operator may crash. Each Service and StatefulSet keeps its pods.
+    /// One pass, in which the operator may crash. The StatefulSet and the headless Service keep all pods.
+    /// The clients' Service may lack one of Apache's.
     async fn step(&self) {
         let result = self.reconcile().await;
         assert!(result.is_ok() || self.state().writes_left == Some(0), "{result:?}");
         self.state().now += SignedDuration::from_secs(9);
         self.tick();
-        let state = self.state();
-        for (path, object) in &state.objects {
-            let selector = match object["kind"].as_str() {
-                Some("StatefulSet") => &object["spec"]["selector"]["matchLabels"],
-                Some("Service") if path.ends_with("/demo") || path.ends_with("-headless") => {
-                    &object["spec"]["selector"]
-                }
-                _ => continue,
-            };
-            for (_, pod) in state.objects.iter().filter(|(path, _)| path.contains("/pods/")) {
-                let mut labels = selector.as_object().expect("labels").iter();
-                assert!(
-                    labels.all(|(key, it)| pod["metadata"]["labels"][key] == *it),
-                    "{path}: {pod}"
-                );
-            }
+        let set = self.object(STATEFUL_SET);
+        assert_eq!(self.pods_without(&set["spec"]["selector"]["matchLabels"]), [""; 0]);
+        assert_eq!(self.pods_outside_of("demo-headless"), [""; 0]);
+        match &self.pods_outside_of("demo")[..] {
+            [] => {}
+            [pod] if self.object(pod)["spec"]["initContainers"].is_null() => {}
+            pods => panic!("clients cannot reach {pods:?}"),
         }
+    }
+
+    /// The paths of the pods that lack one of these labels.
+    fn pods_without(&self, labels: &Value) -> Vec<String> {
+        let state = self.state();
+        let pods = state.objects.iter().filter(|(path, _)| path.contains("/pods/"));
+        let lacking = pods.filter(|(_, pod)| {
+            let mut labels = labels.as_object().into_iter().flatten();
+            labels.any(|(key, value)| pod["metadata"]["labels"][key] != *value)
+        });
+        lacking.map(|(path, _)| path.clone()).collect()
+    }
+
+    fn selector_of(&self, service: &str) -> Value {
+        self.object(&path("services", service))["spec"]["selector"].take()
+    }
+
+    fn pods_outside_of(&self, service: &str) -> Vec<String> {
+        self.pods_without(&self.selector_of(service))
     }
 
     async fn step_until(&self, is_reached: impl Fn(AdoptionStatus) -> bool) {
@@ -211,6 +222,91 @@ async fn each_source_moves_in_on_its_own_volumes_and_finishes_as_an_ordinary_clu
         assert!(cluster.assert_degraded("AdoptionRefused").contains("no way back"));
         cluster.assert_restarts(restarts);
     }
+}
+
+#[tokio::test]
+async fn each_of_apaches_pods_leaves_the_clients_service_ten_seconds_before_it_stops() {
+    for (source, service) in [(BITNAMI, "demo"), (PRAVEGA, "demo-client"), (PINOT, "demo")] {
+        let cluster = planned(source).await;
+        let selector = cluster.selector_of(service);
+        cluster.approve();
+        for restarts in 0..3 {
+            cluster.step_until(|_| !cluster.pods_outside_of(service).is_empty()).await;
+            let outside = cluster.pods_outside_of(service);
+            assert_eq!(outside.len(), 1);
+            let uid = || cluster.object(&outside[0])["metadata"]["uid"].take();
+            let old_uid = uid();
+            // A step takes ten seconds. The next pass is to come after nine.
+            cluster.state().now -= SignedDuration::from_secs(1);
+            cluster.step().await;
+            cluster.assert_restarts(restarts);
+            assert_eq!(cluster.pods_outside_of(service), outside);
+            cluster.step_until(|_| uid() != old_uid).await;
+            cluster.assert_restarts(restarts + 1);
+        }
+        cluster.reach("Hold", Holding).await;
+        assert_eq!(cluster.selector_of(service), selector);
+    }
+}
+
+#[tokio::test]
+async fn a_pod_returns_to_the_clients_service_if_its_restart_is_called_off() {
+    let draining = planned(BITNAMI).await;
+    draining.approve();
+    draining.step_until(|_| !draining.pods_outside_of("demo").is_empty()).await;
+    let reasons: [fn(&TestCluster); 3] = [
+        |cluster| cluster.set_adopt("approvedPlan", Value::Null),
+        |cluster| cluster.set_adopt("goal", "Revert"),
+        |cluster| cluster.state().ensemble.lagging.extend([1]),
+    ];
+    for call_off in reasons {
+        let cluster = draining.fork();
+        call_off(&cluster);
+        cluster.step().await;
+        assert_eq!(cluster.pods_outside_of("demo"), [""; 0]);
+        cluster.assert_restarts(0);
+    }
+}
+
+#[tokio::test]
+async fn a_pod_whose_successor_would_be_refused_stays_in_the_clients_service() {
+    let cluster = planned(BITNAMI).await;
+    cluster.state().admission = Some(|_, object| {
+        (object["kind"] == "Pod").then(|| "the label team is required".to_owned())
+    });
+    cluster.approve();
+    for _ in 0..20 {
+        cluster.step().await;
+        assert_eq!(cluster.pods_outside_of("demo"), [""; 0]);
+    }
+    cluster.assert_degraded("PodRefused");
+}
+
+#[tokio::test]
+async fn the_only_pod_stays_in_the_clients_service() {
+    let cluster = planned_with(BITNAMI, |set| {
+        set["replicas"] = json!(1);
+        set_variable(set, "ZOO_SERVERS", "demo-0.demo-headless:2888:3888::1");
+    })
+    .await;
+    cluster.approve();
+    cluster
+        .step_until(|status| {
+            assert_eq!(cluster.pods_outside_of("demo"), [""; 0]);
+            status.phase == Holding
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn the_selector_of_the_clients_service_is_restored_without_the_record() {
+    let cluster = planned(BITNAMI).await;
+    let selector = cluster.selector_of("demo");
+    cluster.approve();
+    cluster.step_until(|_| cluster.selector_of("demo") != selector).await;
+    cluster.state().remove_objects("secrets/demo-adoption");
+    cluster.reach("Revert", Refused).await;
+    assert_eq!(cluster.selector_of("demo"), selector);
 }
 
 /// Crashes the operator before each write on the way to `phase`, and changes the goal there.

@@ -4,6 +4,7 @@
 //! Each further step follows from the record, the goal, and whose StatefulSet exists. In both
 //! directions the StatefulSet is replaced around its pods, and the usual rollout replaces the pods.
 
+mod drain;
 mod edits;
 mod settings;
 mod survey;

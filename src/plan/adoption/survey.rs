@@ -3,7 +3,9 @@
 use super::Record;
 use super::edits::{PRAVEGA_GROUP, SourceKind, SourceObjects, SourceRef, edits};
 use super::settings::{MAX_BUFFER, Server, Settings, Vendor, is_on};
-use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM, SERVER_CONTAINER};
+use crate::crd::names::{
+    LABEL_ACCEPTS_CLIENTS, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM, SERVER_CONTAINER,
+};
 use crate::crd::spec::{PodOptions, Storage, StorageType, Volume};
 use crate::objects::short_hash;
 use crate::plan::storage::requested_size;
@@ -273,6 +275,7 @@ impl Survey<'_> {
         self.hold.selector = self.set.selector.match_labels.clone().unwrap_or_default();
         self.inheritance.labels = current(metadata.labels);
         self.inheritance.labels.extend(self.hold.selector.clone());
+        self.inheritance.labels.insert(LABEL_ACCEPTS_CLIENTS.to_owned(), "true".to_owned());
         let defaults = &mut self.inheritance.defaults;
         for (SourceRef(kind, name), object) in self.server.objects {
             let spec = &object.json["spec"];
@@ -418,6 +421,10 @@ fn changes(inheritance: &Inheritance, hold: &Hold, objects: &SourceObjects) -> S
             "with fewer than three members, each replacement interrupts service",
         ),
         (true, &format!("these Services keep their addresses: {services}")),
+        (
+            inheritance.defaults.replicas > 1,
+            "meanwhile, those with a cluster IP select by one more label, so that a pod can leave them before it stops",
+        ),
         (true, &format!("the server runs as user {user}, with the same resources and placement")),
         (hold.runs_as_root, "an init container runs as root, and gives the files to that user"),
         (true, "metrics are on port 7000, and the AdminServer is on port 8080. There is no JMX"),
