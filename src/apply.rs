@@ -1,4 +1,4 @@
-//! Carries out one action, reports it as an Event, and writes status. Nothing else writes.
+//! Carries out a plan, reports its action as an Event, and writes status. Nothing else writes.
 //!
 //! Every write names the object version that the decision is based on, and only the cluster's own
 //! objects are written, and those of an approved adoption.
@@ -14,15 +14,15 @@ use crate::crd::names::{ANNOTATION_HAND_OVER, ANNOTATION_RESTARTING, OPERATOR};
 use crate::error_text::describe;
 use crate::hex::hexadecimal;
 use crate::members::tls::OperatorTls;
-use crate::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
+use crate::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange, known_password};
 use crate::objects::{Credentials, DesiredObject, Kind, ObjectVersion, Password, superuser_secret};
-use crate::observe::{Clock, LeaderAccess, api};
+use crate::observe::{Clock, Observation, api};
 use crate::plan::observed::SuperuserPassword;
 use crate::plan::restart_permit::RestartPermit;
 use crate::plan::rollout::HAND_OVER_GRACE;
 use crate::plan::scale::Change;
-use crate::plan::tenants::UserNodes;
-use crate::plan::{Action, CertificateChange, CredentialChange, HandOver, Reconfig, Restart};
+use crate::plan::shared_nodes::{NodeWrite, NodesFailure, ObservedNodes};
+use crate::plan::{Action, CertificateChange, CredentialChange, HandOver, Plan, Reconfig, Restart};
 use crate::reasons::EventReason;
 use crate::spec::{EffectiveCluster, ValidCluster};
 use k8s_openapi::NamespaceResourceScope;
@@ -37,7 +37,6 @@ use serde_json::json;
 use std::fmt::Debug;
 use std::sync::Arc;
 use zk_protocol::server_list::Role;
-use zk_protocol::tenant::{Tenant, TenantSettings};
 
 /// An action that failed.
 #[derive(Debug, thiserror::Error)]
@@ -102,6 +101,14 @@ pub(crate) enum WriteOutcome {
     Outdated,
 }
 
+/// The results of a plan's writes.
+pub(crate) struct Applied {
+    pub action: Result<WriteOutcome, ApplyError>,
+    pub logins: Result<(), ApplyError>,
+    pub nodes: Result<WriteOutcome, NodesFailure>,
+    pub archive: Result<(), EnsembleError>,
+}
+
 /// Writes to the API server and to the ensemble.
 #[derive(Clone)]
 pub(crate) struct Writer {
@@ -113,13 +120,9 @@ pub(crate) struct Writer {
 }
 
 /// The superuser's password, which the request `what` needs.
-fn required<'a>(password: Option<&'a Password>, what: &str) -> Result<&'a Password, ApplyError> {
-    password
-        .ok_or_else(|| ApplyError::Ensemble { what: what.to_owned(), source: unknown_password() })
-}
-
-fn unknown_password() -> EnsembleError {
-    EnsembleError::Refused("the superuser's password is not known".to_owned())
+fn required<'a>(superuser: &'a SuperuserPassword, what: &str) -> Result<&'a Password, ApplyError> {
+    known_password(superuser)
+        .map_err(|source| ApplyError::Ensemble { what: what.to_owned(), source })
 }
 
 impl Writer {
@@ -145,8 +148,53 @@ impl Writer {
         Self { recorder: Recorder::new(self.client.clone(), self.reporter.clone()), ..self.clone() }
     }
 
+    /// Carries out all writes of a plan. The action waits neither for a tenant nor for the archive.
+    pub(crate) async fn apply(
+        &self,
+        resource: &ZooKeeperCluster,
+        observation: &Observation,
+        plan: &Plan,
+    ) -> Applied {
+        let Observation { cluster, observed, tls } = observation;
+        let objects = async {
+            let superuser = &observed.secrets.superuser;
+            let action =
+                self.execute(resource, &plan.effective, superuser, tls, &plan.action).await;
+            // Afterwards, because a restart fails if its pod has changed.
+            (action, self.refresh_users(&cluster.namespace, &plan.users).await)
+        };
+        let archive = self.command_archivers(resource, observed, tls, &plan.archiving.commands);
+        let others = Box::pin(futures::future::join(objects, archive));
+        let nodes = self.write_nodes(observation, &plan.shared_nodes.writes);
+
+        let (nodes, ((action, logins), archive)) = if plan.shared_nodes.is_shared {
+            futures::join!(nodes, others)
+        } else {
+            // Once the last tenant's login is gone, a restarted operator would not look for its znodes.
+            (nodes.await, others.await)
+        };
+        Applied { action, logins, nodes, archive }
+    }
+
+    /// Writes znodes through the member that they were read from.
+    async fn write_nodes(
+        &self,
+        Observation { cluster, observed, tls }: &Observation,
+        writes: &[NodeWrite],
+    ) -> Result<WriteOutcome, NodesFailure> {
+        let leader_ip = match &observed.shared_nodes {
+            ObservedNodes::Read { leader_ip, .. } if !writes.is_empty() => leader_ip,
+            _ => return Ok(WriteOutcome::Nothing),
+        };
+        let password = known_password(&observed.secrets.superuser)?;
+        self.ensemble.write_nodes(leader_ip, tls, password, writes).await.inspect_err(|error| {
+            tracing::warn!(namespace = cluster.namespace, name = cluster.name, %error, "cannot write the nodes of ZooKeeperUsers");
+        })?;
+        Ok(WriteOutcome::Written)
+    }
+
     /// Carries out one action, with the superuser's password. `tls` says how to connect to members.
-    pub(crate) async fn execute(
+    async fn execute(
         &self,
         resource: &ZooKeeperCluster,
         cluster: &EffectiveCluster,
@@ -154,7 +202,6 @@ impl Writer {
         tls: &OperatorTls,
         action: &Action,
     ) -> Result<WriteOutcome, ApplyError> {
-        let password = superuser.known();
         match action {
             Action::Nothing | Action::Paused | Action::Wait(_) => Ok(WriteOutcome::Nothing),
             Action::GenerateSuperuserPassword => {
@@ -168,7 +215,7 @@ impl Writer {
             Action::PatchSource(patches) => self.patch_source(&cluster.namespace, patches).await,
             Action::PadHistory(ip) => {
                 let what = "commit empty transactions";
-                let sent = self.ensemble.pad_history(ip, tls, required(password, what)?).await;
+                let sent = self.ensemble.pad_history(ip, tls, required(superuser, what)?).await;
                 sent.map_err(|source| ApplyError::Ensemble { what: what.to_owned(), source })?;
                 Ok(WriteOutcome::Written)
             }
@@ -177,7 +224,7 @@ impl Writer {
             Action::CreatePod(next) => self.create_pod(&cluster.namespace, next).await,
             Action::HandOver(request) => self.hand_over(resource, cluster, tls, request).await,
             Action::Reconfig(reconfig) => {
-                self.reconfigure(resource, cluster, tls, password, reconfig).await
+                self.reconfigure(resource, cluster, tls, superuser, reconfig).await
             }
             Action::Restart(restart) => self.restart(resource, cluster, restart).await,
         }
@@ -312,11 +359,11 @@ impl Writer {
         resource: &ZooKeeperCluster,
         cluster: &EffectiveCluster,
         tls: &OperatorTls,
-        password: Option<&Password>,
+        superuser: &SuperuserPassword,
         reconfig: &Reconfig,
     ) -> Result<WriteOutcome, ApplyError> {
         let what = || format!("change the membership so that {reconfig}");
-        let password = required(password, &what())?;
+        let password = required(superuser, &what())?;
         let role = match reconfig.change {
             Change::SetRole(role) | Change::SetAddress(role) => role,
             Change::Remove => reconfig.member.role,
@@ -432,26 +479,6 @@ impl Writer {
             .await;
         }
         Ok(done)
-    }
-
-    /// See [`EnsembleAdmin::maintain_nodes`].
-    pub(crate) async fn maintain_nodes(
-        &self,
-        LeaderAccess { ip, tls, superuser }: &LeaderAccess,
-        users: Option<&[UserNodes]>,
-    ) -> Result<(), EnsembleError> {
-        let password = superuser.known().ok_or_else(unknown_password)?;
-        self.ensemble.maintain_nodes(ip, tls, password, users).await
-    }
-
-    /// See [`EnsembleAdmin::read_settings`].
-    pub(crate) async fn read_settings(
-        &self,
-        LeaderAccess { ip, tls, superuser }: &LeaderAccess,
-        tenant: Tenant<'_>,
-    ) -> Result<Option<TenantSettings>, EnsembleError> {
-        let password = superuser.known().ok_or_else(unknown_password)?;
-        self.ensemble.read_settings(ip, tls, password, tenant).await
     }
 
     /// Writes status. Returns the updated resource; None if the resource was deleted or replaced.

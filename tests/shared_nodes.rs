@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 use tokio::time::timeout;
-use zabra_operator::members::zookeeper::{maintain_nodes, read_settings};
+use zabra_operator::members::zookeeper::{read_nodes, read_settings, write_nodes};
+use zabra_operator::plan::shared_nodes::Difference;
 use zabra_operator::plan::tenants::UserNodes;
 use zk_auth::Credentials;
 use zk_client::{Login, Session};
@@ -48,9 +49,22 @@ fn user(namespace: &str, settings: Value) -> UserNodes {
     UserNodes { namespace: namespace.to_owned(), name: "app".to_owned(), settings }
 }
 
+/// Reads, compares and writes as the operator's passes do, until nothing is left to write.
+async fn maintain_nodes(operator: &Session, users: Option<&[UserNodes]>) -> Result<(), String> {
+    for _pass in 0..4 {
+        let nodes = read_nodes(operator, users.unwrap_or_default()).await.expect("the nodes");
+        let Difference { writes, obstacle } = Difference::new(&nodes, users);
+        if writes.is_empty() {
+            return obstacle.map_or(Ok(()), Err);
+        }
+        write_nodes(operator, &writes).await.map_err(|error| error.to_string())?;
+    }
+    panic!("the nodes still differ after three rounds of writes");
+}
+
 /// Shares the ensemble with `a.app`.
 async fn share(operator: &Session) -> Result<(), String> {
-    maintain_nodes(operator, Some(&[user("a", json!({}))])).await.map_err(|it| it.to_string())
+    maintain_nodes(operator, Some(&[user("a", json!({}))])).await
 }
 
 /// Creates a node that everybody may change. Returns its transaction.

@@ -39,7 +39,7 @@ where
 impl Writer {
     /// Writes the tenants' logins, and annotates the pods with the version of the users' file. An
     /// object that has changed is left to the next pass.
-    pub(crate) async fn refresh_users(
+    pub(super) async fn refresh_users(
         &self,
         namespace: &str,
         refresh: &UsersRefresh,

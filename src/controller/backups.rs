@@ -1,12 +1,10 @@
 //! Reconciles ZooKeeperBackups: snapshots on demand.
 
 use super::{CHECK_INTERVAL, Operator, ReconcileError, SLOW_POLL_INTERVAL};
-use crate::crd::backup::RestoreFrom;
 use crate::crd::{ZooKeeperBackup, ZooKeeperBackupStatus, ZooKeeperCluster};
-use crate::observe::{ObserveError, observe, read_backup, read_cluster};
+use crate::observe::{Observation, ObserveError, observe, read_cluster};
 use crate::plan::archive::ArchiveCommand;
 use crate::reasons::BackupReason;
-use crate::spec::{InvalidSpec, RequestedCluster, invalid};
 use crate::status::{BackupProgress, backup_reason, backup_status};
 use kube::ResourceExt;
 use std::time::Duration;
@@ -54,56 +52,20 @@ impl Operator {
         Ok(delay(Some(&status)))
     }
 
-    /// Parses a cluster, with the archive and the zxid of its `restoreFrom.backupRef`.
-    pub(super) async fn parse_with_backup(
-        &self,
-        resource: &ZooKeeperCluster,
-    ) -> Result<Result<RequestedCluster, InvalidSpec>, ObserveError> {
-        let parsed = RequestedCluster::parse(resource, &self.settings);
-        // Afterwards the pods keep the archive that they have.
-        let is_restored = resource.status.as_ref().is_some_and(|it| it.cluster_id.is_some());
-        let restore = resource.spec.restore_from.as_ref().filter(|_| !is_restored);
-        let (Ok(cluster), Some(reference)) =
-            (&parsed, restore.and_then(|it| it.backup_ref.as_ref()))
-        else {
-            return Ok(parsed);
-        };
-        let backup = read_backup(&self.client, &cluster.namespace, &reference.name).await?;
-        let status = backup.and_then(|backup| backup.status);
-        let completed =
-            status.filter(|status| backup_reason(Some(status)) == BackupReason::Completed);
-        let source = completed.and_then(|status| status.archive.zip(status.zxid));
-        Ok(match source {
-            Some((archive, zxid)) => {
-                let mut resolved = resource.clone();
-                resolved.spec.restore_from = Some(RestoreFrom {
-                    backup_ref: None,
-                    archive: Some(archive),
-                    at: Some(zxid),
-                    versions: restore.and_then(|it| it.versions),
-                });
-                RequestedCluster::parse(&resolved, &self.settings)
-            }
-            None => Err(invalid(format!(
-                "there is no completed ZooKeeperBackup {}: wait for it, or correct restoreFrom",
-                reference.name
-            ))),
-        })
-    }
-
     /// Requests the backup unless a member reports it. So it is repeated if the archiver changes.
     async fn request_backup(
         &self,
         resource: &ZooKeeperCluster,
         name: String,
     ) -> Result<BackupProgress, ObserveError> {
-        let cluster = match RequestedCluster::parse(resource, &self.settings) {
-            Ok(cluster) if cluster.backup.is_some() => cluster,
-            Ok(_) => return Ok(pending("set spec.backup in the ZooKeeperCluster")),
-            Err(error) => return Ok(pending(format!("the ZooKeeperCluster is invalid: {error}"))),
-        };
-        let (status, members) = (resource.status.as_ref(), self.members.as_ref());
-        let (observed, tls) = observe(&self.client, &cluster, status, members, &self.clock).await?;
+        if resource.spec.backup.is_none() {
+            return Ok(pending("set spec.backup in the ZooKeeperCluster"));
+        }
+        let observation = observe(&self.reader, &self.settings, resource).await;
+        if let Err(ObserveError::InvalidSpec(error)) = &observation {
+            return Ok(pending(format!("the ZooKeeperCluster is invalid: {error}")));
+        }
+        let Observation { cluster, observed, tls } = observation?;
         let archiver = observed
             .archive_status()
             .and_then(|status| cluster.member_of_pod(status.member.as_ref()?))

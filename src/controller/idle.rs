@@ -3,11 +3,11 @@
 use super::{Operator, lock};
 use crate::crd::ZooKeeperCluster;
 use crate::members::tls::OperatorTls;
-use crate::observe::read_secrets;
+use crate::observe::{Observation, read_secrets};
 use crate::plan::archive::due_snapshot;
 use crate::plan::observed::Secrets;
 use crate::plan::storage::pending_expansions;
-use crate::plan::{Action, Observed, Plan};
+use crate::plan::{Action, Plan};
 use crate::spec::{ClusterMember, Schedule, ValidCluster};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
@@ -139,7 +139,7 @@ impl Operator {
                 return false;
             }
             let tls = &idle.operator_tls;
-            let report = self.members.read(member, address, tls).await;
+            let report = self.reader.members.read(member, address, tls).await;
             if !report.is_ok_and(|report| without_volatile_fields(report) == *before) {
                 return false;
             }
@@ -152,8 +152,8 @@ impl Operator {
         &self,
         resource: &ZooKeeperCluster,
         resource_version: Option<String>,
-        (cluster, observed, plan): (&ValidCluster, &Observed, &Plan),
-        operator_tls: OperatorTls,
+        Observation { cluster, observed, tls }: &Observation,
+        plan: &Plan,
         degraded: bool,
     ) {
         let key = ObjectRef::from_obj(resource);
@@ -166,8 +166,7 @@ impl Operator {
         let awaits_timeout = observed.pods.values().any(|pod| !pod.ready)
             || pending_expansions(observed, &plan.roster).any(|expansion| !expansion.is_late);
         // No report shows that a restore has changed the nodes of ZooKeeperUsers.
-        let checks_nodes =
-            !cluster.user_namespaces.is_empty() || observed.shared_nodes_problem.is_some();
+        let checks_nodes = plan.shared_nodes.is_shared || plan.shared_nodes.problem.is_some();
         if degraded
             || checks_nodes
             || awaits_timeout
@@ -196,8 +195,10 @@ impl Operator {
             read_at: Instant::now(),
             members,
             schedule: cluster.backup.as_ref().map(|backup| backup.schedule.clone()),
-            operator_tls,
-            secrets: cluster.names_secrets().then(|| (cluster.clone(), observed.secrets.clone())),
+            operator_tls: tls.clone(),
+            secrets: cluster
+                .names_secrets()
+                .then(|| (cluster.valid.clone(), observed.secrets.clone())),
         };
         lock(&self.idle).insert(key, Arc::new(idle));
     }

@@ -1,16 +1,12 @@
-//! Brings logins to the members, and checks that they are in effect. Clients do not repeat a login
+//! Checks that logins are in effect on the members. Clients do not repeat a login
 //! that was refused.
 
-use super::{Operator, POLL_INTERVAL, SLOW_POLL_INTERVAL};
-use crate::apply::ApplyError;
+use super::Operator;
 use crate::crd::ZooKeeperUser;
 use crate::members::tls::OperatorTls;
 use crate::objects::LoginVersions;
 use crate::plan::shared_users::{Grant, ObservedAccess};
-use crate::plan::users::UsersRefresh;
-use crate::spec::ValidCluster;
 use futures::future::join_all;
-use std::time::Duration;
 use tokio::sync::broadcast;
 
 impl Operator {
@@ -19,22 +15,12 @@ impl Operator {
         self.changed_tenants.subscribe()
     }
 
-    /// Returns when to continue. None if the members have all logins.
-    pub(super) async fn refresh_users(
-        &self,
-        cluster: &ValidCluster,
-        refresh: &UsersRefresh,
-    ) -> Result<Option<Duration>, ApplyError> {
-        for tenant in &refresh.changed_tenants {
+    /// Triggers the passes of the ZooKeeperUsers with these logins.
+    pub(super) fn wake_tenants(&self, tenants: &[String]) {
+        for tenant in tenants {
             // It fails only if no controller runs.
             self.changed_tenants.send(tenant.clone()).ok();
         }
-        self.writer.refresh_users(&cluster.namespace, refresh).await?;
-        Ok(if refresh.writes() {
-            Some(POLL_INTERVAL)
-        } else {
-            refresh.is_pending.then_some(SLOW_POLL_INTERVAL)
-        })
     }
 
     /// Whether all members that answer have read the login, which must be in their Secret.
@@ -52,7 +38,7 @@ impl Operator {
         }
         let reports =
             join_all(observed.addresses.clone().into_iter().map(|(pod, ip)| async move {
-                self.members.read(&cluster.member_of_pod(&pod)?, &ip, tls).await.ok()
+                self.reader.members.read(&cluster.member_of_pod(&pod)?, &ip, tls).await.ok()
             }));
         let reports: Vec<_> = reports.await.into_iter().flatten().collect();
         let oldest = reports.iter().map(|report| report.users_version).min().flatten();

@@ -1,8 +1,9 @@
-//! Reconciles clusters: observe, plan, apply, report.
+//! Reconciles clusters. `pass` has the steps; this file decides whether one is due, and reports failures.
 
 mod backups;
 mod idle;
 mod logins;
+mod pass;
 mod pravega;
 mod queue;
 mod shared_users;
@@ -11,24 +12,19 @@ mod watch;
 
 pub use watch::{READ_TIMEOUT, WatchedCluster, run};
 
-use crate::apply::{ApplyError, WriteOutcome, Writer};
+use crate::apply::{ApplyError, Writer};
 use crate::crd::names::{ANNOTATION_OPERATOR, OPERATOR};
 use crate::crd::status::UpdateState;
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
 use crate::members::zookeeper::EnsembleAdmin;
 use crate::metrics::Metrics;
-use crate::objects::Kind;
-use crate::observe::{
-    Clock, MemberReader, ObserveError, ZoneCache, observe, observe_adoption, read_shared_users,
-};
+use crate::observe::{Clock, MemberReader, ObserveError, Reader, ZoneCache};
 use crate::other_operators::OtherOperators;
-use crate::plan::adoption::ObservedAdoption;
-use crate::plan::bootstrap::is_restoring;
+use crate::plan::Write;
 use crate::plan::update::update_state;
-use crate::plan::{Action, Observed, Plan, Stage, Waiting, admission, drift, plan};
 use crate::reasons::{EventReason, Reason};
-use crate::spec::{InvalidSpec, OperatorSettings, RequestedCluster};
-use crate::status::{Outcome, has_failed, is_worth_writing, status};
+use crate::spec::OperatorSettings;
+use crate::status::{Outcome, is_worth_writing, status};
 use idle::{CHECK_INTERVAL, IdleCluster, differ_only_in_status};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::core::error_boundary::InvalidObject;
@@ -76,7 +72,7 @@ impl ReconcileError {
 pub struct Operator {
     client: Client,
     settings: OperatorSettings,
-    members: Arc<dyn MemberReader>,
+    reader: Reader,
     writer: Writer,
     metrics: Arc<Metrics>,
     clock: Clock,
@@ -92,7 +88,6 @@ pub struct Operator {
     changed_tenants: broadcast::Sender<String>,
     update_limiter: UpdateLimiter,
     other_operators: OtherOperators,
-    zones: ZoneCache,
     /// Clusters of other operators, with the operator's namespace. Each is logged once.
     left_alone: Mutex<HashMap<ObjectRef<ZooKeeperCluster>, String>>,
 }
@@ -133,6 +128,13 @@ impl Operator {
         clock: Clock,
     ) -> Self {
         let reporter = Reporter { controller: OPERATOR.to_owned(), instance };
+        let reader = Reader {
+            client: client.clone(),
+            members: Arc::new(queue::SlotFreeingReader(members)),
+            ensemble: ensemble.clone(),
+            zones: ZoneCache::default(),
+            clock: clock.clone(),
+        };
         let writer = Writer::new(client.clone(), reporter, ensemble, clock.clone());
         let own_namespace = settings.operator_namespace.clone();
         Self {
@@ -141,11 +143,10 @@ impl Operator {
                 settings.max_concurrent_updates,
             ),
             other_operators: OtherOperators::new(client.clone(), own_namespace, clock.clone()),
-            zones: ZoneCache::default(),
             left_alone: Mutex::default(),
             client,
             settings,
-            members: Arc::new(queue::SlotFreeingReader(members)),
+            reader,
             writer,
             metrics,
             clock,
@@ -169,6 +170,24 @@ impl Operator {
 
     /// Reconciles one cluster. Returns the delay until its next reconciliation.
     pub async fn reconcile(&self, resource: &ZooKeeperCluster) -> Result<Duration, ReconcileError> {
+        let log = |writes: Vec<Write>| {
+            tracing::debug!(
+                namespace = resource.namespace(),
+                name = resource.name_any(),
+                ?writes,
+                "planned"
+            );
+        };
+        self.reconcile_with(resource, log).await
+    }
+
+    /// As [`reconcile`](Self::reconcile). `on_plan` gets all writes of the pass before the first one,
+    /// except those of the status and of Events.
+    pub async fn reconcile_with(
+        &self,
+        resource: &ZooKeeperCluster,
+        on_plan: impl FnOnce(Vec<Write>),
+    ) -> Result<Duration, ReconcileError> {
         if resource.metadata.deletion_timestamp.is_some() {
             // Kubernetes deletes the owned objects. There is no finalizer.
             return Ok(CHECK_INTERVAL);
@@ -194,21 +213,15 @@ impl Operator {
         // If this reconciliation fails, the next one has to read everything.
         lock(&self.idle).remove(&key);
         let mut last = LastReport::from_resource(resource);
-        let result = match Box::pin(self.parse(resource)).await {
-            // A pass has a large future, and most calls end before it.
-            Ok(Ok((cluster, adoption))) => {
-                Box::pin(self.reconcile_valid_cluster(resource, cluster, adoption, &mut last)).await
-            }
-            Ok(Err(error)) => {
-                self.report_status(resource, &mut last, &Outcome::Invalid(&error)).await?;
-                return Ok(CHECK_INTERVAL);
-            }
-            Err(error) => Err(error.into()),
-        };
-        match result {
+        // A pass has a large future, and most calls end before it.
+        match Box::pin(self.run_pass(resource, &mut last, on_plan)).await {
             Ok(pause) => {
                 lock(&self.terminating).remove(&key);
                 Ok(pause)
+            }
+            Err(ReconcileError::Observe(ObserveError::InvalidSpec(error))) => {
+                self.report_status(resource, &mut last, &Outcome::Invalid(&error)).await?;
+                Ok(CHECK_INTERVAL)
             }
             Err(error) if error.is_namespace_terminating() => {
                 self.ignore_terminating_cluster(resource, key);
@@ -227,24 +240,6 @@ impl Operator {
                 Err(error)
             }
         }
-    }
-
-    /// Parses a cluster, with what it gets from a backup or from the source of its adoption.
-    async fn parse(
-        &self,
-        resource: &ZooKeeperCluster,
-    ) -> Result<Result<(RequestedCluster, Option<ObservedAdoption>), InvalidSpec>, ObserveError>
-    {
-        Ok(match self.parse_with_backup(resource).await? {
-            Ok(cluster) if cluster.spec.adopt.is_some() => {
-                let adoption = observe_adoption(&self.client, &cluster).await?;
-                let inheritance = adoption.record.inheritance.clone();
-                let cluster =
-                    RequestedCluster::parse_adopted(resource, &self.settings, inheritance);
-                cluster.map(|cluster| (cluster, Some(adoption)))
-            }
-            parsed => parsed.map(|cluster| (cluster, None)),
-        })
     }
 
     /// Reports a resource that this release cannot read, by an Event: its status may contain fields
@@ -316,157 +311,6 @@ impl Operator {
         lock(&self.left_alone).insert(key, other);
         let reason = EventReason::ManagedByOtherOperator.name();
         self.writer.record_warning(resource, reason, note).await;
-    }
-
-    async fn reconcile_valid_cluster(
-        &self,
-        resource: &ZooKeeperCluster,
-        mut cluster: RequestedCluster,
-        adoption: Option<ObservedAdoption>,
-        last: &mut LastReport,
-    ) -> Result<Duration, ReconcileError> {
-        let shared = read_shared_users(&self.client, &cluster).await?;
-        let logins = shared.logins(&cluster);
-        cluster.valid.users.extend(logins);
-        let (mut observed, operator_tls) = observe(
-            &self.client,
-            &cluster,
-            resource.status.as_ref(),
-            self.members.as_ref(),
-            &self.clock,
-        )
-        .await?;
-        observed.adoption = adoption;
-        observed.unreadable_namespaces = shared.unreadable_namespaces();
-        observed.zones = self.zones.get(&self.client, &observed).await;
-        if !self.maintain_shared_nodes(&cluster, &shared, &mut observed, &operator_tls).await {
-            shared.withhold_new_logins(&mut cluster.valid);
-        }
-        let cluster = &cluster;
-        let mut plan = self.plan_with_accepted_drift(cluster, &mut observed).await;
-        let key = ObjectRef::from_obj(resource);
-        let waits = plan.update.as_ref().is_some_and(|update| update.stage == Stage::Waiting);
-        // Wait until nothing else is to be done, so that a failing ensemble does not occupy a slot.
-        let is_idle =
-            matches!(plan.action, Action::Nothing | Action::Wait(Waiting::Certificates(_)));
-        if waits && is_idle && self.update_limiter.try_reserve_slot(&key) {
-            observed.may_update = true;
-            plan = crate::plan::plan(cluster, &observed);
-        }
-        let plan = self.plan_with_refusals(cluster, &mut observed, plan).await?;
-        self.record_state(cluster, &observed, &plan);
-        // Status is written first, because the next action may rely on the recorded cluster id, and
-        // because the action may fail.
-        let planned = Outcome::Planned(cluster, &observed, &plan);
-        // While an action keeps failing, `Degraded` stays True during each retry. Otherwise every
-        // retry would write status twice, and each write would trigger the next retry at once.
-        let retries =
-            has_failed(last.status.as_ref()) && (plan.action.writes() || plan.users.writes());
-        let degraded = if retries {
-            let retried = Outcome::Retried(cluster, &observed, &plan);
-            self.report_status(resource, last, &retried).await?
-        } else {
-            self.report_status(resource, last, &planned).await?
-        };
-        let version = last.resource_version.clone();
-        let decision = (&cluster.valid, &observed, &plan);
-        self.record_if_idle(resource, version, decision, operator_tls.clone(), degraded);
-        let (tls, superuser) = (&operator_tls, &observed.secrets.superuser);
-        let (commanded, done) = futures::join!(
-            self.writer.command_archivers(resource, &observed, tls, &plan.archiving.commands),
-            self.writer.execute(resource, &plan.effective, superuser, tls, &plan.action),
-        );
-        // Afterwards, because a restart fails if its pod has changed.
-        let refreshed = self.refresh_users(cluster, &plan.users).await;
-        let done = done?;
-        let (namespace, name) = (&cluster.namespace, &cluster.name);
-        match plan.action {
-            Action::Restart(_) if done == WriteOutcome::Written => {
-                self.metrics.count_restart(namespace, name)
-            }
-            Action::Reconfig(_) if done == WriteOutcome::Written => {
-                self.metrics.count_membership_change(namespace, name);
-            }
-            _ => {}
-        }
-        let users_delay = refreshed?;
-        if retries {
-            self.report_status(resource, last, &planned).await?;
-        }
-        let delay = requeue_delay(&plan, degraded)
-            .or(users_delay)
-            .or_else(|| archive_delay(&observed, &plan, commanded.is_ok()));
-        Ok(delay.unwrap_or(self.intervals().check))
-    }
-
-    fn record_state(&self, cluster: &RequestedCluster, observed: &Observed, plan: &Plan) {
-        let (namespace, name) = (&cluster.namespace, &cluster.name);
-        let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
-        let (serving, wanted) = (count(plan.ensemble.serving.len()), count(cluster.members.len()));
-        self.metrics.set_serving_state(namespace, name, plan.ensemble.serves(), serving, wanted);
-        let lacks_archiver = cluster.backup.is_some() && plan.archiving.member.is_none();
-        let runs = !cluster.is_stopped();
-        self.metrics.set_archive_state(
-            namespace,
-            name,
-            is_restoring(cluster, observed),
-            lacks_archiver && runs,
-        );
-        if !runs {
-            self.metrics.clear_serving_state(namespace, name);
-        }
-    }
-
-    /// Tries missing pods, and the next pod of a member to restart. After a refusal, it plans again.
-    async fn plan_with_refusals(
-        &self,
-        cluster: &RequestedCluster,
-        observed: &mut Observed,
-        mut planned: Plan,
-    ) -> Result<Plan, ApplyError> {
-        loop {
-            let known = observed.refusals.len();
-            for next in admission::pods_to_try(observed, &planned) {
-                let refusal = self.writer.try_pod(&cluster.namespace, &next).await?;
-                observed.refusals.extend(refusal.map(|refusal| (next.pod.name_any(), refusal)));
-            }
-            if observed.refusals.len() == known {
-                return Ok(planned);
-            }
-            planned = plan(cluster, observed);
-        }
-    }
-
-    /// Plans without writes that have no effect, for example because a mutating webhook repeats its
-    /// change. Such a write would stay the next action forever.
-    async fn plan_with_accepted_drift(
-        &self,
-        cluster: &RequestedCluster,
-        observed: &mut Observed,
-    ) -> Plan {
-        loop {
-            let plan = plan(cluster, observed);
-            let Action::Apply(objects) = &plan.action else {
-                return plan;
-            };
-            let mut has_accepted = false;
-            for object in objects {
-                if let (Some(body), Some(live)) =
-                    (&object.body, observed.objects.live.get(&object.kind))
-                    && drift::has_drifted(body, &live.json)
-                    && let Some(result) = self.writer.dry_run(&cluster.namespace, object).await
-                    && (drift::are_equal_in(body, &live.json, &result.json)
-                        // Otherwise a webhook's outage would restart all ensembles together.
-                        || (matches!(object.kind, Kind::StatefulSet(_))
-                            && drift::manages_all_fields(&live.metadata, &result.metadata)))
-                {
-                    has_accepted |= observed.accepted_drift.insert(object.kind);
-                }
-            }
-            if !has_accepted {
-                return plan;
-            }
-        }
     }
 
     /// Writes status if it changed, and an Event for each new problem or warning. Returns whether
@@ -575,44 +419,6 @@ fn backoff(failures: u32) -> Duration {
     let full = Duration::from_secs(1 << failures.saturating_sub(1).min(6)).min(RETRY_DELAY_MAX);
     let random = RandomState::new().hash_one(failures) % 512;
     full.mul_f64(1.0 - f64::from(u32::try_from(random).unwrap_or(0)) / 1024.0)
-}
-
-/// When to reconcile again while something is in progress. None if nothing is.
-fn requeue_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
-    let pause = match &plan.action {
-        Action::Nothing | Action::Paused => return None,
-        Action::Wait(Waiting::StatefulSetNotObserved) => POLL_INTERVAL,
-        Action::Wait(Waiting::Person) if !degraded => return None,
-        Action::Wait(Waiting::Settings(_) | Waiting::Stop(_) | Waiting::Managers(_)) => {
-            SLOW_POLL_INTERVAL
-        }
-        Action::Wait(_) if degraded => SLOW_POLL_INTERVAL,
-        // The pods cannot start before the next write.
-        Action::GenerateSuperuserPassword => Duration::ZERO,
-        Action::ChangeCertificates(change) if change.existing.is_empty() => Duration::ZERO,
-        Action::Apply(_)
-        | Action::ChangeCertificates(_)
-        | Action::IssueCredentials(_)
-        | Action::PatchSource(_)
-        | Action::PadHistory(_)
-        | Action::ChangeClaims(_)
-        | Action::RecreateStatefulSet(_)
-        | Action::CreatePod(_)
-        | Action::HandOver(_)
-        | Action::Reconfig(_)
-        | Action::Restart(_)
-        | Action::Wait(_) => POLL_INTERVAL,
-    };
-    Some(pause)
-}
-
-/// When to check what a command for the archive has caused. None if nothing is about to change.
-fn archive_delay(observed: &Observed, plan: &Plan, is_accepted: bool) -> Option<Duration> {
-    if !plan.archiving.commands.is_empty() {
-        return Some(if is_accepted { POLL_INTERVAL } else { SLOW_POLL_INTERVAL });
-    }
-    let report = observed.archive(plan.archiving.member.as_ref()?.id)?;
-    (report.restorable.is_none() && report.error.is_none()).then_some(SLOW_POLL_INTERVAL)
 }
 
 #[cfg(test)]

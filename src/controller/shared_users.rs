@@ -3,16 +3,11 @@
 use super::Operator;
 use crate::apply::{ApplyError, WriteOutcome, issue_credentials};
 use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
-use crate::members::tls::OperatorTls;
-use crate::members::zookeeper::EnsembleError;
-use crate::observe::{LeaderAccess, observe_access, read_requested_cluster};
-use crate::plan::Observed;
-use crate::plan::quorum::Ensemble;
+use crate::observe::{observe_access, read_requested_cluster};
 use crate::plan::shared_users::{
-    Grant, SharedUsers, UserProblem, check_members, grant, has_former_tenant, is_known_to_members,
-    secret_to_write,
+    Grant, UserProblem, check_members, grant, is_known_to_members, secret_to_write,
 };
-use crate::reasons::{UserReason, WarningReason};
+use crate::reasons::UserReason;
 use crate::spec::RequestedCluster;
 use crate::status::user_status;
 use kube::runtime::reflector::ObjectRef;
@@ -32,12 +27,6 @@ fn failed(error: impl Display) -> UserProblem {
 
 fn waiting(why: &str) -> UserProblem {
     UserProblem::new(UserReason::WaitingForCluster, why)
-}
-
-fn reported_nodes_problem(observed: &Observed) -> Option<String> {
-    let mut warnings = observed.status.as_ref()?.warnings.iter().flatten();
-    let warning = warnings.find(|it| it.reason == WarningReason::SharedNodesUnverified.name())?;
-    Some(warning.message.clone())
 }
 
 impl Operator {
@@ -75,50 +64,6 @@ impl Operator {
             Err(UserReason::SecretExists) => SECRET_INTERVAL,
             Ok(_) | Err(_) => CHECK_INTERVAL,
         })
-    }
-
-    /// Creates and corrects the nodes of the cluster's ZooKeeperUsers. Returns whether they are
-    /// verified: until then, a new login might be neither isolated nor limited.
-    pub(super) async fn maintain_shared_nodes(
-        &self,
-        cluster: &RequestedCluster,
-        shared: &SharedUsers,
-        observed: &mut Observed,
-        tls: &OperatorTls,
-    ) -> bool {
-        let last_problem = reported_nodes_problem(observed);
-        let is_shared = !cluster.user_namespaces.is_empty();
-        let is_due =
-            is_shared || last_problem.is_some() || has_former_tenant(cluster, &observed.objects);
-        // Apache's server does not isolate tenants.
-        let may_run_apache =
-            cluster.hold().is_some() || observed.pods.values().any(|pod| pod.runs_apache());
-        if !is_due || may_run_apache || cluster.paused {
-            observed.shared_nodes_problem = last_problem;
-            return false;
-        }
-        let leader = Ensemble::from_reports(cluster, observed).leader;
-        let leader = leader.and_then(|id| observed.pods.get(&cluster.member_with_id(id)?.pod));
-        let result = match leader.and_then(|pod| pod.ip.clone()) {
-            Some(ip) => {
-                let superuser = observed.secrets.superuser.clone();
-                let leader = LeaderAccess { ip, tls: tls.clone(), superuser };
-                let users = is_shared.then(|| shared.nodes(cluster));
-                let result = self.writer.maintain_nodes(&leader, users.as_deref()).await;
-                result.inspect_err(|error| {
-                    tracing::warn!(namespace = cluster.namespace, name = cluster.name, %error, "cannot verify the nodes of ZooKeeperUsers");
-                })
-            }
-            None => Err(EnsembleError::Unconfirmed("the ensemble has no leader".to_owned())),
-        };
-        observed.shared_nodes_problem = match &result {
-            Ok(()) => None,
-            // Each change of the leader can cause this. Once the last namespace is removed, only
-            // the warning leads to a retry.
-            Err(EnsembleError::Unconfirmed(_)) if is_shared => last_problem,
-            Err(error) => Some(format!("cannot verify the nodes of ZooKeeperUsers: {error}")),
-        };
-        result.is_ok()
     }
 
     /// Writes the user's Secret. Succeeds once the cluster's pass has added its nodes and its login.
@@ -161,7 +106,7 @@ impl Operator {
         if !self.is_login_in_effect(resource, &grant, &observed, &leader.tls).await {
             return Err(waiting("not all members have read the login yet"));
         }
-        let stored = self.writer.read_settings(&leader, grant.nodes.tenant()).await;
+        let stored = self.reader.read_settings(&leader, grant.nodes.tenant()).await;
         grant.confirm(stored.map_err(failed)?)?;
         Ok(grant)
     }

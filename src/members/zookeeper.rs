@@ -1,17 +1,19 @@
 //! Changes the ensemble as the superuser: `reconfig` over the client protocol, and the leader's
 //! hand-over and commands for the archive through the AdminServer. Also
-//! maintains the nodes of ZooKeeperUsers.
+//! reads and writes the nodes of ZooKeeperUsers.
 
 mod nodes;
 
-pub use nodes::{maintain_nodes, read_settings};
+pub use nodes::{read_nodes, read_settings, write_nodes};
 
 use crate::crd::names::PORT_SECURE_CLIENT;
 use crate::members::http::{ConnectionError, send_request, socket_address};
 use crate::members::tls::OperatorTls;
 use crate::objects::Password;
 use crate::plan::archive::ArchiveCommand;
+use crate::plan::observed::SuperuserPassword;
 use crate::plan::scale::Change;
+use crate::plan::shared_nodes::{NodeWrite, Znodes};
 use crate::plan::tenants::UserNodes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
@@ -80,13 +82,22 @@ pub trait EnsembleAdmin: Send + Sync {
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
 
-    /// Runs [`maintain_nodes`] through the leader at this address.
-    fn maintain_nodes<'a>(
+    /// Runs [`read_nodes`] through the leader at this address.
+    fn read_nodes<'a>(
         &'a self,
         leader_ip: &'a str,
         tls: &'a OperatorTls,
         password: &'a Password,
-        nodes: Option<&'a [UserNodes]>,
+        users: &'a [UserNodes],
+    ) -> BoxFuture<'a, Result<Znodes, EnsembleError>>;
+
+    /// Runs [`write_nodes`] through the leader at this address.
+    fn write_nodes<'a>(
+        &'a self,
+        leader_ip: &'a str,
+        tls: &'a OperatorTls,
+        password: &'a Password,
+        writes: &'a [NodeWrite],
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
 
     /// Runs [`read_settings`] through the leader at this address.
@@ -142,15 +153,27 @@ impl EnsembleAdmin for EnsembleClient {
         })
     }
 
-    fn maintain_nodes<'a>(
+    fn read_nodes<'a>(
         &'a self,
         leader_ip: &'a str,
         tls: &'a OperatorTls,
         password: &'a Password,
-        nodes: Option<&'a [UserNodes]>,
+        users: &'a [UserNodes],
+    ) -> BoxFuture<'a, Result<Znodes, EnsembleError>> {
+        with_timeout(CONNECT_TIMEOUT, async move {
+            read_nodes(&connect(leader_ip, tls, password).await?, users).await
+        })
+    }
+
+    fn write_nodes<'a>(
+        &'a self,
+        leader_ip: &'a str,
+        tls: &'a OperatorTls,
+        password: &'a Password,
+        writes: &'a [NodeWrite],
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
         with_timeout(RECONFIG_TIMEOUT, async move {
-            maintain_nodes(&connect(leader_ip, tls, password).await?, nodes).await
+            write_nodes(&connect(leader_ip, tls, password).await?, writes).await
         })
     }
 
@@ -287,6 +310,12 @@ impl Connector for SecureClientPort {
 
 fn unconfirmed(error: ConnectionError) -> EnsembleError {
     EnsembleError::Unconfirmed(error.to_string())
+}
+
+/// The superuser's password, for a request that needs it.
+pub(crate) fn known_password(superuser: &SuperuserPassword) -> Result<&Password, EnsembleError> {
+    let unknown = || EnsembleError::Refused("the superuser's password is not known".to_owned());
+    superuser.known().ok_or_else(unknown)
 }
 
 fn wrong_password() -> EnsembleError {

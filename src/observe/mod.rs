@@ -10,24 +10,26 @@ mod guarded;
 mod members;
 mod own_objects;
 mod pods;
+mod request;
 mod secrets;
+mod shared_nodes;
 mod shared_users;
 mod zones;
 
-pub(crate) use adoption::observe_adoption;
 pub use guarded::Guarded;
 pub use members::{HttpMemberReader, MemberReader};
 pub(crate) use own_objects::live_object;
 pub(crate) use secrets::read_secrets;
 pub(crate) use shared_users::{
-    LeaderAccess, USERS_PAGE_SIZE, UserSummary, observe_access, read_backup, read_cluster,
-    read_requested_cluster, read_shared_users, read_user,
+    LeaderAccess, USERS_PAGE_SIZE, UserSummary, observe_access, read_cluster,
+    read_requested_cluster, read_user,
 };
 pub(crate) use zones::ZoneCache;
 
-use crate::crd::ZooKeeperClusterStatus;
+use crate::crd::ZooKeeperCluster;
 use crate::error_text::describe;
 use crate::members::tls::OperatorTls;
+use crate::members::zookeeper::EnsembleAdmin;
 use crate::objects::{Kind, claim_name, member_of_claim};
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
 use crate::plan::bootstrap::has_formed;
@@ -36,8 +38,9 @@ use crate::plan::own_objects::{LiveObject, OwnObjects};
 use crate::plan::ownership::{
     CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner_of_kind,
 };
+use crate::plan::shared_nodes::ObservedNodes;
 use crate::plan::storage::requested_size;
-use crate::spec::{ROLES, ServerId, ValidCluster};
+use crate::spec::{InvalidSpec, OperatorSettings, ROLES, RequestedCluster, ServerId, ValidCluster};
 use futures::TryFutureExt;
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::NamespaceResourceScope;
@@ -50,6 +53,7 @@ use kube::core::Selector;
 use kube::{Client, ResourceExt};
 use members::read_reports;
 use own_objects::{last_change, split_by_owner};
+use request::{Request, read_request};
 use secrets::read_secrets_of_former_users;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,7 +67,7 @@ const SERVICES: [Kind; 3] = [Kind::HeadlessService, Kind::ClientService, Kind::O
 /// The current time. Tests use a simulated clock.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
-/// A read that failed.
+/// Why there is no observation.
 #[derive(Debug, thiserror::Error)]
 pub enum ObserveError {
     /// The API server did not return an object.
@@ -74,6 +78,9 @@ pub enum ObserveError {
         /// The API server's error.
         source: Box<kube::Error>,
     },
+    /// The spec cannot be carried out.
+    #[error(transparent)]
+    InvalidSpec(#[from] InvalidSpec),
 }
 
 /// Access to objects of one kind.
@@ -81,14 +88,36 @@ pub(crate) fn api(client: &Client, namespace: &str, kind: Kind) -> Api<DynamicOb
     Api::namespaced_with(client.clone(), namespace, &kind.resource())
 }
 
-/// Observes one cluster, whose last status is `status`. Returns also how to connect to its members.
+/// Everything that one pass has read. Nothing changes it afterwards.
+pub(crate) struct Observation {
+    /// What the resource asks for.
+    pub cluster: RequestedCluster,
+    /// What exists.
+    pub observed: Observed,
+    /// How to connect to the members.
+    pub tls: OperatorTls,
+}
+
+/// Reads from the API server and from the members.
+pub(crate) struct Reader {
+    pub client: Client,
+    pub members: Arc<dyn MemberReader>,
+    pub ensemble: Arc<dyn EnsembleAdmin>,
+    pub zones: ZoneCache,
+    pub clock: Clock,
+}
+
+/// Observes one cluster.
 pub(crate) async fn observe(
-    client: &Client,
-    cluster: &ValidCluster,
-    status: Option<&ZooKeeperClusterStatus>,
-    members: &dyn MemberReader,
-    clock: &Clock,
-) -> Result<(Observed, OperatorTls), ObserveError> {
+    reader: &Reader,
+    settings: &OperatorSettings,
+    resource: &ZooKeeperCluster,
+) -> Result<Observation, ObserveError> {
+    let (client, members, clock) = (&reader.client, reader.members.as_ref(), &reader.clock);
+    let Request { cluster: requested, adoption, shared_users } =
+        Box::pin(read_request(client, settings, resource)).await?;
+    let (cluster, status) = (&requested.valid, resource.status.as_ref());
+
     let latched = status.and_then(|status| status.cluster_id.clone());
     let sets = ROLES.map(|role| read_object(client, cluster, Kind::StatefulSet(role)));
     let sets: Vec<_> = try_join_all(sets).await?.into_iter().flatten().collect();
@@ -121,20 +150,31 @@ pub(crate) async fn observe(
     check_expansion(client, cluster, &mut claims).await;
     let all = others.into_iter().flatten().chain(services).chain(certificate).chain(sets);
     let (objects, foreign) = split_by_owner(cluster, all)?;
-    let mut operator_tls = operator_tls(&objects, clock());
-    let reports = read_reports(cluster, members, &pods, &operator_tls).await;
-    operator_tls.accept_reported(reports.values().flatten());
+
+    let mut tls = operator_tls(&objects, clock());
+    let reports = read_reports(cluster, members, &pods, &tls).await;
+    tls.accept_reported(reports.values().flatten());
     let resolved = resolve_names(cluster, members, &pods, &reports).await;
     if let Some(auth_secret) = &objects.auth_secret {
         let former = read_secrets_of_former_users(client, cluster, auth_secret).await?;
         secrets.generated.extend(former);
     }
+    let now = clock();
+
+    let zones = reader.zones.get(client, &pods, now).await;
+    let shared_nodes = if shared_nodes::are_due(cluster, status, &objects, &pods) {
+        let access =
+            |ip| LeaderAccess { ip, tls: tls.clone(), superuser: secrets.superuser.clone() };
+        let leader = shared_nodes::leader_ip(cluster, &pods, &reports).map(access);
+        reader.read_nodes(cluster, &shared_users, leader).await
+    } else {
+        ObservedNodes::NotRead
+    };
+
     let mut observed = Observed {
-        now: clock(),
+        now,
         cluster_id: latched,
         status: status.cloned(),
-        may_update: false,
-        accepted_drift: BTreeSet::new(),
         objects,
         foreign,
         isolated_pods,
@@ -145,16 +185,15 @@ pub(crate) async fn observe(
         resolved,
         secrets,
         cert_manager,
-        unreadable_namespaces: Vec::new(),
-        shared_nodes_problem: None,
-        refusals: BTreeMap::new(),
-        zones: Arc::default(),
-        adoption: None,
+        shared_users,
+        shared_nodes,
+        zones,
+        adoption,
     };
     if observed.cluster_id.is_none() && has_formed(cluster, &observed) {
         observed.cluster_id = Some(cluster.cluster_id.clone());
     }
-    Ok((observed, operator_tls))
+    Ok(Observation { cluster: requested, observed, tls })
 }
 
 fn operator_tls(objects: &OwnObjects, now: Timestamp) -> OperatorTls {

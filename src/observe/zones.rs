@@ -2,11 +2,12 @@
 
 use crate::crd::names::LABEL_ZONE;
 use crate::error_text::describe;
-use crate::plan::observed::{Observed, Zones};
+use crate::plan::observed::{PodView, Zones};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -31,21 +32,25 @@ struct NodeList {
 
 impl ZoneCache {
     /// The zones, read again if they are too old for the observed pods.
-    pub(crate) async fn get(&self, client: &Client, observed: &Observed) -> Arc<Zones> {
-        let nodes = || observed.pods.values().filter_map(|pod| pod.node.as_ref());
+    pub(crate) async fn get(
+        &self,
+        client: &Client,
+        pods: &BTreeMap<String, PodView>,
+        now: Timestamp,
+    ) -> Arc<Zones> {
+        let nodes = || pods.values().filter_map(|pod| pod.node.as_ref());
         let mut cached = self.0.lock().await;
         let is_complete = cached.as_ref().is_some_and(|NodeList { zones, is_final, .. }| {
             *is_final && (zones.is_empty() || nodes().all(|node| zones.contains_key(node)))
         });
         let age_max = if is_complete { AGE_MAX } else { INCOMPLETE_AGE_MAX };
-        let is_fresh =
-            cached.as_ref().is_some_and(|it| observed.now.duration_since(it.at) <= age_max);
+        let is_fresh = cached.as_ref().is_some_and(|it| now.duration_since(it.at) <= age_max);
         let mut zones = cached.as_ref().map(|list| Arc::clone(&list.zones)).unwrap_or_default();
         if nodes().next().is_some() && !is_fresh {
             let listed = list_zones(client).await;
             let is_final = listed.is_some();
             zones = listed.map_or(zones, Arc::new);
-            *cached = Some(NodeList { at: observed.now, zones: Arc::clone(&zones), is_final });
+            *cached = Some(NodeList { at: now, zones: Arc::clone(&zones), is_final });
         }
         zones
     }

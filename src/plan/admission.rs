@@ -42,7 +42,7 @@ pub(crate) struct NextPod {
 }
 
 /// The pods to try: that of the next restart, and the first missing one of each StatefulSet.
-pub(crate) fn pods_to_try(observed: &Observed, plan: &Plan) -> Vec<NextPod> {
+pub(super) fn pods_to_try(observed: &Observed, plan: &Plan) -> Vec<NextPod> {
     let members = || plan.roster.members.iter();
     // A member that cannot return need not hand over, or leave the Services.
     let restarted = members().find(|member| Some(member.id) == plan.restarting);
@@ -55,7 +55,7 @@ pub(crate) fn pods_to_try(observed: &Observed, plan: &Plan) -> Vec<NextPod> {
     let is_wanted = plan.effective.spec.dry_run_policy != Some(DryRunPolicy::Never);
     let all = restarted.into_iter().chain(missing);
     let all = all.filter(|member| is_wanted || is_skipped(observed, plan, member));
-    let untried = all.filter(|member| !observed.refusals.contains_key(&member.pod));
+    let untried = all.filter(|member| !plan.answers.admissions.contains_key(&member.pod));
     let is_replaced = |pod| observed.pods.contains_key(pod) && plan.replaced.contains(pod);
     untried
         .filter_map(|member| next_pod(observed, plan, member, is_replaced(&member.pod)))
@@ -83,7 +83,7 @@ pub(super) fn skipped_pod(observed: &Observed, plan: &Plan) -> Option<NextPod> {
         let pod = observed.pods.get(&member.pod);
         let waits = pod.is_none_or(|pod| pod.node.is_none() && !lacks_volume(observed, member));
         let is_possible = observed.terminating_claim(&member.pod).is_none()
-            && !observed.refusals.contains_key(&member.pod);
+            && plan.answers.refusal(&member.pod).is_none();
         (is_skipped(observed, plan, member) && waits && is_possible).then_some(())?;
         let next = next_pod(observed, plan, member, false)?;
         (pod.is_none() || !next.claims.is_empty()).then_some(next)

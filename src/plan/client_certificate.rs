@@ -6,6 +6,7 @@
 use super::drift;
 use super::observed::{CertManager, Observed, TlsSecret};
 use super::ownership::ForeignOwner;
+use super::questions::Answers;
 use crate::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, PROVIDED_AUTHORITY_FILE,
 };
@@ -167,12 +168,13 @@ fn foreign_object(observed: &Observed, name: &str) -> Option<&'static str> {
 pub(super) fn request(
     cluster: &ValidCluster,
     observed: &Observed,
+    answers: &Answers,
     hosts: &BTreeSet<String>,
 ) -> Option<DesiredObject> {
     let desired = certificate(cluster, hosts);
     let is_possible = observed.cert_manager == CertManager::Installed
         && (desired.body.is_none() || foreign_object(observed, &desired.name).is_none());
-    let mut differing = drift::differing(vec![desired], observed);
+    let mut differing = drift::differing(vec![desired], observed, answers);
     let mut request = differing.pop().filter(|_| is_possible)?;
     request.existing = observed.objects.version(Kind::Certificate);
     Some(request)

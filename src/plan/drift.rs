@@ -1,26 +1,43 @@
 //! Finds the objects that differ from their desired state, so that an unchanged one is not written.
 
 use super::Observed;
+use super::own_objects::LiveObject;
+use super::questions::Answers;
 use crate::crd::names::{ANNOTATION_APPLIED_HASH, CREATION_MANAGER, OPERATOR};
-use crate::objects::{DesiredObject, to_json};
+use crate::objects::{DesiredObject, Kind, to_json};
 use crate::quantity::parse_quantity;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 /// The objects to create, update or delete, in order.
-pub(super) fn differing(desired: Vec<DesiredObject>, observed: &Observed) -> Vec<DesiredObject> {
+pub(super) fn differing(
+    desired: Vec<DesiredObject>,
+    observed: &Observed,
+    answers: &Answers,
+) -> Vec<DesiredObject> {
     desired
         .into_iter()
         .filter(|want| match (&want.body, observed.objects.live.get(&want.kind)) {
             (Some(_), None) | (None, Some(_)) => true,
             (None, None) => false,
-            (Some(body), Some(live)) if observed.accepted_drift.contains(&want.kind) => {
+            (Some(body), Some(live)) if is_drift_accepted(want.kind, body, live, answers) => {
                 !was_applied(body, &live.json)
             }
             (Some(body), Some(live)) => differs(body, &live.json),
         })
         .collect()
+}
+
+/// Whether a dry run shows that a mutating webhook has changed the object. It would repeat its change, so
+/// the write would stay the next action forever.
+fn is_drift_accepted(kind: Kind, body: &Value, live: &LiveObject, answers: &Answers) -> bool {
+    let Some(result) = answers.dry_runs.get(&kind).and_then(Option::as_ref) else {
+        return false;
+    };
+    are_equal_in(body, &live.json, &result.json)
+        // Otherwise a webhook's outage would restart all ensembles together.
+        || (matches!(kind, Kind::StatefulSet(_)) && manages_all_fields(&live.metadata, &result.metadata))
 }
 
 /// The hash of the last applied object detects a field that is no longer desired. Comparing the
@@ -48,7 +65,7 @@ fn was_applied(body: &Value, live: &Value) -> bool {
 }
 
 /// Whether two objects are equal in all fields that `body` sets.
-pub(crate) fn are_equal_in(body: &Value, one: &Value, other: &Value) -> bool {
+fn are_equal_in(body: &Value, one: &Value, other: &Value) -> bool {
     match body {
         Value::Object(fields) => {
             fields.iter().all(|(key, field)| are_equal_in(field, &one[key], &other[key]))
@@ -60,7 +77,7 @@ pub(crate) fn are_equal_in(body: &Value, one: &Value, other: &Value) -> bool {
 /// Whether the operator still manages every field that it manages in `applied`, the result of a dry
 /// run. An edit takes a field from its manager, but a mutating webhook's change does not. So this
 /// recognises such a change while its webhook is down.
-pub(crate) fn manages_all_fields(live: &ObjectMeta, applied: &ObjectMeta) -> bool {
+fn manages_all_fields(live: &ObjectMeta, applied: &ObjectMeta) -> bool {
     fn fields<'a>(object: &'a ObjectMeta, manager: &str) -> impl Iterator<Item = &'a Value> {
         object
             .managed_fields

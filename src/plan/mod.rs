@@ -1,4 +1,4 @@
-//! Decides the next step: `plan` turns one observation into one `Action`.
+//! Decides the next step: `plan` turns one observation into one `Action`, and the writes beside it.
 //!
 //! It is pure and keeps no state, so an operator that is killed at any step continues after its
 //! restart. Riskier steps come later: objects are written first, then volumes grow, then members
@@ -18,6 +18,7 @@ mod network;
 pub mod observed;
 pub(crate) mod own_objects;
 pub(crate) mod ownership;
+pub(crate) mod questions;
 pub(crate) mod quorum;
 pub(crate) mod recovery;
 pub(crate) mod restart_permit;
@@ -25,6 +26,7 @@ pub(crate) mod retention;
 pub(crate) mod rollout;
 pub mod scale;
 pub(crate) mod secrets;
+pub mod shared_nodes;
 pub(crate) mod shared_users;
 pub(crate) mod stale;
 pub(crate) mod storage;
@@ -32,6 +34,7 @@ pub mod tenants;
 pub(crate) mod update;
 pub(crate) mod users;
 pub(crate) mod version;
+mod writes;
 
 pub(crate) use certificates::CertificateChange;
 pub(crate) use membership::Roster;
@@ -42,6 +45,7 @@ pub(crate) use scale::Reconfig;
 pub(crate) use stale::RestartReason;
 pub(crate) use update::{Stage, Update};
 pub(crate) use users::CredentialChange;
+pub use writes::Write;
 
 use crate::certificates::MEMBER_NAME;
 use crate::crd::spec::{Retention, ServiceType};
@@ -57,10 +61,12 @@ use adoption::{Adoption, AdoptionState, SourcePatch};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
+use questions::{Answers, Question};
 use quorum::Ensemble;
 use recovery::{Loss, Recovery};
 use restart_permit::RestartContext;
 use secrets::UnavailablePassword;
+use shared_nodes::SharedNodes;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use zk_admin_api::member::PeerTlsMode;
@@ -143,7 +149,15 @@ pub(crate) enum Waiting {
     Keytab(String),
 }
 
-/// The next step and what explains it.
+/// The result of [`plan`].
+pub(crate) enum Decision {
+    /// Plan again, with the answers to these questions.
+    Ask(Vec<Question>),
+    /// Carry out this plan.
+    Act(Box<Plan>),
+}
+
+/// All writes of a pass, and what explains them.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     /// The settings that take effect now.
@@ -156,6 +170,10 @@ pub(crate) struct Plan {
     pub archiving: archive::Archiving,
     /// The changes of logins that are written beside the action.
     pub users: users::UsersRefresh,
+    /// The znodes of ZooKeeperUsers that are written beside the action.
+    pub shared_nodes: SharedNodes,
+    /// The answers that the plan is based on.
+    pub answers: Answers,
     /// Why no (other) member may be restarted or changed now.
     pub blocked_by: Vec<FailedPredicate>,
     /// The pods that need a restart, each with the reason.
@@ -217,11 +235,24 @@ impl Plan {
 }
 
 /// Decides the next step.
-pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
+pub(crate) fn plan(
+    requested: &RequestedCluster,
+    observed: &Observed,
+    answers: &Answers,
+) -> Decision {
+    let draft = draft(requested, observed, answers);
+    let questions = questions::open_questions(observed, &draft);
+    if questions.is_empty() { Decision::Act(Box::new(draft)) } else { Decision::Ask(questions) }
+}
+
+/// The plan if no open question changes it.
+fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -> Plan {
     let unsupported = version::unsupported(requested, observed);
     let ensemble = Ensemble::from_reports(requested, observed);
     let roster = Roster::new(requested, observed, &ensemble, None);
-    let effective = effective(requested, observed, &ensemble, &roster, unsupported.as_ref());
+    let shared_nodes = SharedNodes::plan(requested, observed);
+    let effective =
+        effective(requested, observed, &ensemble, &roster, &shared_nodes, unsupported.as_ref());
     let reported = observed.reports.values().flatten().filter_map(|report| report.peer_tls.known());
     let changes_tls = reported.chain([effective.peer_tls]).any(|tls| tls != requested.peer_tls);
     let loss = recovery::loss(requested, observed, &ensemble);
@@ -233,13 +264,16 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
     let differing_claims = storage::differing_claims(requested, observed);
     let replaced = storage::replaced_pods(requested, observed, &ensemble, &differing_claims);
     let stale = stale::stale_pods(&roster, observed, &ensemble, recovery.as_ref(), &replaced);
-    let (rendered, update) = update::choose(requested, &effective, observed, unsupported.as_ref());
+    let (rendered, update) =
+        update::choose(requested, &effective, observed, answers, unsupported.as_ref());
     let mut plan = Plan {
         action: Action::Nothing,
         restarting: None,
         adoption: None,
         archiving: archive::plan(requested, observed, &ensemble),
         users: users::UsersRefresh::default(),
+        shared_nodes,
+        answers: answers.clone(),
         blocked_by: Vec::new(),
         client_addresses: client_addresses(requested, observed, &roster),
         differing_claims,
@@ -283,6 +317,7 @@ fn effective(
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
+    shared_nodes: &SharedNodes,
     unsupported: Option<&version::UnsupportedVersion>,
 ) -> EffectiveCluster {
     let mut effective = EffectiveCluster {
@@ -298,6 +333,7 @@ fn effective(
         }
     }
     let valid = &mut effective.valid;
+    valid.users.retain(|user| observed.shared_users.may_log_in(user, &shared_nodes.verified));
     // The credentials belong to the earlier cluster's volumes, which this one does not own yet.
     if observed.cluster_id.is_none() && !bootstrap::older_claims(requested, observed).is_empty() {
         valid.when_deleted = Retention::Retain;
@@ -443,11 +479,11 @@ fn change_members(
         return Some(action);
     }
     let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
-    let Plan { ensemble, roster, stale, replaced, recovery, blocked_by, .. } = plan;
+    let Plan { ensemble, roster, stale, replaced, recovery, answers, blocked_by, .. } = plan;
     let endangers_data =
         |it: &ClusterMember| adoption::endangers_data(requested, observed, ensemble, it);
     let next = rollout::next(
-        RestartContext { observed, ensemble, roster, stale, replaced },
+        RestartContext { observed, answers, ensemble, roster, stale, replaced },
         |member| {
             (!is_stopped || needs_repair(observed, recovery.as_ref(), member))
                 && !endangers_data(member)
@@ -550,7 +586,7 @@ fn certificate_request(
     let mut hosts = certificates::client_hosts(&plan.effective, observed, ensemble, addresses);
     // Only the operator uses this name, and only with its own certificates.
     hosts.remove(MEMBER_NAME);
-    client_certificate::request(cluster, observed, &hosts)
+    client_certificate::request(cluster, observed, &plan.answers, &hosts)
 }
 
 fn pods_not_serving(observed: &Observed, plan: &Plan) -> Vec<String> {
@@ -599,7 +635,7 @@ fn objects_to_write(
     // The cluster waits for those that it needs.
     desired.retain(|desired| !observed.foreign.contains_key(&desired.kind));
     let config_map = desired.iter().find(|d| d.kind == Kind::ConfigMap).cloned();
-    let mut differing = drift::differing(desired, observed);
+    let mut differing = drift::differing(desired, observed, &plan.answers);
     // A StatefulSet that does not exist has no resourceVersion to check. So the ConfigMap is
     // written first: that write fails if another operator has changed it.
     let is_new_set = |it: &DesiredObject| {

@@ -7,6 +7,8 @@ use super::adoption::ObservedAdoption;
 use super::membership::Membership;
 use super::own_objects::OwnObjects;
 use super::ownership::ForeignOwner;
+use super::shared_nodes::ObservedNodes;
+use super::shared_users::SharedUsers;
 use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
@@ -35,12 +37,8 @@ pub(crate) struct Observed {
     pub cluster_id: Option<String>,
     /// The resource's last status.
     pub status: Option<ZooKeeperClusterStatus>,
-    /// Whether the operator's limit of concurrent updates lets this cluster begin its update.
-    pub may_update: bool,
     /// The cluster's own objects that exist.
     pub objects: OwnObjects,
-    /// Objects that differ from what the operator wrote, and that the same write would not change.
-    pub accepted_drift: BTreeSet<Kind>,
     /// Objects that have the name of one of the cluster's objects and belong to somebody else.
     pub foreign: BTreeMap<Kind, ForeignOwner>,
     /// The pods that NetworkPolicies of others isolate.
@@ -59,12 +57,10 @@ pub(crate) struct Observed {
     pub secrets: Secrets,
     /// Whether the operator can use cert-manager.
     pub cert_manager: CertManager,
-    /// The namespaces among `auth.userNamespaces` that the operator may not read.
-    pub unreadable_namespaces: Vec<String>,
-    /// Why the nodes of ZooKeeperUsers may not be as they should be.
-    pub shared_nodes_problem: Option<String>,
-    /// Why Kubernetes would not create a member's next pod, according to a dry run. By pod name.
-    pub refusals: BTreeMap<String, String>,
+    /// The ZooKeeperUsers in `auth.userNamespaces`.
+    pub shared_users: SharedUsers,
+    /// Their znodes.
+    pub shared_nodes: ObservedNodes,
     /// The zone of each node. Empty if the operator may not list nodes.
     pub zones: Arc<Zones>,
     /// The state of `spec.adopt`.

@@ -6,6 +6,7 @@
 use super::membership::Roster;
 use super::observed::{ContainerView, Observed, PodView};
 use super::own_objects::Announcement;
+use super::questions::Answers;
 use super::quorum::Ensemble;
 use super::retention::ClaimChange;
 use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE};
@@ -65,6 +66,7 @@ pub(super) struct Candidate<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct RestartContext<'a> {
     pub(super) observed: &'a Observed,
+    pub(super) answers: &'a Answers,
     pub(super) ensemble: &'a Ensemble,
     pub(super) roster: &'a Roster,
     pub(super) stale: &'a [(String, RestartReason)],
@@ -91,7 +93,7 @@ pub(super) fn check(
         }
     };
     let (observed, pod) = (context.observed, &candidate.member.pod);
-    if let Some(refusal) = observed.refusals.get(pod) {
+    if let Some(refusal) = context.answers.refusal(pod) {
         let message = format!("{pod} is not restarted, because it could not return: {refusal}");
         return Err(vec![FailedPredicate { predicate: Predicate::MemberCanReturn, message }]);
     }

@@ -124,11 +124,11 @@ impl SharedUsers {
         nodes.collect()
     }
 
-    /// Removes the logins that the members do not know yet.
-    pub(crate) fn withhold_new_logins(&self, cluster: &mut ValidCluster) {
-        cluster.users.retain(|user| {
-            !matches!(user.source, PasswordSource::Shared(_)) || self.known.contains(&user.name)
-        });
+    /// Whether the members may have this login. A new tenant has to be among those with `verified` znodes.
+    pub(super) fn may_log_in(&self, user: &ValidUser, verified: &BTreeSet<String>) -> bool {
+        !matches!(user.source, PasswordSource::Shared(_))
+            || self.known.contains(&user.name)
+            || verified.contains(&user.name)
     }
 }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use zk_protocol::client::{Acl, Id, Perms};
 use zk_protocol::paths;
-use zk_protocol::tenant::{Access, Grant, NamespaceQuota, Tenant, TenantSettings};
+use zk_protocol::tenant::{Access, Grant, NamespaceQuota, ROOT, Tenant, TenantSettings};
 
 /// What a user gets in the tree.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -62,6 +62,11 @@ impl UserNodes {
     /// The user's own node.
     pub fn path(&self) -> String {
         self.tenant().path()
+    }
+
+    /// The node that contains those of the namespace's users.
+    pub(crate) fn parent_path(&self) -> String {
+        format!("{ROOT}/{}", self.namespace)
     }
 
     /// The access list of the user's own node. It names each user once, as the server stores it.

@@ -5,6 +5,7 @@
 //! default, a broken release stops only one member of one ensemble.
 
 use super::observed::Observed;
+use super::questions::Answers;
 use super::version::UnsupportedVersion;
 use crate::crd::spec::UpdatePolicy;
 use crate::crd::status::UpdateState;
@@ -40,6 +41,7 @@ pub(super) fn choose(
     requested: &RequestedCluster,
     effective: &EffectiveCluster,
     observed: &Observed,
+    answers: &Answers,
     unsupported: Option<&UnsupportedVersion>,
 ) -> (RenderedConfig, Option<Update>) {
     let is_unsupported = unsupported.is_some_and(|unsupported| !unsupported.by_spec);
@@ -79,7 +81,7 @@ pub(super) fn choose(
         Stage::Held
     } else if is_unsupported {
         Stage::Unsupported
-    } else if is_allowed || observed.may_update {
+    } else if is_allowed || answers.has_update_slot == Some(true) {
         Stage::RollingOut
     } else {
         Stage::Waiting

@@ -54,7 +54,21 @@ pub(crate) enum Outcome<'a> {
     Retried(&'a RequestedCluster, &'a Observed, &'a Plan),
 }
 
-impl Outcome<'_> {
+impl<'a> Outcome<'a> {
+    /// The outcome of a pass that has a plan. `keeps_failure` leaves the last failure in the conditions.
+    pub(crate) fn of_plan(
+        cluster: &'a RequestedCluster,
+        observed: &'a Observed,
+        plan: &'a Plan,
+        keeps_failure: bool,
+    ) -> Self {
+        if keeps_failure {
+            Self::Retried(cluster, observed, plan)
+        } else {
+            Self::Planned(cluster, observed, plan)
+        }
+    }
+
     /// Why the operator does not know the members' state. None if it does.
     pub(crate) fn unobserved_reason(&self) -> Option<Reason> {
         match self {
@@ -443,7 +457,7 @@ fn evaluate_conditions(
         None => {
             let others = list_not_serving(cluster, observed, plan);
             let causes =
-                cluster.members.iter().filter_map(|member| describe_cause(observed, member));
+                cluster.members.iter().filter_map(|member| describe_cause(observed, plan, member));
             let causes: String = causes.take(3).map(|cause| format!("; {cause}")).collect();
             progress.reason.with(format!("{count}{others}: {}{causes}", progress.message))
         }

@@ -41,7 +41,7 @@ pub(super) fn worst_problem(
         .or_else(|| object_not_owned(cluster, observed, plan))
         .or_else(|| quorum_lost(cluster, observed, plan))
         .or_else(|| node_unresponsive(cluster, observed, plan))
-        .or_else(|| pod_refused(observed))
+        .or_else(|| pod_refused(observed, plan))
         .or_else(|| volume_being_deleted(observed, plan))
         .or_else(|| restore_failed(cluster, observed))
         .or_else(|| member_cannot_run(cluster, observed, plan))
@@ -311,8 +311,10 @@ fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<Ex
 }
 
 /// Kubernetes does not create a missing pod, or would not after a restart.
-fn pod_refused(observed: &Observed) -> Option<Explanation> {
-    let (pod, refusal) = observed.refusals.first_key_value()?;
+fn pod_refused(observed: &Observed, plan: &Plan) -> Option<Explanation> {
+    let mut admissions = plan.answers.admissions.iter();
+    let (pod, refusal) =
+        admissions.find_map(|(pod, answer)| Some((pod, answer.as_ref().err()?)))?;
     Some(Reason::PodRefused.with(if observed.pods.contains_key(pod) {
         format!(
             "{pod} is not restarted, because Kubernetes would not create it again: {refusal}. Correct \
@@ -329,12 +331,16 @@ fn pod_refused(observed: &Observed) -> Option<Explanation> {
 }
 
 /// Kubernetes' reason why a member's server does not run or answer. None if it knows of none.
-pub(super) fn describe_cause(observed: &Observed, member: &ClusterMember) -> Option<String> {
+pub(super) fn describe_cause(
+    observed: &Observed,
+    plan: &Plan,
+    member: &ClusterMember,
+) -> Option<String> {
     let name = &member.pod;
     let Some(pod) = observed.pods.get(name) else {
         return Some(format!(
             "Kubernetes cannot create the pod {name}: {}",
-            observed.refusals.get(name)?
+            plan.answers.refusal(name)?
         ));
     };
     match &pod.container {
@@ -405,7 +411,7 @@ fn member_cannot_run(
         if awaits_node && observed.now.duration_since(pod.created) < SCHEDULING_TIMEOUT {
             return None;
         }
-        Some(Reason::MemberCannotRun.with(describe_cause(observed, member)?))
+        Some(Reason::MemberCannotRun.with(describe_cause(observed, plan, member)?))
     })
 }
 
@@ -605,7 +611,7 @@ fn member_does_not_serve(
         let said = match observed.reports.get(&member.id) {
             Some(Ok(report)) => format!("its state is {}", report.state),
             Some(Err(error)) => {
-                describe_cause(observed, member).unwrap_or_else(|| error.to_string())
+                describe_cause(observed, plan, member).unwrap_or_else(|| error.to_string())
             }
             None => "it was not queried".to_owned(),
         };
@@ -780,14 +786,14 @@ pub(super) fn describe_voters_not_serving(
                 Some(fault) => format!("{}: {fault}", member.pod),
                 None => {
                     let cause =
-                        describe_cause(observed, &member).map(|cause| format!(" ({cause})"));
+                        describe_cause(observed, plan, &member).map(|cause| format!(" ({cause})"));
                     format!("{} is {}{}", member.pod, report.state, cause.unwrap_or_default())
                 }
             }),
             Some(Err(error)) => Some(
                 describe_unconfirmed_deletion(cluster, observed, &member.pod)
                     .or_else(|| describe_lost_node(observed, &member))
-                    .or_else(|| describe_cause(observed, &member))
+                    .or_else(|| describe_cause(observed, plan, &member))
                     .unwrap_or_else(|| format!("{}: {error}", member.pod)),
             ),
             None => Some(format!("{} has no pod", member.pod)),

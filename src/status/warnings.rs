@@ -47,7 +47,7 @@ pub(super) fn warnings(
     );
     add(WarningReason::VolumesDiffer, &mut kept_volumes(cluster, plan).into_iter());
     add(WarningReason::ArchiveGrowing, &mut archive::warning(observed, plan).into_iter());
-    for (reason, message) in setting_warnings(cluster, observed) {
+    for (reason, message) in setting_warnings(cluster, observed, plan) {
         all.push(warning(reason, message, None));
     }
     all.extend(plan.roster.members.iter().filter_map(|member| recent_failure(observed, member)));
@@ -99,6 +99,7 @@ fn kept_volumes(cluster: &RequestedCluster, plan: &Plan) -> Option<String> {
 fn setting_warnings(
     cluster: &RequestedCluster,
     observed: &Observed,
+    plan: &Plan,
 ) -> Vec<(WarningReason, String)> {
     let mut all = Vec::new();
     let voters = cluster.voters.count;
@@ -122,12 +123,13 @@ fn setting_warnings(
         }
         all.push((WarningReason::EphemeralStorage, message));
     }
-    if !observed.unreadable_namespaces.is_empty() {
+    let unreadable = observed.shared_users.unreadable_namespaces();
+    if !unreadable.is_empty() {
         let message = format!(
             "the operator may not read the ZooKeeperUsers in {}: no new user there gets a login, and \
              existing logins stay without their grants. Add the namespaces to userNamespaces in the \
              chart's values, or remove them from auth.userNamespaces",
-            observed.unreadable_namespaces.join(", ")
+            unreadable.join(", ")
         );
         all.push((WarningReason::NamespaceUnreadable, message));
     }
@@ -137,7 +139,7 @@ fn setting_warnings(
             format!("the data needs {setting}. Set it in spec.config, spec.auth or spec.tls");
         all.push((WarningReason::SettingMissing, message));
     }
-    if let Some(problem) = &observed.shared_nodes_problem {
+    if let Some(problem) = &plan.shared_nodes.problem {
         all.push((WarningReason::SharedNodesUnverified, problem.clone()));
     }
     if !cluster.user_namespaces.is_empty() && !cluster.authentication_required {

@@ -396,7 +396,7 @@ async fn an_ensemble_is_not_shared_while_apache_may_return_or_access_lists_are_i
         cluster.set("auth", json!({"userNamespaces": ["team-a"]}));
         cluster.run(1).await;
         assert!(cluster.assert_degraded(reason).contains("auth.userNamespaces"));
-        assert!(cluster.state().user_nodes.is_empty());
+        assert!(cluster.state().znodes.is_empty());
     }
 }
 

@@ -8,7 +8,7 @@ use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 use zabra_operator::crd::ZooKeeperUser;
 use zk_auth::users::file_version;
-use zk_protocol::tenant::TenantSettings;
+use zk_protocol::tenant::{ROOT, Tenant, TenantSettings};
 
 const USER: &str = "/apis/zookeeper.ensemble.dev/v1beta1/namespaces/team-a/zookeeperusers/orders";
 const SECRET: &str = "/api/v1/namespaces/team-a/secrets/orders-zookeeper";
@@ -65,7 +65,7 @@ fn secret(cluster: &TestCluster, key: &str) -> String {
 }
 
 fn settings(cluster: &TestCluster) -> TenantSettings {
-    cluster.state().user_nodes[PATH].settings.clone()
+    cluster.state().settings_of(Tenant { namespace: "team-a", name: "orders" }).expect("settings")
 }
 
 fn has_login(cluster: &TestCluster) -> bool {
@@ -107,13 +107,13 @@ async fn a_deleted_user_and_one_whose_namespace_is_no_longer_allowed_lose_the_lo
     cluster.state().objects.remove(SECRET);
     cluster.settle_ready().await;
     assert!(!cluster.secret("demo-auth", "users").contains("team-a"));
-    assert!(cluster.state().user_nodes.is_empty());
+    assert_eq!(cluster.state().tenant_count(), 0);
     cluster.state().insert(USER, resource);
     provide_login(&mut cluster).await;
     cluster.set("auth", Value::Null);
     cluster.settle_ready().await;
     assert!(!cluster.secret("demo-auth", "users").contains("team-a"));
-    assert!(cluster.state().user_nodes.is_empty());
+    assert_eq!(cluster.state().tenant_count(), 0);
     let (reason, message) = reconcile_user(&cluster).await;
     assert_eq!(reason, "NotAllowed");
     assert!(message.contains("add team-a to spec.auth.userNamespaces"), "{message}");
@@ -261,7 +261,7 @@ async fn users_are_listed_in_pages() {
         create_user(&cluster, &format!("app-{number}"));
     }
     provide_login(&mut cluster).await;
-    assert_eq!(cluster.state().user_nodes.len(), 25);
+    assert_eq!(cluster.state().tenant_count(), 25);
 }
 
 #[tokio::test]
@@ -329,12 +329,51 @@ async fn a_reference_that_is_no_name_never_reaches_the_api_server() {
 #[tokio::test]
 async fn a_user_gets_no_login_before_its_nodes_are_verified() {
     let mut cluster = shared_cluster().await;
-    for is_foreign in [true, false] {
-        cluster.state().has_foreign_shared_root = is_foreign;
+    for is_refused in [true, false] {
+        cluster.state().refuses_znode_writes = is_refused;
         assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
         cluster.settle_ready().await;
-        assert_eq!(cluster.warning("SharedNodesUnverified").is_some(), is_foreign);
-        assert_eq!(has_login(&cluster), !is_foreign);
+        assert_eq!(cluster.warning("SharedNodesUnverified").is_some(), is_refused);
+        assert_eq!(has_login(&cluster), !is_refused);
+    }
+}
+
+#[tokio::test]
+async fn a_user_gets_no_login_below_a_strangers_node() {
+    let mut cluster = shared_cluster().await;
+    cluster.state().znodes.get_mut(ROOT).expect("the root").data.clear();
+    assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
+    cluster.settle_ready().await;
+    let warning = cluster.warning("SharedNodesUnverified").expect("a warning");
+    assert!(warning.contains("did not create") && !has_login(&cluster), "{warning}");
+    assert_eq!(cluster.events("SharedNodesUnverified").len(), 1);
+}
+
+#[tokio::test]
+async fn a_user_that_keeps_changing_its_quota_does_not_delay_the_login_of_another() {
+    let cluster = shared_cluster().await;
+    let restless = create_user(&cluster, "restless");
+    reconcile_user(&cluster).await;
+    for nodes in 1..5 {
+        cluster.edit_object(&restless, |user| user["spec"]["quota"]["nodes"] = json!(nodes));
+        cluster.run(1).await;
+    }
+    assert!(has_login(&cluster));
+}
+
+#[tokio::test]
+async fn the_last_namespaces_settings_are_removed_although_the_operator_crashes() {
+    let mut shared = shared_cluster().await;
+    provide_login(&mut shared).await;
+    shared.set("auth", Value::Null);
+    for writes in 1..8 {
+        let mut cluster = shared.fork();
+        cluster.state().writes_left = Some(writes);
+        let _crash = cluster.reconcile().await;
+        cluster.state().writes_left = None;
+        cluster.replace_operator();
+        cluster.run(2).await;
+        assert_eq!(cluster.state().tenant_count(), 0, "after {writes} writes");
     }
 }
 
@@ -342,7 +381,7 @@ async fn a_user_gets_no_login_before_its_nodes_are_verified() {
 async fn the_next_check_repairs_the_nodes_after_a_restore() {
     let mut cluster = shared_cluster().await;
     provide_login(&mut cluster).await;
-    cluster.state().user_nodes.clear();
+    cluster.state().znodes.retain(|path, _| !path.starts_with(ROOT));
     assert_eq!(reconcile_user(&cluster).await.0, "WaitingForCluster");
     cluster.run(1).await;
     assert_eq!(reconcile_user(&cluster).await.0, "LoginAvailable");
@@ -354,10 +393,10 @@ async fn the_removal_of_the_last_namespaces_settings_is_retried() {
     provide_login(&mut cluster).await;
     cluster.set("auth", Value::Null);
     for fails in [true, false] {
-        cluster.state().has_foreign_shared_root = fails;
+        cluster.state().refuses_znode_writes = fails;
         cluster.settle_ready().await;
         assert!(!has_login(&cluster));
-        assert_eq!(cluster.state().user_nodes.contains_key(PATH), fails);
+        assert_eq!(cluster.state().tenant_count(), usize::from(fails));
     }
 }
 

@@ -121,7 +121,7 @@ async fn reconcile(cluster: &mut TestCluster, earlier: Option<Arc<State>>, write
     cluster.state().stale_reads = earlier;
     cluster.state().writes_left = writes;
     cluster.replace_operator();
-    let result = cluster.operator.reconcile(&resource).await;
+    let result = cluster.reconcile_resource(&resource).await;
     assert!(may_fail || result.is_ok(), "{result:?}");
     cluster.state().stale_reads = None;
     cluster.state().writes_left = None;

@@ -111,7 +111,19 @@ impl TestCluster {
     }
 
     pub(crate) async fn reconcile(&self) -> Result<Duration, ReconcileError> {
-        self.operator.reconcile(&self.resource()).await
+        self.reconcile_resource(&self.resource()).await
+    }
+
+    /// Panics if the pass writes anything that its plan does not list.
+    pub(crate) async fn reconcile_resource(
+        &self,
+        resource: &ZooKeeperCluster,
+    ) -> Result<Duration, ReconcileError> {
+        let allow = |writes| self.state().planned_writes = Some(writes);
+        allow(Vec::new());
+        let result = self.operator.reconcile_with(resource, allow).await;
+        self.state().planned_writes = None;
+        result
     }
 
     /// Reconciles `passes` times and runs the controllers of Kubernetes after each pass.

@@ -1,54 +1,104 @@
-//! The nodes of a shared ensemble: see [`zk_protocol::tenant`]. All requests are the superuser's.
+//! Reads and writes the znodes of a shared ensemble. All requests are the superuser's.
 
 use super::EnsembleError;
 use crate::hex::hexadecimal;
+use crate::plan::shared_nodes::{NodeChange, NodeWrite, NodesFailure, Znode, Znodes, quota_path};
 use crate::plan::tenants::UserNodes;
 use futures::future::{join_all, try_join_all};
 use std::collections::BTreeSet;
 use zk_client::{RequestError, Session};
-use zk_protocol::client::{Acl, ErrorCode, Id, Perms};
-use zk_protocol::quota::QUOTA_ROOT;
+use zk_protocol::client::ErrorCode;
 use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, SHARING_WAITS, Tenant, TenantSettings};
 
 const ANY_VERSION: i32 = -1;
 
-/// Shares the ensemble between exactly these users. Writes nothing if the nodes are as they should
-/// be. `None` removes all users, and neither begins nor ends the sharing.
+/// Reads the znodes that these users depend on, and the settings of all other users.
 ///
 /// # Errors
-/// The ensemble refused a request, or has a node that the operator cannot rely on.
-pub async fn maintain_nodes(
-    session: &Session,
-    users: Option<&[UserNodes]>,
-) -> Result<(), EnsembleError> {
-    let Some(users) = users else {
-        return remove_other_users(session, &[]).await;
+/// The ensemble refused a request.
+pub async fn read_nodes(session: &Session, users: &[UserNodes]) -> Result<Znodes, EnsembleError> {
+    // Until this znode exists, anybody can still change the others.
+    let Some((names, _)) = if_exists(session.children(SETTINGS_ROOT).await)? else {
+        return Ok(Znodes::new());
     };
-    let owns_root = claim_root(session).await?;
-    let settings = users.iter().map(|user| write_settings(session, user, owns_root));
-    // A failure for one user must not keep the limits of the others from applying.
-    let settings = join_all(settings).await;
-    remove_other_users(session, users).await?;
-    settings.into_iter().collect::<Result<(), _>>()?;
-    if !owns_root {
-        return Err(EnsembleError::Refused(format!(
-            "the operator did not create the node {ROOT}, so no user may add data. As the superuser, \
-             move its data to another node, and delete it"
-        )));
+    let mut paths = BTreeSet::from([SETTINGS_ROOT.to_owned(), ROOT.to_owned(), quota_path()]);
+    paths.extend(names.iter().filter_map(|name| Tenant::of_user(name)).map(Tenant::settings_path));
+    for user in users {
+        paths.extend([user.parent_path(), user.path()]);
     }
-    let closed = for_anyone(Perms(0));
-    ensure_node(session, ROOT, b"", &closed).await?;
-    let parents: BTreeSet<_> = users.iter().map(|it| format!("{ROOT}/{}", it.namespace)).collect();
-    try_join_all(parents.iter().map(|path| ensure_node(session, path, b"", &closed))).await?;
-    let roots: Vec<_> = users.iter().map(|it| (it.path(), it.root_acl())).collect();
-    let roots = join_all(roots.iter().map(|(path, acl)| ensure_node(session, path, b"", acl)));
-    roots.await.into_iter().collect::<Result<(), _>>()?;
-    let quota = format!("{QUOTA_ROOT}{ROOT}");
-    match if_exists(session.stat(&quota).await)? {
-        None => Ok(()),
-        Some(_) => Err(EnsembleError::Refused(format!(
-            "a quota in {quota} could refuse the users' writes. As the superuser, delete that node"
-        ))),
+
+    let nodes = try_join_all(paths.into_iter().map(|path| async move {
+        if_exists(read_node(session, &path).await.map(|node| (path, node)))
+    }));
+    Ok(nodes.await?.into_iter().flatten().collect())
+}
+
+async fn read_node(session: &Session, path: &str) -> Result<Znode, RequestError> {
+    let (acl, stat) = session.acl(path).await?;
+    // Each tenant can store a megabyte in its own znode.
+    let is_below_root = path != ROOT && path.starts_with(ROOT);
+    let data = if is_below_root { None } else { session.data(path).await?.0 };
+    Ok(Znode { data: data.unwrap_or_default(), acl, stat })
+}
+
+/// Carries out the writes. Neighbours of the same depth are sent together. A failure cancels no other
+/// write, so that one user cannot keep the limits of the others from applying.
+///
+/// # Errors
+/// The first failure.
+pub async fn write_nodes(session: &Session, writes: &[NodeWrite]) -> Result<(), EnsembleError> {
+    fn have_same_depth(one: &NodeWrite, other: &NodeWrite) -> bool {
+        one.path.matches('/').count() == other.path.matches('/').count()
+    }
+
+    let mut results = Vec::new();
+    for batch in writes.chunk_by(have_same_depth) {
+        results.extend(join_all(batch.iter().map(|write| write_node(session, write))).await);
+    }
+    results.into_iter().collect()
+}
+
+async fn write_node(session: &Session, write: &NodeWrite) -> Result<(), EnsembleError> {
+    let NodeWrite { path, change } = write;
+    let written = match change {
+        NodeChange::Create { data, acl } => session.create(path, Some(data), acl).await,
+        NodeChange::SetData { data, version } => {
+            session.set_data(path, Some(data), *version).await.map(drop)
+        }
+        NodeChange::SetToken { version } => {
+            session.set_data(path, Some(random_token()?.as_bytes()), *version).await.map(drop)
+        }
+        NodeChange::SetAcl { acl, version } => session.set_acl(path, acl, *version).await.map(drop),
+        NodeChange::Delete { version } => session.delete(path, *version).await,
+        NodeChange::DeleteIfEmpty => delete_if_empty(session, path).await,
+    };
+    written.map_err(|error| match error.code {
+        ErrorCode::BAD_ARGUMENTS if path == SETTINGS_ROOT => {
+            EnsembleError::Refused(SHARING_WAITS.to_owned())
+        }
+        ErrorCode::BAD_VERSION | ErrorCode::NODE_EXISTS => {
+            EnsembleError::Unconfirmed(format!("the node {path} has changed in the meantime"))
+        }
+        _ => error.into(),
+    })
+}
+
+fn random_token() -> Result<String, EnsembleError> {
+    let mut random = [0; 16];
+    getrandom::fill(&mut random).map_err(|error| EnsembleError::Refused(error.to_string()))?;
+    Ok(hexadecimal(&random))
+}
+
+async fn delete_if_empty(session: &Session, path: &str) -> Result<(), RequestError> {
+    let stat = if_exists(session.stat(path).await)?;
+    if stat.is_none_or(|stat| stat.num_children > 0 || stat.data_length > 0) {
+        return Ok(());
+    }
+    // Without settings, the tenant can add no data, but can still raise the version.
+    match if_exists(session.delete(path, ANY_VERSION).await) {
+        // A creation was in progress.
+        Err(error) if error.code == ErrorCode::NOT_EMPTY => Ok(()),
+        deleted => deleted.map(drop),
     }
 }
 
@@ -65,75 +115,6 @@ pub async fn read_settings(
     Ok(root.and(settings).and_then(|(data, _)| TenantSettings::parse(&data?)))
 }
 
-/// Shares the ensemble, so that only the superuser can change [`ROOT`]. Returns whether the operator
-/// has created that node, and so all nodes down to the users' own.
-///
-/// A restore can bring back a stranger's node with any access list and a new zxid. So the proof is a
-/// random token, which is the data of both roots, and which only the superuser can read.
-async fn claim_root(session: &Session) -> Result<bool, EnsembleError> {
-    let closed = for_anyone(Perms(0));
-    ensure_node(session, SETTINGS_ROOT, b"", &closed).await?;
-    let (token, stat) = session.data(SETTINGS_ROOT).await?;
-    let mut token = token.unwrap_or_default();
-    if token.is_empty() {
-        let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(|error| EnsembleError::Refused(error.to_string()))?;
-        token = hexadecimal(&random).into_bytes();
-        session.set_data(SETTINGS_ROOT, Some(&token), stat.version).await?;
-    }
-    if let Some((data, _)) = if_exists(session.data(ROOT).await)? {
-        return Ok(data == Some(token));
-    }
-    session.create(ROOT, Some(&token), &closed).await?;
-    Ok(true)
-}
-
-async fn write_settings(
-    session: &Session,
-    user: &UserNodes,
-    owns_root: bool,
-) -> Result<(), EnsembleError> {
-    let mut settings = user.settings.clone();
-    if !owns_root {
-        (settings.bytes, settings.grants) = (Some(0), Vec::new());
-    }
-    let data = serde_json::to_vec(&settings).expect("it has string keys only, so it serializes");
-    let path = user.tenant().settings_path();
-    // The server shows the node only to its tenant.
-    ensure_node(session, &path, &data, &for_anyone(Perms::READ)).await?;
-    if session.data(&path).await?.0.as_ref() != Some(&data) {
-        session.set_data(&path, Some(&data), ANY_VERSION).await?;
-    }
-    Ok(())
-}
-
-/// Deletes the settings of former users. Their data stays.
-async fn remove_other_users(session: &Session, users: &[UserNodes]) -> Result<(), EnsembleError> {
-    let (names, _) = if_exists(session.children(SETTINGS_ROOT).await)?.unwrap_or_default();
-    for name in &names {
-        let is_former = |tenant: &Tenant<'_>| users.iter().all(|user| user.tenant() != *tenant);
-        let Some(tenant) = Tenant::of_user(name).filter(is_former) else {
-            continue;
-        };
-        session.delete(&tenant.settings_path(), ANY_VERSION).await?;
-        // No quota stops the operator, so a team could fill the memory with the roots of new users.
-        let root = if_exists(session.stat(&tenant.path()).await)?;
-        if root.is_some_and(|it| it.num_children == 0 && it.data_length == 0) {
-            // Without settings, the tenant can add no data, but can still raise the version.
-            match if_exists(session.delete(&tenant.path(), ANY_VERSION).await) {
-                // A creation was in progress.
-                Err(error) if error.code == ErrorCode::NOT_EMPTY => {}
-                deleted => deleted.map(drop)?,
-            }
-        }
-    }
-    Ok(())
-}
-
-fn for_anyone(perms: Perms) -> [Acl; 1] {
-    [Acl { perms, id: Id::new("world", "anyone") }]
-}
-
 fn if_exists<T>(reply: Result<T, RequestError>) -> Result<Option<T>, RequestError> {
     match reply {
         Err(error) if error.code == ErrorCode::NO_NODE => Ok(None),
@@ -141,27 +122,9 @@ fn if_exists<T>(reply: Result<T, RequestError>) -> Result<Option<T>, RequestErro
     }
 }
 
-/// Creates a node, or corrects its access list. It reads first, because members log a failed write.
-async fn ensure_node(
-    session: &Session,
-    path: &str,
-    data: &[u8],
-    acl: &[Acl],
-) -> Result<(), EnsembleError> {
-    let Some((stored, stat)) = if_exists(session.acl(path).await)? else {
-        return match session.create(path, Some(data), acl).await {
-            Err(error) if path == SETTINGS_ROOT && error.code == ErrorCode::BAD_ARGUMENTS => {
-                Err(EnsembleError::Refused(SHARING_WAITS.to_owned()))
-            }
-            created => Ok(created?),
-        };
-    };
-    if stat.ephemeral_owner.0 != 0 {
-        let message = format!("the node {path} is ephemeral. As the superuser, delete it");
-        return Err(EnsembleError::Refused(message));
+impl From<EnsembleError> for NodesFailure {
+    fn from(error: EnsembleError) -> Self {
+        let is_transient = matches!(error, EnsembleError::Unconfirmed(_));
+        Self { message: error.to_string(), is_transient }
     }
-    if stored != acl {
-        session.set_acl(path, acl, ANY_VERSION).await?;
-    }
-    Ok(())
 }

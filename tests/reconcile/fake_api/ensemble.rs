@@ -19,12 +19,14 @@ use zabra_operator::members::tls::OperatorTls;
 use zabra_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
 use zabra_operator::objects::{Password, peer_tls_in, text_files};
 use zabra_operator::observe::MemberReader;
+use zabra_operator::plan::Write;
 use zabra_operator::plan::archive::ArchiveCommand;
 use zabra_operator::plan::membership::Membership;
 use zabra_operator::plan::observed::ReportError;
 use zabra_operator::plan::scale::Change;
+use zabra_operator::plan::shared_nodes::{NodeWrite, Znodes};
 use zabra_operator::plan::tenants::UserNodes;
-use zabra_operator::spec::ClusterMember;
+use zabra_operator::spec::{ClusterMember, ServerId};
 use zk_admin_api::kerberos::{KerberosReport, KeyReport};
 use zk_admin_api::member::PeerTlsMode;
 use zk_admin_api::member::{
@@ -629,6 +631,7 @@ impl State {
         let id = self.running().into_iter().find(|id| pod_ip(*id) == ip);
         let id = id.filter(|_| !self.refuses_archive_commands);
         let id = id.ok_or_else(|| EnsembleError::Refused("HTTP 500".to_owned()))?;
+        self.assert_planned(&Write::Archiver(ServerId(id)));
         self.writes.push(format!("archive {command:?} {id}"));
         let (report, first) = (self.archivers.entry(id).or_default(), first_transaction());
         match command {
@@ -803,6 +806,7 @@ impl EnsembleAdmin for FakeApi {
         _: &'a OperatorTls,
         _: &'a Password,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        self.state().assert_planned(&Write::History);
         self.state().ensemble.padding += 100;
         std::future::ready(Ok(())).boxed()
     }
@@ -823,23 +827,29 @@ impl EnsembleAdmin for FakeApi {
         password: &'a Password,
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        self.state().assert_planned(&Write::Membership);
         std::future::ready(self.state().reconfigure(leader_ip, password, change)).boxed()
     }
 
-    fn maintain_nodes<'a>(
+    fn read_nodes<'a>(
         &'a self,
         _: &'a str,
         _: &'a OperatorTls,
         _: &'a Password,
-        nodes: Option<&'a [UserNodes]>,
+        _: &'a [UserNodes],
+    ) -> BoxFuture<'a, Result<Znodes, EnsembleError>> {
+        std::future::ready(Ok(self.state().znodes.clone())).boxed()
+    }
+
+    fn write_nodes<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a OperatorTls,
+        _: &'a Password,
+        writes: &'a [NodeWrite],
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        if self.state().has_foreign_shared_root {
-            let refused = EnsembleError::Refused("the node exists".to_owned());
-            return std::future::ready(Err(refused)).boxed();
-        }
-        let nodes = nodes.into_iter().flatten();
-        self.state().user_nodes = nodes.map(|nodes| (nodes.path(), nodes.clone())).collect();
-        std::future::ready(Ok(())).boxed()
+        let written = writes.iter().try_for_each(|write| self.state().write_node(write));
+        std::future::ready(written).boxed()
     }
 
     fn read_settings<'a>(
@@ -849,7 +859,7 @@ impl EnsembleAdmin for FakeApi {
         _: &'a Password,
         tenant: Tenant<'a>,
     ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>> {
-        let settings = self.state().user_nodes.get(&tenant.path()).map(|it| it.settings.clone());
+        let settings = self.state().settings_of(tenant);
         std::future::ready(Ok(settings)).boxed()
     }
 
@@ -858,6 +868,7 @@ impl EnsembleAdmin for FakeApi {
         leader_ip: &'a str,
         _: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        self.state().assert_planned(&Write::Leadership);
         std::future::ready(self.state().hand_over(leader_ip)).boxed()
     }
 }

@@ -30,6 +30,7 @@ use zabra_operator::objects::Password;
 use zabra_operator::observe::MemberReader;
 use zabra_operator::plan::archive::ArchiveCommand;
 use zabra_operator::plan::observed::ReportError;
+use zabra_operator::plan::shared_nodes::{NodeWrite, Znodes};
 use zabra_operator::plan::tenants::UserNodes;
 use zabra_operator::spec::ClusterMember;
 use zk_admin_api::member::MemberReport;
@@ -335,11 +336,11 @@ impl Fleet {
         self.with(|server| request(&server.cluster(index).api, ip)).expect("an answer at once")
     }
 
-    fn command<'a>(
+    fn command<'a, T: Clone + Send + 'a>(
         &'a self,
         address: &'a str,
-        command: impl FnOnce(&FakeApi, &str) -> Option<Result<(), EnsembleError>> + Send + 'a,
-    ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        command: impl FnOnce(&FakeApi, &str) -> Option<Result<T, EnsembleError>> + Send + 'a,
+    ) -> BoxFuture<'a, Result<T, EnsembleError>> {
         let answer =
             self.ask(address, |api, ip| Some(command(api, ip)?.map_err(|it| it.to_string())));
         answer.map(|answer| answer.map_err(EnsembleError::Refused)).boxed()
@@ -418,15 +419,25 @@ impl EnsembleAdmin for Fleet {
         self.command(leader, |api, ip| api.reconfigure(ip, tls, password, change).now_or_never())
     }
 
-    fn maintain_nodes<'a>(
+    fn read_nodes<'a>(
         &'a self,
         leader: &'a str,
         tls: &'a OperatorTls,
         password: &'a Password,
-        nodes: Option<&'a [UserNodes]>,
+        users: &'a [UserNodes],
+    ) -> BoxFuture<'a, Result<Znodes, EnsembleError>> {
+        self.command(leader, move |api, ip| api.read_nodes(ip, tls, password, users).now_or_never())
+    }
+
+    fn write_nodes<'a>(
+        &'a self,
+        leader: &'a str,
+        tls: &'a OperatorTls,
+        password: &'a Password,
+        writes: &'a [NodeWrite],
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
         self.command(leader, move |api, ip| {
-            api.maintain_nodes(ip, tls, password, nodes).now_or_never()
+            api.write_nodes(ip, tls, password, writes).now_or_never()
         })
     }
 

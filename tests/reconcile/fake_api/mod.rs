@@ -8,6 +8,7 @@ mod delays;
 mod ensemble;
 pub(crate) mod fleet;
 mod role;
+mod znodes;
 
 use delays::Delays;
 use ensemble::Ensemble;
@@ -20,7 +21,8 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
-use zabra_operator::plan::tenants::UserNodes;
+use zabra_operator::plan::Write;
+use zabra_operator::plan::shared_nodes::Znodes;
 
 /// The creation time of all objects.
 pub(crate) const CREATED: &str = "2026-01-01T00:00:00Z";
@@ -81,10 +83,12 @@ pub(crate) struct State {
     pub(crate) refuses_archive_commands: bool,
     /// What members report about their disks, by server id.
     pub(crate) disks: BTreeMap<u8, Value>,
-    /// The nodes of ZooKeeperUsers, by path.
-    pub(crate) user_nodes: BTreeMap<String, UserNodes>,
-    /// Whether a stranger has created the node that contains those of ZooKeeperUsers.
-    pub(crate) has_foreign_shared_root: bool,
+    /// The znodes of a shared ensemble.
+    pub(crate) znodes: Znodes,
+    /// Whether the ensemble refuses to change them.
+    pub(crate) refuses_znode_writes: bool,
+    /// What the running pass of the cluster may write. It is empty until the pass has its plan.
+    pub(crate) planned_writes: Option<Vec<Write>>,
     /// Ordinals of the pods whose server cannot start.
     pub(crate) failing_pods: BTreeSet<u64>,
     /// Ordinals of the pods whose other containers crash.
@@ -191,6 +195,9 @@ impl State {
         let is_write = *method != Method::GET;
         let name = body["metadata"]["name"].as_str().unwrap_or_default();
         let new_path = format!("{path}/{name}");
+        if is_write && !is_dry_run {
+            self.assert_object_is_planned(if *method == Method::POST { &new_path } else { path });
+        }
         if is_write
             && let Some((target, object)) =
                 self.concurrent_write.take_if(|(target, _)| target == path || *target == new_path)
@@ -243,6 +250,24 @@ impl State {
             }
             Method::POST => self.create(&new_path, query, body),
             _ => failure(StatusCode::METHOD_NOT_ALLOWED),
+        }
+    }
+
+    fn assert_planned(&self, write: &Write) {
+        if let Some(planned) = &self.planned_writes {
+            assert!(planned.contains(write), "the plan does not list {write:?}: {planned:?}");
+        }
+    }
+
+    fn assert_object_is_planned(&self, path: &str) {
+        // An object of another namespace keeps its whole path, and so is in no plan.
+        let object = path.split_once("/namespaces/default/").map_or(path, |(_, object)| object);
+        let (plural, name) = object.split_once('/').expect("the path of an object");
+        if plural != "events" && object != "zookeeperclusters/demo/status" {
+            self.assert_planned(&Write::Object {
+                plural: plural.to_owned(),
+                name: name.to_owned(),
+            });
         }
     }
 

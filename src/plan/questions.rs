@@ -1,0 +1,73 @@
+//! What the planner has to know beyond the observation, and can only ask once it has a draft.
+//!
+//! No answer changes an object or the ensemble. Each question is asked at most once in a pass, so the
+//! planning ends.
+
+use super::admission::{self, NextPod};
+use super::own_objects::LiveObject;
+use super::{Action, Observed, Plan, Stage, Waiting, drift};
+use crate::objects::{DesiredObject, Kind};
+use std::collections::BTreeMap;
+
+/// A request of the planner.
+#[derive(Clone, Debug)]
+pub(crate) enum Question {
+    /// What would applying this object store? Somebody has changed it since the operator's last write.
+    DryRun(Box<DesiredObject>),
+    /// Does the limit of concurrent updates let this cluster begin its update?
+    UpdateSlot,
+    /// Would Kubernetes create this pod and its claims?
+    Admission(Box<NextPod>),
+}
+
+/// The answers that a pass has got so far.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Answers {
+    /// The result of each [`Question::DryRun`]. None: the dry run failed.
+    pub dry_runs: BTreeMap<Kind, Option<LiveObject>>,
+    /// The answer to [`Question::UpdateSlot`].
+    pub has_update_slot: Option<bool>,
+    /// The answer to each [`Question::Admission`] by the pod's name, with the reason of a refusal.
+    pub admissions: BTreeMap<String, Result<(), String>>,
+}
+
+impl Answers {
+    /// Why Kubernetes would not create the pod with this name. None if it would, or was not asked.
+    pub(crate) fn refusal(&self, pod: &str) -> Option<&String> {
+        self.admissions.get(pod)?.as_ref().err()
+    }
+}
+
+/// The open questions that the draft depends on. The answers of one kind can change the action, so
+/// those of the next kind wait for the next draft.
+pub(super) fn open_questions(observed: &Observed, draft: &Plan) -> Vec<Question> {
+    let dry_runs = dry_runs(observed, draft);
+    if !dry_runs.is_empty() {
+        return dry_runs;
+    }
+    if needs_update_slot(draft) {
+        return vec![Question::UpdateSlot];
+    }
+    let pods = admission::pods_to_try(observed, draft);
+    pods.into_iter().map(|pod| Question::Admission(Box::new(pod))).collect()
+}
+
+fn dry_runs(observed: &Observed, draft: &Plan) -> Vec<Question> {
+    let Action::Apply(objects) = &draft.action else {
+        return Vec::new();
+    };
+    let has_drifted = |object: &&DesiredObject| {
+        let both = object.body.as_ref().zip(observed.objects.live.get(&object.kind));
+        both.is_some_and(|(body, live)| drift::has_drifted(body, &live.json))
+    };
+    let untried =
+        objects.iter().filter(|object| !draft.answers.dry_runs.contains_key(&object.kind));
+    untried.filter(has_drifted).map(|object| Question::DryRun(Box::new(object.clone()))).collect()
+}
+
+/// An update waits until nothing else is to be done, so that a failing ensemble does not occupy a slot.
+fn needs_update_slot(draft: &Plan) -> bool {
+    draft.answers.has_update_slot.is_none()
+        && draft.update.as_ref().is_some_and(|update| update.stage == Stage::Waiting)
+        && matches!(draft.action, Action::Nothing | Action::Wait(Waiting::Certificates(_)))
+}

@@ -1,0 +1,64 @@
+//! The znodes of a shared ensemble.
+
+use super::State;
+use zabra_operator::members::zookeeper::EnsembleError;
+use zabra_operator::plan::Write;
+use zabra_operator::plan::shared_nodes::{NodeChange, NodeWrite, Znode};
+use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant, TenantSettings};
+
+impl State {
+    /// The settings of a tenant that also has its own znode.
+    pub(crate) fn settings_of(&self, tenant: Tenant<'_>) -> Option<TenantSettings> {
+        if !self.znodes.contains_key(&tenant.path()) {
+            return None;
+        }
+        TenantSettings::parse(&self.znodes.get(&tenant.settings_path())?.data)
+    }
+
+    /// The number of tenants that have settings.
+    pub(crate) fn tenant_count(&self) -> usize {
+        self.znodes.keys().filter_map(|path| Tenant::of_settings_path(path)).count()
+    }
+
+    pub(super) fn write_node(&mut self, write: &NodeWrite) -> Result<(), EnsembleError> {
+        let NodeWrite { path, change } = write;
+        self.assert_planned(&Write::Znode(path.clone()));
+        if self.refuses_znode_writes {
+            return Err(EnsembleError::Refused("the ensemble refuses writes".to_owned()));
+        }
+        if !self.accepts_request(true) {
+            return Err(EnsembleError::Unconfirmed("the operator has crashed".to_owned()));
+        }
+
+        self.writes.push(format!("znode {path}"));
+        match change.clone() {
+            NodeChange::Create { data, acl } => {
+                let (parent, _) = path.rsplit_once('/').expect("a path");
+                let is_root = [ROOT, SETTINGS_ROOT].contains(&path.as_str());
+                assert!(is_root || self.znodes.contains_key(parent), "{path} has no parent");
+                let former =
+                    self.znodes.insert(path.clone(), Znode { data, acl, ..Znode::default() });
+                assert!(former.is_none(), "{path} exists");
+            }
+            NodeChange::SetData { data, version } => self.set_data(path, data, version),
+            NodeChange::SetToken { version } => self.set_data(path, b"token".to_vec(), version),
+            NodeChange::SetAcl { acl, version } => {
+                let node = self.znodes.get_mut(path).expect("the znode exists");
+                assert_eq!(node.stat.aversion, version, "{path}");
+                (node.acl, node.stat.aversion) = (acl, version + 1);
+            }
+            NodeChange::Delete { version } => {
+                let node = self.znodes.remove(path).expect("the znode exists");
+                assert_eq!(node.stat.version, version, "{path}");
+            }
+            NodeChange::DeleteIfEmpty => drop(self.znodes.remove(path)),
+        }
+        Ok(())
+    }
+
+    fn set_data(&mut self, path: &str, data: Vec<u8>, version: i32) {
+        let node = self.znodes.get_mut(path).expect("the znode exists");
+        assert_eq!(node.stat.version, version, "{path}");
+        (node.data, node.stat.version) = (data, version + 1);
+    }
+}
