@@ -5560,10 +5560,13 @@ spec:
               containerPort: 8080
           livenessProbe:
             httpGet: {path: /healthz, port: http}
-            periodSeconds: 10
+            periodSeconds: 30
+            timeoutSeconds: 30
+            failureThreshold: 4
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5
+            timeoutSeconds: 5
           resources:
             limits:
               memory: 256Mi

@@ -1,6 +1,7 @@
 //! The program `zabra-operator`.
 
 use clap::{Args, Parser, Subcommand};
+use futures::FutureExt;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 use zabra_operator::controller::{self, Operator};
-use zabra_operator::lease::{Election, LeaseLost};
+use zabra_operator::lease::Election;
 use zabra_operator::members::zookeeper::EnsembleClient;
 use zabra_operator::metrics::Metrics;
 use zabra_operator::observe::HttpMemberReader;
@@ -104,8 +105,6 @@ enum Failure {
     Listen { address: SocketAddr, source: std::io::Error },
     #[error("cannot install the signal handlers: {0}")]
     Signals(std::io::Error),
-    #[error(transparent)]
-    LeaseLost(#[from] LeaseLost),
 }
 
 fn print(text: &str) -> Result<(), Failure> {
@@ -162,7 +161,7 @@ async fn kubernetes_client() -> Result<kube::Client, kube::Error> {
 
 async fn run_operator(run: Run) -> Result<(), Failure> {
     init_logging(&run)?;
-    let mut stop = Box::pin(stop_signal()?);
+    let stop = stop_signal()?.shared();
     let client = kubernetes_client().await.map_err(|error| Failure::Cluster(Box::new(error)))?;
     let metrics = Arc::new(Metrics::default());
     let listener = health::bind(run.listen)
@@ -170,7 +169,7 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         .map_err(|source| Failure::Listen { address: run.listen, source })?;
     tokio::spawn(health::serve(listener, metrics.clone()));
     let assigns_user_ids = tokio::select! {
-        () = &mut stop => return Ok(()),
+        () = stop.clone() => return Ok(()),
         found = platform::assigns_user_ids(&client) => found,
     };
     let settings = OperatorSettings {
@@ -182,15 +181,6 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         assigns_user_ids,
         serves_pravega: run.serve_pravega,
     };
-    let operator = Arc::new(Operator::new(
-        client.clone(),
-        settings,
-        Arc::new(HttpMemberReader),
-        Arc::new(EnsembleClient),
-        metrics,
-        run.identity.clone(),
-        Arc::new(Timestamp::now),
-    ));
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         default_image = run.default_image,
@@ -201,27 +191,30 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         // A variable may be set and empty.
         BTreeSet::from_iter(names).into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>()
     });
-    let Some(lease_namespace) = &run.operator_namespace else {
-        controller::run(operator, &namespaces, &user_namespaces, stop).await;
-        return Ok(());
+
+    // Each term begins without caches, because another operator may have worked in between.
+    let work = async || {
+        let operator = Arc::new(Operator::new(
+            client.clone(),
+            settings.clone(),
+            Arc::new(HttpMemberReader),
+            Arc::new(EnsembleClient),
+            metrics.clone(),
+            run.identity.clone(),
+            Arc::new(Timestamp::now),
+        ));
+        let _active = metrics.activate();
+        controller::run(operator, &namespaces, &user_namespaces, stop.clone()).await;
     };
-    let identity = run.identity.unwrap_or_else(|| format!("process-{}", std::process::id()));
-    let mut election = Election::new(client, lease_namespace, identity);
-    tokio::select! {
-        () = &mut stop => return Ok(()),
-        () = election.acquire() => {}
-    }
-    let lost = tokio::select! {
-        () = controller::run(operator, &namespaces, &user_namespaces, stop) => None,
-        lost = election.renew_until_lost() => Some(lost),
-    };
-    match lost {
-        Some(lost) => Err(lost.into()),
-        None => {
-            election.release().await;
-            Ok(())
+    match &run.operator_namespace {
+        Some(namespace) => {
+            let identity =
+                run.identity.clone().unwrap_or_else(|| format!("process-{}", std::process::id()));
+            Election::new(client.clone(), namespace, identity).lead(stop.clone(), work).await;
         }
+        None => work().await,
     }
+    Ok(())
 }
 
 /// Resolves at SIGTERM or SIGINT.

@@ -82,12 +82,44 @@ impl Default for Metrics {
     }
 }
 
+/// Removes the metrics of the clusters when it is dropped. An operator without the Lease does not update
+/// them, so they would keep alerts firing, or hide that no operator works.
+pub struct Active<'a>(&'a Metrics);
+
+impl Drop for Active<'_> {
+    fn drop(&mut self) {
+        let Metrics {
+            registry: _,
+            duration: _,
+            reconciles,
+            restarts,
+            changes,
+            degraded,
+            quorum,
+            serving,
+            wanted,
+            restoring,
+            archiver_missing,
+            left_alone,
+        } = self.0;
+        reconciles.clear();
+        for counters in [restarts, changes] {
+            counters.clear();
+        }
+        for gauges in [degraded, quorum, serving, wanted, restoring, archiver_missing, left_alone] {
+            gauges.clear();
+        }
+    }
+}
+
 impl Metrics {
     /// Shows that this operator is active, even if it has no cluster to reconcile.
-    pub fn start_counting_reconciles(&self) {
+    #[must_use]
+    pub fn activate(&self) -> Active<'_> {
         for outcome in ["success", "error"] {
             self.reconciles.get_or_create(&OutcomeLabel { outcome }).inc_by(0);
         }
+        Active(self)
     }
 
     /// Counts a reconciliation.
@@ -186,4 +218,20 @@ impl Metrics {
 
 fn cluster(namespace: &str, name: &str) -> ClusterLabels {
     ClusterLabels { namespace: namespace.to_owned(), name: name.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_operator_that_is_no_longer_active_has_the_metrics_of_a_standby() {
+        let metrics = Metrics::default();
+        let standby = metrics.encode();
+        let active = metrics.activate();
+        metrics.set_serving_state("default", "demo", false, 1, 3);
+        assert_ne!(metrics.encode(), standby);
+        drop(active);
+        assert_eq!(metrics.encode(), standby);
+    }
 }

@@ -18,7 +18,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 /// How long a Lease has to be unchanged before its operator counts as gone. An upgrade, or a move
-/// to another node, takes less.
+/// to another node, takes less. A Lease with a longer duration gets that time.
 const TAKEOVER_DELAY: SignedDuration = SignedDuration::from_secs(60);
 /// Limits reads of the Lease, however many clusters its operator is responsible for.
 const READ_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
@@ -36,6 +36,7 @@ pub(crate) struct OtherOperators {
 struct ObservedLease {
     renewal: Option<(Option<MicroTime>, Option<String>)>,
     unchanged_since: Timestamp,
+    takeover_delay: SignedDuration,
     read_at: Timestamp,
 }
 
@@ -65,7 +66,7 @@ impl OtherOperators {
         if let Some(seen) = self.lock_leases().get(namespace)
             && is_recent(seen.read_at, READ_INTERVAL)
         {
-            return is_recent(seen.unchanged_since, TAKEOVER_DELAY);
+            return is_recent(seen.unchanged_since, seen.takeover_delay);
         }
         let leases: Api<Lease> = Api::namespaced(self.client.clone(), namespace);
         let read = leases.get_opt(LEASE).await.inspect_err(|error| {
@@ -81,15 +82,17 @@ impl OtherOperators {
             leases.remove(namespace);
             return true;
         };
-        let renewal =
-            lease.and_then(|lease| lease.spec).map(|spec| (spec.renew_time, spec.holder_identity));
+        let spec = lease.and_then(|lease| lease.spec);
+        let seconds = spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(0);
+        let takeover_delay = TAKEOVER_DELAY.max(SignedDuration::from_secs(seconds.into()));
+        let renewal = spec.map(|spec| (spec.renew_time, spec.holder_identity));
         let unchanged_since = leases
             .get(namespace)
             .filter(|seen| seen.renewal == renewal)
             .map_or(now, |seen| seen.unchanged_since);
-        let seen = ObservedLease { renewal, unchanged_since, read_at: now };
+        let seen = ObservedLease { renewal, unchanged_since, takeover_delay, read_at: now };
         leases.insert(namespace.to_owned(), seen);
-        is_recent(unchanged_since, TAKEOVER_DELAY)
+        is_recent(unchanged_since, takeover_delay)
     }
 
     fn lock_leases(&self) -> std::sync::MutexGuard<'_, HashMap<String, ObservedLease>> {

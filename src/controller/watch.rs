@@ -68,7 +68,6 @@ pub async fn run(
     let queue = Arc::new(Queue::new());
     let closing = queue.clone();
     let stop = stop.map(move |()| closing.close()).shared();
-    operator.metrics.start_counting_reconciles();
     // A Role allows watching one namespace only, so each namespace has its own controller.
     let scopes: Vec<Option<&String>> = match namespaces {
         [] => vec![None],

@@ -383,11 +383,15 @@ fn member_cannot_run(
     observed: &Observed,
     plan: &Plan,
 ) -> Option<Explanation> {
-    let is_late = cluster
-        .created
-        .is_some_and(|created| observed.now.duration_since(created) > SCHEDULING_TIMEOUT);
     plan.roster.members.iter().find_map(|member| {
         let Some(pod) = observed.pods.get(&member.pod) else {
+            // Until its StatefulSet asks for the pod, the delay is the operator's own.
+            let set = observed.objects.stateful_sets.get(&member.role)?;
+            if set.replicas <= Some(member.ordinal) {
+                return None;
+            }
+            let asked = set.changed.or(cluster.created);
+            let is_late = asked.is_some_and(|asked| observed.now.duration_since(asked) > SCHEDULING_TIMEOUT);
             let mut message = format!(
                 "Kubernetes does not create the pod {}. `kubectl describe statefulset {}` shows why",
                 member.pod,

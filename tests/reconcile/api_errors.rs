@@ -98,3 +98,11 @@ async fn the_quorum_is_unknown_while_the_operator_does_not_check_the_members() {
         assert_eq!(has_gauge, quorum == "True");
     }
 }
+
+#[tokio::test]
+async fn a_slow_operator_does_not_blame_kubernetes_for_pods_that_it_has_not_asked_for() {
+    // The resource is ten minutes old at the first pass.
+    let mut cluster = TestCluster::new(size(3, 1));
+    cluster.settle_ready().await;
+    assert_eq!(cluster.events("MemberCannotRun"), [""; 0]);
+}

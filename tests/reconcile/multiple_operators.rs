@@ -2,6 +2,7 @@
 
 use crate::reconcile::fake_api::STATEFUL_SET;
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, new_operator, size};
+use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use zabra_operator::controller::Operator;
@@ -105,4 +106,19 @@ async fn two_operators_at_once_restart_and_change_one_member_at_a_time() {
     cluster.assert_restarts(3);
     let history = cluster.state().ensemble.history.clone();
     assert_eq!(history.len(), 3, "{history:?}");
+}
+
+#[tokio::test]
+async fn an_operator_keeps_its_clusters_for_the_whole_duration_of_a_long_lease() {
+    let cluster = TestCluster::ready(size(1, 0)).await;
+    let path = "/apis/coordination.k8s.io/v1/namespaces/operators/leases/zabra-operator";
+    cluster
+        .state()
+        .insert(path, json!({"spec": {"holderIdentity": "pod", "leaseDurationSeconds": 240}}));
+    let (other, _) = other_operator(&cluster);
+    for (seconds, responsible) in [(0, "operators"), (220, "operators"), (20, "others")] {
+        cluster.state().now += SignedDuration::from_secs(seconds);
+        other.reconcile(&cluster.resource()).await.expect("the pass succeeds");
+        assert_eq!(responsible_operator(&cluster), responsible);
+    }
 }

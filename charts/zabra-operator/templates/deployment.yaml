@@ -75,12 +75,16 @@ spec:
           ports:
             - name: http
               containerPort: 8080
+          {{- /* A restart does not help an operator that only lacks CPU time. */}}
           livenessProbe:
             httpGet: {path: /healthz, port: http}
-            periodSeconds: 10
+            periodSeconds: 30
+            timeoutSeconds: 30
+            failureThreshold: 4
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5
+            timeoutSeconds: 5
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
       {{- with .Values.nodeSelector }}
