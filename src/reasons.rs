@@ -141,6 +141,8 @@ named_enum! {
         FileDamaged,
         /// A member's volume claim was deleted, and only its pod keeps it.
         VolumeBeingDeleted,
+        /// A member without a volume needs a restart, and too few others have its data.
+        RestartWouldLoseData,
         /// The first member restores an archive.
         Restoring,
         /// The archive is up to date.
@@ -290,6 +292,8 @@ named_enum! {
         NewVotersAreQuorum,
         /// No volume that a new member would reuse, or that the quorum needs, is being deleted.
         VolumeIsSettled,
+        /// The member has a volume or no data, or the others are a quorum.
+        DataSurvives,
         /// Kubernetes would create the member's next pod and its volume claims.
         MemberCanReturn,
     }

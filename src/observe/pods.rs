@@ -64,6 +64,7 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
         restart_requested: annotation(ANNOTATION_RESTART_POD).is_some(),
         created,
         terminating: pod.metadata.deletion_timestamp.is_some(),
+        has_server_run: pod.status.iter().any(has_server_run),
         has_finished,
         deletion_deadline: pod.metadata.deletion_timestamp.as_ref().map(|time| time.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
@@ -93,6 +94,15 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
         partly_unready_since,
         node_unready_since: partly_unready_since.filter(|_| is_node_unready),
     }
+}
+
+fn has_server_run(status: &PodStatus) -> bool {
+    let mut containers = status.container_statuses.iter().flatten();
+    containers.find(|container| container.name == SERVER_CONTAINER).is_some_and(|server| {
+        let mut states = server.state.iter().chain(&server.last_state);
+        server.restart_count > 0
+            || states.any(|state| state.running.is_some() || state.terminated.is_some())
+    })
 }
 
 /// Replaces all termination messages but the server's own. They may contain Secrets, and the readers

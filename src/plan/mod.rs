@@ -483,7 +483,7 @@ fn change_members(
     let endangers_data =
         |it: &ClusterMember| adoption::endangers_data(requested, observed, ensemble, it);
     let next = rollout::next(
-        RestartContext { observed, answers, ensemble, roster, stale, replaced },
+        RestartContext { cluster: requested, observed, answers, ensemble, roster, stale, replaced },
         |member| {
             (!is_stopped || needs_repair(observed, recovery.as_ref(), member))
                 && !endangers_data(member)
@@ -519,9 +519,11 @@ fn change_members(
 
 /// Whether voters have to restart before the ensemble's size changes.
 fn restarts_come_first(cluster: &ValidCluster, plan: &Plan) -> bool {
-    // A member whose claim was deleted can restart only after others have joined.
-    let grows_first = usize::from(cluster.voters.count) > plan.ensemble.voters.len()
-        && plan.blocked_by.iter().any(|it| it.predicate == Predicate::VolumeIsSettled);
+    // A member whose data ends with its pod can restart only after others have joined.
+    let needs_others = (cluster.is_ephemeral() && plan.ensemble.tolerates_no_failure())
+        || plan.blocked_by.iter().any(|failed| failed.predicate == Predicate::VolumeIsSettled);
+    let grows_first =
+        usize::from(cluster.voters.count) > plan.ensemble.voters.len() && needs_others;
     let mut voters = plan.roster.members.iter().filter(|it| it.role == Role::Participant);
     voters.any(|voter| plan.is_stale(voter)) && !grows_first
 }

@@ -300,6 +300,8 @@ pub(crate) struct PodView {
     pub created: Timestamp,
     /// Whether the pod is being deleted.
     pub terminating: bool,
+    /// Whether the server's container has ever started in this pod.
+    pub has_server_run: bool,
     /// Whether its phase is `Failed` or `Succeeded`, as after an eviction by the kubelet.
     pub has_finished: bool,
     /// When the grace period of its deletion ends.

@@ -13,7 +13,7 @@ use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE};
 use super::stale::RestartReason;
 use super::storage::can_lose_volumes;
 use crate::reasons::Predicate;
-use crate::spec::{ClusterMember, is_log_volume};
+use crate::spec::{ClusterMember, ValidCluster, is_log_volume};
 use zk_protocol::server_list::Role;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.
@@ -65,6 +65,7 @@ pub(super) struct Candidate<'a> {
 
 #[derive(Clone, Copy)]
 pub(super) struct RestartContext<'a> {
+    pub(super) cluster: &'a ValidCluster,
     pub(super) observed: &'a Observed,
     pub(super) answers: &'a Answers,
     pub(super) ensemble: &'a Ensemble,
@@ -92,6 +93,7 @@ pub(super) fn check(
             context.check_idle(candidate).map_err(|failed| vec![failed])?
         }
     };
+    context.check_data_survives(candidate).map_err(|failed| vec![failed])?;
     let (observed, pod) = (context.observed, &candidate.member.pod);
     if let Some(refusal) = context.answers.refusal(pod) {
         let message = format!("{pod} is not restarted, because it could not return: {refusal}");
@@ -165,6 +167,31 @@ impl<'a> RestartContext<'a> {
             }),
             _ => Ok(()),
         }
+    }
+
+    /// Without a volume, a member's data ends with its pod, and only a quorum of the others gives it back.
+    pub(super) fn check_data_survives(
+        self,
+        candidate: Candidate<'_>,
+    ) -> Result<(), FailedPredicate> {
+        let Candidate { member, pod, .. } = candidate;
+        let may_have_data = self.observed.cluster_id.is_some()
+            && pod.has_server_run
+            && !pod.has_finished
+            && self.observed.report(member.id).is_none_or(|report| !report.has_no_vote());
+        if !self.cluster.is_ephemeral()
+            || !may_have_data
+            || self.ensemble.has_quorum_without(member.id)
+        {
+            return Ok(());
+        }
+        Err(FailedPredicate {
+            predicate: Predicate::DataSurvives,
+            message: format!(
+                "{} is not restarted, because its data would end with its pod, and the others are no quorum",
+                member.pod
+            ),
+        })
     }
 
     /// An announced restart of the candidate itself does not block: its operator either died before

@@ -95,6 +95,7 @@ fn next_of(
     let first = candidates.min_by_key(|candidate| {
         let id = candidate.member.id;
         (
+            context.check_data_survives(*candidate).is_err(),
             context.restart_cost(*candidate),
             ensemble.leader == Some(id),
             context.check_volume_is_settled(candidate.member).is_err(),

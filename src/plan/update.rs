@@ -72,7 +72,9 @@ pub(super) fn choose(
         return (kept, update);
     }
     let is_automatic = effective.update_policy == UpdatePolicy::Automatic
-        && effective.settings.max_concurrent_updates > 0;
+        && effective.settings.max_concurrent_updates > 0
+        // Its restart would be refused, and a degraded update holds up those of all other clusters.
+        && !effective.loses_data_in_restart();
     // A failed update may need the next release. But a person allows only one release.
     let continues =
         observed.updating_to().is_some_and(|release| is_automatic || release == RELEASE);

@@ -91,6 +91,11 @@ impl ValidCluster {
         self.voters.data.is_none()
     }
 
+    /// Whether the data is in the pods, and the voters are too few for a quorum while one restarts.
+    pub(crate) fn loses_data_in_restart(&self) -> bool {
+        self.is_ephemeral() && self.voters.count < 3
+    }
+
     /// Whether pods run with the ServiceAccount that the operator creates. Observers name an account
     /// whenever the voters do.
     pub fn uses_own_service_account(&self) -> bool {

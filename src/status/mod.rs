@@ -297,6 +297,13 @@ fn update_status(cluster: &RequestedCluster, plan: &Plan, update: &Update) -> Up
                 cluster.settings.max_concurrent_updates
             ),
         ),
+        Stage::Held if cluster.loses_data_in_restart() => (
+            UpdateState::Held,
+            format!(
+                "{what}, and a restart would lose the data. To keep it, set spec.replicas to 3. To start a \
+                 single member empty, annotate the resource with {ANNOTATION_UPDATE}={RELEASE}, and delete its pod"
+            ),
+        ),
         Stage::Held => (
             UpdateState::Held,
             format!(

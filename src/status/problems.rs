@@ -16,7 +16,7 @@ use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
 use crate::plan::recovery::Loss;
 use crate::plan::storage::VOTERS_TO_REPLACE_MIN;
 use crate::plan::{Plan, Stage, is_ready};
-use crate::reasons::{Explanation, Reason};
+use crate::reasons::{Explanation, Predicate, Reason};
 use crate::spec::{ClusterMember, RequestedCluster, ServerId, group_name};
 use k8s_openapi::jiff::SignedDuration;
 use zk_protocol::server_list::Role;
@@ -43,6 +43,7 @@ pub(super) fn worst_problem(
         .or_else(|| node_unresponsive(cluster, observed, plan))
         .or_else(|| pod_refused(observed, plan))
         .or_else(|| volume_being_deleted(observed, plan))
+        .or_else(|| restart_would_lose_data(cluster, plan))
         .or_else(|| restore_failed(cluster, observed))
         .or_else(|| member_cannot_run(cluster, observed, plan))
         .or_else(|| member_fault(cluster, observed))
@@ -505,6 +506,19 @@ fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Explanation>
         );
         Reason::VolumeBeingDeleted.with(message)
     })
+}
+
+fn restart_would_lose_data(cluster: &RequestedCluster, plan: &Plan) -> Option<Explanation> {
+    // With more voters, the restart waits for members that join or return.
+    if !cluster.loses_data_in_restart() {
+        return None;
+    }
+    let failed =
+        plan.blocked_by.iter().find(|failed| failed.predicate == Predicate::DataSurvives)?;
+    Some(Reason::RestartWouldLoseData.with(format!(
+        "{}. To keep the data, set spec.replicas to 3. A single member starts empty if you delete its pod",
+        failed.message
+    )))
 }
 
 fn older_volumes(

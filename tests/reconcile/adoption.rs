@@ -479,7 +479,7 @@ async fn without_a_quorum_no_pod_with_the_only_data_is_replaced() {
     cluster.state().lose_quorum(&[1, 2]);
     cluster.run(20).await;
     cluster.assert_restarts(0);
-    assert_eq!(cluster.blocked_by(), ["OthersAreQuorum"]);
+    assert_eq!(cluster.blocked_by(), ["DataSurvives"]);
     cluster.state().ensemble.empty_disks.clear();
     cluster.reach("Hold", Holding).await;
 

@@ -139,7 +139,7 @@ async fn an_ensemble_with_a_wrong_cluster_domain_forms_once_the_domain_is_correc
 async fn an_ephemeral_member_may_vote_with_an_empty_disk_exactly_while_it_is_alone() {
     let spec = json!({"replicas": 1, "storage": {"type": "Ephemeral"}});
     let mut cluster = TestCluster::ready(spec).await;
-    // The single member restarts before the others join.
+    // The first member restarts once the others have joined.
     cluster.set("config", json!({"snapCount": 5000}));
     for replicas in [3, 1] {
         cluster.set("replicas", json!(replicas));

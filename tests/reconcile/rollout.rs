@@ -401,3 +401,51 @@ async fn a_pod_that_stays_unready_with_a_ready_server_is_reported() {
     let message = cluster.assert_degraded("MemberNotServing");
     assert!(message.contains("readiness gates"), "{message}");
 }
+
+/// An ensemble without volumes, with a change that needs a restart.
+async fn changed_without_volumes(voters: i32) -> TestCluster {
+    let cluster =
+        TestCluster::ready(json!({"replicas": voters, "storage": {"type": "Ephemeral"}})).await;
+    cluster.set("config", json!({"snapCount": 5000}));
+    cluster.run(10).await;
+    cluster
+}
+
+#[tokio::test]
+async fn too_few_members_without_volumes_restart_only_after_others_have_joined() {
+    for voters in [1, 2] {
+        let mut cluster = changed_without_volumes(voters).await;
+        cluster.assert_restarts(0);
+        cluster.assert_degraded("RestartWouldLoseData");
+
+        cluster.set("replicas", json!(3));
+        cluster.settle_ready().await;
+        cluster.assert_restarts(voters as usize);
+        for restart in cluster.restarts() {
+            assert!(restart.contains("the others are a quorum without it"), "{restart}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn deleting_the_only_pod_without_a_volume_completes_a_change() {
+    let mut cluster = changed_without_volumes(1).await;
+    cluster.state().objects.remove(&pod_path(0));
+    cluster.settle_ready().await;
+    cluster.assert_restarts(0);
+}
+
+#[tokio::test]
+async fn a_stuck_pod_without_a_volume_is_replaced_only_if_its_server_has_never_run() {
+    let changed = changed_without_volumes(1).await;
+    for (reason, runs, restarts) in [("ImagePullBackOff", 0, 1), ("CrashLoopBackOff", 3, 0)] {
+        let cluster = changed.fork();
+        cluster.edit_object(&pod_path(0), |pod| {
+            let server = &mut pod["status"]["containerStatuses"][0];
+            server["state"] = json!({"waiting": {"reason": reason}});
+            (server["ready"], server["restartCount"]) = (json!(false), json!(runs));
+        });
+        cluster.run(1).await;
+        cluster.assert_restarts(restarts);
+    }
+}

@@ -122,3 +122,17 @@ async fn a_config_map_without_rendered_json_is_repaired_and_a_held_image_still_w
     cluster.settle().await;
     assert_updated(&cluster);
 }
+
+#[tokio::test]
+async fn an_upgrade_of_the_operator_keeps_the_only_member_without_a_volume() {
+    let mut cluster =
+        TestCluster::ready(json!({"replicas": 1, "storage": {"type": "Ephemeral"}})).await;
+    upgrade(&mut cluster, 1);
+    cluster.settle_ready().await;
+    assert_eq!(update_state(&cluster), "Held");
+    cluster.assert_restarts(0);
+
+    cluster.set("replicas", json!(3));
+    cluster.settle_ready().await;
+    assert_updated(&cluster);
+}

@@ -478,18 +478,14 @@ fn conflicts(cluster: &ValidCluster) -> Vec<String> {
     conflicts
 }
 
-/// Whether a restart of the member could lose data during an adoption: its data would end with its
-/// pod, or Apache's server would vote without a complete history.
+/// Whether the member would return with Apache's server, which votes without a complete history.
 pub(super) fn endangers_data(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     member: &ClusterMember,
 ) -> bool {
-    let needs_others = if observed.report(member.id).is_some_and(|report| report.has_no_vote()) {
-        observed.objects.voter_set().is_some_and(|set| set.runs_apache())
-    } else {
-        cluster.is_ephemeral()
-    };
+    let needs_others = observed.report(member.id).is_some_and(|report| report.has_no_vote())
+        && observed.objects.voter_set().is_some_and(|set| set.runs_apache());
     cluster.hold().is_some() && needs_others && !ensemble.has_quorum_without(member.id)
 }
