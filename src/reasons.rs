@@ -304,8 +304,15 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    const CONDITIONS: [&str; 6] =
-        ["Ready", "QuorumAvailable", "Progressing", "Degraded", "Paused", "ContinuousArchiving"];
+    const CONDITIONS: [&str; 7] = [
+        "Ready",
+        "QuorumAvailable",
+        "Progressing",
+        "Degraded",
+        "Stalled",
+        "Paused",
+        "ContinuousArchiving",
+    ];
 
     #[test]
     fn the_status_page_explains_every_reason_and_no_other() {

@@ -62,7 +62,9 @@ impl Operator {
             return Ok(pending("set spec.backup in the ZooKeeperCluster"));
         }
         let observation = observe(&self.reader, &self.settings, resource).await;
-        if let Err(ObserveError::InvalidSpec(error)) = &observation {
+        if let Err(ObserveError::InvalidSpec(error) | ObserveError::IncompleteSpec(error)) =
+            &observation
+        {
             return Ok(pending(format!("the ZooKeeperCluster is invalid: {error}")));
         }
         let Observation { cluster, observed, tls } = observation?;

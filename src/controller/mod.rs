@@ -223,6 +223,10 @@ impl Operator {
                 self.report_status(resource, &mut last, &Outcome::Invalid(&error)).await?;
                 Ok(CHECK_INTERVAL)
             }
+            Err(ReconcileError::Observe(ObserveError::IncompleteSpec(error))) => {
+                self.report_status(resource, &mut last, &Outcome::Incomplete(&error)).await?;
+                Ok(CHECK_INTERVAL)
+            }
             Err(error) if error.is_namespace_terminating() => {
                 self.ignore_terminating_cluster(resource, key);
                 Ok(CHECK_INTERVAL)

@@ -170,6 +170,8 @@ custom_resource! {
 
         /// Labels and annotations of every generated object, including pods and volume claims. A change
         /// restarts the members one at a time. Existing claims keep a key that is removed here.
+        /// The labels app.kubernetes.io/name, instance and managed-by keep the operator's values. Keys by
+        /// which tools such as Argo CD recognise their own objects are left out.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub metadata: Option<Metadata>,
 

@@ -22,6 +22,7 @@ pub struct ZooKeeperClusterStatus {
     /// Ready: every member serves and is up to date, or none runs as `replicas: 0` asks. QuorumAvailable: a quorum serves clients.
     /// Progressing: a change is in progress. Degraded: a person has to act. Paused: spec.paused is
     /// set. ContinuousArchiving, only with spec.backup: the archive is up to date.
+    /// Stalled, only while it is True: waiting for Ready is in vain.
     #[schemars(schema_with = "conditions")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conditions: Option<Vec<Condition>>,
@@ -108,8 +109,18 @@ pub struct ZooKeeperClusterStatus {
 impl ZooKeeperClusterStatus {
     /// The time since which a condition has been False.
     pub fn false_since(&self, condition: &str) -> Option<Timestamp> {
-        let is_false = |c: &&Condition| c.type_ == condition && c.status == "False";
-        let found = self.conditions.iter().flatten().find(is_false)?;
+        self.since(condition, "False")
+    }
+
+    /// The time since which a condition has been True.
+    pub fn true_since(&self, condition: &str) -> Option<Timestamp> {
+        self.since(condition, "True")
+    }
+
+    fn since(&self, type_: &str, status: &str) -> Option<Timestamp> {
+        let mut conditions = self.conditions.iter().flatten();
+        let found =
+            conditions.find(|condition| condition.type_ == type_ && condition.status == status)?;
         Some(found.last_transition_time.0)
     }
 }

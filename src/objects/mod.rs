@@ -44,8 +44,8 @@ pub use user_secret::{Credentials, user_secret};
 pub(crate) use user_secret::{shared_user_secret, user_identity};
 
 use crate::crd::names::{
-    ANNOTATION_ADOPT, ANNOTATION_APPLIED_HASH, CREATION_MANAGER, GROUP, LABEL_CLUSTER, LABEL_ROLE,
-    OPERATOR,
+    ANNOTATION_ADOPT, ANNOTATION_APPLIED_HASH, CREATION_MANAGER, GROUP, KEEP_ANNOTATIONS,
+    LABEL_CLUSTER, LABEL_ROLE, OPERATOR,
 };
 use crate::crd::spec::Retention;
 use crate::spec::{
@@ -432,14 +432,21 @@ fn labels(cluster: &ValidCluster) -> Labels {
     labels
 }
 
+/// For an object without an owner. Argo CD can be set to track objects by any label, such as one of the
+/// spec's, so leaving out the known ones is not enough.
+fn protect_from_pruning(labels: &mut Labels, annotations: &mut Labels) {
+    labels.remove(LABEL_INSTANCE);
+    annotations.extend(labels_of(KEEP_ANNOTATIONS));
+}
+
 fn metadata(cluster: &ValidCluster, kind: Kind) -> ObjectMeta {
     let (mut labels, mut annotations) = (labels(cluster), cluster.metadata.annotations.clone());
     // A person who deletes the resource to cancel an adoption does not mean to stop the ensemble.
     let is_retained = cluster.hold().is_some()
         || (kind.has_credentials() && cluster.when_deleted == Retention::Retain);
     if is_retained {
-        labels.remove(LABEL_INSTANCE);
         let annotations = annotations.get_or_insert_default();
+        protect_from_pruning(&mut labels, annotations);
         annotations.insert(ANNOTATION_ADOPT.to_owned(), cluster.name.clone());
     }
     ObjectMeta {

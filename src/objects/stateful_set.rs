@@ -1,7 +1,9 @@
 //! The StatefulSets of the voters and of the observers. They create missing pods, but restart none.
 
 use super::merge::strategic_merge;
-use super::{BuildContext, Kind, LABEL_INSTANCE, labels, metadata, selector, short_hash, to_json};
+use super::{
+    BuildContext, Kind, labels, metadata, protect_from_pruning, selector, short_hash, to_json,
+};
 use crate::crd::names::{
     ANNOTATION_REBOOTSTRAP, ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH, KEEP_ANNOTATIONS,
 };
@@ -104,8 +106,8 @@ pub(crate) fn request_text(volume: &ValidVolume) -> String {
 pub(crate) fn claim_templates(cluster: &ValidCluster, role: Role) -> Vec<Value> {
     let template = |(name, volume): (&str, &ValidVolume)| {
         let mut labels = labels(cluster);
-        labels.remove(LABEL_INSTANCE);
         let mut annotations = cluster.metadata.annotations.clone().unwrap_or_default();
+        protect_from_pruning(&mut labels, &mut annotations);
         annotations.insert(ANNOTATION_REQUESTED.to_owned(), request_text(volume));
         let mut claim = to_json(&PersistentVolumeClaim {
             metadata: ObjectMeta {

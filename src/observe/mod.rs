@@ -81,6 +81,9 @@ pub enum ObserveError {
     /// The spec cannot be carried out.
     #[error(transparent)]
     InvalidSpec(#[from] InvalidSpec),
+    /// The spec needs a backup that may still be completed.
+    #[error(transparent)]
+    IncompleteSpec(InvalidSpec),
 }
 
 /// Access to objects of one kind.

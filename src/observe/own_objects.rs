@@ -126,6 +126,7 @@ fn stored_config(config_map: ConfigMap) -> StoredConfig {
     StoredConfig {
         membership: file(ZOO_CFG_FILE).and_then(Membership::parse),
         peer_tls: file(ZOO_CFG_FILE).map(peer_tls_in),
+        changed: last_change(&config_map.metadata),
         had_quorum: file(FORMED_FILE).is_some(),
         rendered: file(RENDERED_FILE).and_then(RenderedConfig::parse),
         recovery: file(RECOVERY_FILE).and_then(|text| Recovery::parse(text, empty_disk_voters)),

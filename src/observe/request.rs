@@ -61,12 +61,17 @@ async fn resolve_backup(
 
     let name = &reference.name;
     let status = read_backup(client, namespace, name).await?.and_then(|backup| backup.status);
+    if backup_reason(status.as_ref()) == BackupReason::Failed {
+        return Err(
+            invalid(format!("the ZooKeeperBackup {name} has failed: correct restoreFrom")).into()
+        );
+    }
     let completed = status.filter(|status| backup_reason(Some(status)) == BackupReason::Completed);
     let Some((archive, zxid)) = completed.and_then(|status| status.archive.zip(status.zxid)) else {
         let message = format!(
             "there is no completed ZooKeeperBackup {name}: wait for it, or correct restoreFrom"
         );
-        return Err(invalid(message).into());
+        return Err(ObserveError::IncompleteSpec(invalid(message)));
     };
 
     let mut resolved = resource.clone();

@@ -519,13 +519,16 @@ fn change_members(
 
 /// Whether voters have to restart before the ensemble's size changes.
 fn restarts_come_first(cluster: &ValidCluster, plan: &Plan) -> bool {
-    // A member whose data ends with its pod can restart only after others have joined.
-    let needs_others = (cluster.is_ephemeral() && plan.ensemble.tolerates_no_failure())
-        || plan.blocked_by.iter().any(|failed| failed.predicate == Predicate::VolumeIsSettled);
-    let grows_first =
-        usize::from(cluster.voters.count) > plan.ensemble.voters.len() && needs_others;
+    // A member whose data ends with its pod cannot restart without a quorum of others.
+    let (wanted, current) = (usize::from(cluster.voters.count), plan.ensemble.voters.len());
+    let resizes_first = if cluster.is_ephemeral() {
+        wanted != current && plan.ensemble.tolerates_no_failure()
+    } else {
+        wanted > current
+            && plan.blocked_by.iter().any(|failed| failed.predicate == Predicate::VolumeIsSettled)
+    };
     let mut voters = plan.roster.members.iter().filter(|it| it.role == Role::Participant);
-    voters.any(|voter| plan.is_stale(voter)) && !grows_first
+    voters.any(|voter| plan.is_stale(voter)) && !resizes_first
 }
 
 /// What is left while no member can be changed. `lagging` are the pods with outdated certificates.

@@ -132,6 +132,8 @@ pub(crate) struct StoredConfig {
     pub peer_tls: Option<PeerTlsMode>,
     /// Whether a quorum has ever served.
     pub had_quorum: bool,
+    /// The last change of the ConfigMap.
+    pub changed: Option<Timestamp>,
     /// zoo.cfg and the pod template.
     pub rendered: Option<RenderedConfig>,
     /// The last recovery of the quorum, running or complete.

@@ -174,13 +174,18 @@ impl<'a> RestartContext<'a> {
         self,
         candidate: Candidate<'_>,
     ) -> Result<(), FailedPredicate> {
-        let Candidate { member, pod, .. } = candidate;
+        let Candidate { member, pod, reason } = candidate;
+        // A damaged disk has no vote either, but still has most of its data.
+        let report = self.observed.report(member.id);
+        let is_empty = report.is_some_and(|report| report.has_no_vote() && report.fault.is_none());
         let may_have_data = self.observed.cluster_id.is_some()
             && pod.has_server_run
             && !pod.has_finished
-            && self.observed.report(member.id).is_none_or(|report| !report.has_no_vote());
+            && !is_empty;
         if !self.cluster.is_ephemeral()
             || !may_have_data
+ // A person has consented to this loss.
+ || reason == RestartReason::Recovery
             || self.ensemble.has_quorum_without(member.id)
         {
             return Ok(());

@@ -357,8 +357,7 @@ impl ValidCluster {
         let users = users(&namespace, &name, &auth)?;
         let namespace_quota = sharing::parse(&auth)?;
         check_references(&auth, &client_tls)?;
-        let metadata = spec.metadata.clone().unwrap_or_default();
-        overrides::check_metadata("metadata", &metadata)?;
+        let metadata = overrides::parse_common_metadata(spec.metadata.clone().unwrap_or_default())?;
         let overrides = spec.overrides.clone().unwrap_or_default();
         overrides::check_objects(&overrides)?;
         let annotation = |key: &str| cluster.annotations().get(key).cloned();

@@ -15,6 +15,32 @@ use serde_json::Value;
 const SELECTED_LABELS: [&str; 3] =
     ["app.kubernetes.io/name", "app.kubernetes.io/instance", "app.kubernetes.io/managed-by"];
 
+/// The beginnings of the keys by which deployment tools recognise their own objects. A tool deletes such an
+/// object if its manifests lack it. Charts and the Solr operator copy these keys with all others.
+const TRACKING_KEYS: [&str; 8] = [
+    "applyset.kubernetes.io/part-of",
+    "argocd.argoproj.io/instance",
+    "argocd.argoproj.io/tracking-id",
+    "helm.toolkit.fluxcd.io/name",
+    "kapp.k14s.io/",
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "kustomize.toolkit.fluxcd.io/name",
+    "meta.helm.sh/",
+];
+
+/// The part of `spec.metadata` that generated objects get. A chart's usual labels describe the chart's own
+/// objects, so they are no error.
+pub(super) fn parse_common_metadata(mut metadata: Metadata) -> Result<Metadata, InvalidSpec> {
+    for map in metadata.labels.iter_mut().chain(&mut metadata.annotations) {
+        map.retain(|key, _| {
+            !SELECTED_LABELS.contains(&key.as_str())
+                && !TRACKING_KEYS.iter().any(|tracking| key.starts_with(tracking))
+        });
+    }
+    check_metadata("metadata", &metadata)?;
+    Ok(metadata)
+}
+
 /// The overrides have to be a valid pod template, so that the merged template is one, too.
 pub(super) fn check_pod(field: &str, options: &PodOptions) -> Result<(), InvalidSpec> {
     let Some(overrides) = &options.overrides else {
@@ -32,7 +58,7 @@ pub(crate) fn is_operator_key(key: &str) -> bool {
     SELECTED_LABELS.contains(&key) || key.split_once('/').unzip().0 == Some(GROUP)
 }
 
-pub(super) fn check_metadata(field: &str, metadata: &Metadata) -> Result<(), InvalidSpec> {
+fn check_metadata(field: &str, metadata: &Metadata) -> Result<(), InvalidSpec> {
     let maps = metadata.labels.iter().chain(&metadata.annotations);
     match maps.flat_map(|map| map.keys()).find(|key| is_operator_key(key)) {
         Some(key) => Err(invalid(format!("remove {key} from {field}: the operator sets it"))),

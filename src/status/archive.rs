@@ -187,8 +187,9 @@ pub(crate) fn backup_status(
         single_condition(old, type_, is_true, (reason.name(), &message), generation, now)
     };
     let mut conditions = vec![condition("Ready", reason == BackupReason::Completed)];
-    // Helm and Flux stop waiting at this condition of kstatus.
-    conditions.extend((reason == BackupReason::Failed).then(|| condition("Stalled", true)));
+    conditions.extend(
+        (reason == BackupReason::Failed).then(|| condition(super::stalled::CONDITION, true)),
+    );
     (status.observed_generation, status.conditions) = (generation, Some(conditions));
     status
 }

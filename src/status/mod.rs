@@ -10,6 +10,7 @@ mod disks;
 mod kerberos;
 mod problems;
 mod progress;
+mod stalled;
 mod user;
 mod warnings;
 
@@ -43,6 +44,8 @@ use zk_protocol::server_list::Role;
 pub(crate) enum Outcome<'a> {
     /// The spec is invalid.
     Invalid(&'a InvalidSpec),
+    /// The spec needs a backup that may still be completed.
+    Incomplete(&'a InvalidSpec),
     /// A read failed, with this message.
     Unobserved(&'a str),
     /// A write failed, with this message.
@@ -72,7 +75,7 @@ impl<'a> Outcome<'a> {
     /// Why the operator does not know the members' state. None if it does.
     pub(crate) fn unobserved_reason(&self) -> Option<Reason> {
         match self {
-            Outcome::Invalid(_) => Some(Reason::InvalidSpec),
+            Outcome::Invalid(_) | Outcome::Incomplete(_) => Some(Reason::InvalidSpec),
             Outcome::Unobserved(_) => Some(Reason::ReconcileFailed),
             Outcome::Failed(_) | Outcome::Planned(..) | Outcome::Retried(..) => None,
         }
@@ -90,9 +93,10 @@ pub(crate) fn status(
         Outcome::Planned(cluster, observed, plan) | Outcome::Retried(cluster, observed, plan) => {
             observed_fields(cluster, observed, plan)
         }
-        Outcome::Invalid(_) | Outcome::Unobserved(_) | Outcome::Failed(_) => {
-            previous.cloned().unwrap_or_default()
-        }
+        Outcome::Invalid(_)
+        | Outcome::Incomplete(_)
+        | Outcome::Unobserved(_)
+        | Outcome::Failed(_) => previous.cloned().unwrap_or_default(),
     };
     // The cluster id is never removed.
     status.cluster_id = previous.and_then(|status| status.cluster_id.clone()).or(status.cluster_id);
@@ -100,10 +104,11 @@ pub(crate) fn status(
         Outcome::Planned(cluster, observed, plan) => evaluate_conditions(cluster, observed, plan),
         Outcome::Retried(cluster, observed, plan) => {
             let mut states = evaluate_conditions(cluster, observed, plan);
-            states.retain(|state| !matches!(state.type_, "Ready" | "Degraded"));
+            states
+                .retain(|state| !matches!(state.type_, "Ready" | "Degraded" | stalled::CONDITION));
             states
         }
-        Outcome::Invalid(error) => {
+        Outcome::Invalid(error) | Outcome::Incomplete(error) => {
             let sentence = error.to_string();
             vec![
                 condition_state("Ready", false, Reason::InvalidSpec.with(&sentence)),
@@ -124,6 +129,13 @@ pub(crate) fn status(
             ]
         }
     };
+    if let Outcome::Invalid(error) = outcome {
+        states.push(condition_state(
+            stalled::CONDITION,
+            true,
+            Reason::InvalidSpec.with(error.to_string()),
+        ));
+    }
     if let Some(reason) = outcome.unobserved_reason() {
         let message =
             "the operator neither checks nor replaces the archiver: see the condition Degraded";
@@ -140,9 +152,12 @@ pub(crate) fn status(
         Outcome::Unobserved(_) | Outcome::Failed(_) | Outcome::Retried(..) => {
             previous.and_then(|status| status.observed_generation)
         }
-        Outcome::Invalid(_) | Outcome::Planned(..) => generation,
+        Outcome::Invalid(_) | Outcome::Incomplete(_) | Outcome::Planned(..) => generation,
     };
+    let is_stalled = states.iter().any(|state| state.type_ == stalled::CONDITION);
     let mut conditions = merge_conditions(previous, states, generation, now);
+    // By the convention of kstatus, it exists only while it is True.
+    conditions.retain(|condition| condition.type_ != stalled::CONDITION || is_stalled);
     conditions.retain(|condition| condition.type_ != ARCHIVING || status.backup.is_some());
     status.conditions = Some(conditions);
     status
@@ -300,8 +315,8 @@ fn update_status(cluster: &RequestedCluster, plan: &Plan, update: &Update) -> Up
         Stage::Held if cluster.loses_data_in_restart() => (
             UpdateState::Held,
             format!(
-                "{what}, and a restart would lose the data. To keep it, set spec.replicas to 3. To start a \
-                 single member empty, annotate the resource with {ANNOTATION_UPDATE}={RELEASE}, and delete its pod"
+                "{what}, and a restart would lose the data. To keep it, set spec.replicas to 3. To let \
+                 the next pod run the new release, annotate the resource with {ANNOTATION_UPDATE}={RELEASE}"
             ),
         ),
         Stage::Held => (
@@ -469,6 +484,7 @@ fn evaluate_conditions(
             progress.reason.with(format!("{count}{others}: {}{causes}", progress.message))
         }
     };
+    let stalled = stalled::cause(observed, plan, degraded.as_ref());
     let as_expected = || Reason::AsExpected.with("no action is needed");
     let mut conditions = vec![
         condition_state("Ready", is_ready, readiness),
@@ -485,6 +501,7 @@ fn evaluate_conditions(
             condition_state("Paused", false, Reason::NotPaused.with("the operator applies changes"))
         },
     ];
+    conditions.extend(stalled.map(|cause| condition_state(stalled::CONDITION, true, cause)));
     if cluster.backup.is_some() {
         conditions.push(archive::condition(cluster, observed, plan));
     }

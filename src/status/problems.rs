@@ -214,7 +214,10 @@ fn quorum_lost(
             "{serve} of {voters} voters serve in sync, {majority} are needed. {found}. {remedy}{names}"
         )
     };
-    Some(Reason::QuorumLost.with(message))
+    let held = restart_held_by_data(plan).map(|why| {
+        format!(". {why}. To give it the newest spec at the cost of that data, delete the pod")
+    });
+    Some(Reason::QuorumLost.with(message + &held.unwrap_or_default()))
 }
 
 /// Describes what would be lost, which members could prevent that, and how to consent to the loss.
@@ -510,15 +513,23 @@ fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Explanation>
 
 fn restart_would_lose_data(cluster: &RequestedCluster, plan: &Plan) -> Option<Explanation> {
     // With more voters, the restart waits for members that join or return.
-    if !cluster.loses_data_in_restart() {
+    if !cluster.loses_data_in_restart() || !plan.ensemble.serves() {
         return None;
     }
+    let mut message =
+        format!("{}. To keep the data, set spec.replicas to 3", restart_held_by_data(plan)?);
+    // Beside any other member, an empty disk gets no vote.
+    if plan.roster.server_list.len() == 1 {
+        message += ". To start empty, delete the pod";
+    }
+    Some(Reason::RestartWouldLoseData.with(message))
+}
+
+/// Why a pod without a volume keeps its old settings.
+fn restart_held_by_data(plan: &Plan) -> Option<&String> {
     let failed =
         plan.blocked_by.iter().find(|failed| failed.predicate == Predicate::DataSurvives)?;
-    Some(Reason::RestartWouldLoseData.with(format!(
-        "{}. To keep the data, set spec.replicas to 3. A single member starts empty if you delete its pod",
-        failed.message
-    )))
+    Some(&failed.message)
 }
 
 fn older_volumes(

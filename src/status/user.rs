@@ -1,6 +1,6 @@
 //! The status of a ZooKeeperUser.
 
-use super::single_condition;
+use super::{single_condition, stalled};
 use crate::crd::status::Binding;
 use crate::crd::{ZooKeeperUser, ZooKeeperUserStatus};
 use crate::plan::shared_users::{Grant, UserProblem};
@@ -44,8 +44,17 @@ pub(crate) fn user_status(
         status.path = None;
     }
     let (old, generation) = (status.conditions.as_deref(), resource.metadata.generation);
-    let ready =
-        single_condition(old, "Ready", result.is_ok(), (reason.name(), &message), generation, now);
-    (status.observed_generation, status.conditions) = (generation, Some(vec![ready]));
+    let condition = |type_, is_true| {
+        single_condition(old, type_, is_true, (reason.name(), &message), generation, now)
+    };
+    let mut conditions = vec![condition("Ready", result.is_ok())];
+    // With the other reasons, the cluster or a change of its spec may still be on its way.
+    if matches!(
+        reason,
+        UserReason::InvalidField | UserReason::SecretExists | UserReason::TooManyUsers
+    ) {
+        conditions.push(condition(stalled::CONDITION, true));
+    }
+    (status.observed_generation, status.conditions) = (generation, Some(conditions));
     status
 }

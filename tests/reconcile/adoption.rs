@@ -356,6 +356,7 @@ async fn a_withdrawn_approval_stops_the_adoption() {
     cluster.run(3).await;
     cluster.assert_only_status_written_since(writes);
     assert_eq!(cluster.adoption().moved_members, 1);
+    assert_eq!(cluster.stalled().as_deref(), Some("AwaitingApproval"));
     cluster.approve();
     cluster.reach("Hold", Holding).await;
 }

@@ -13,6 +13,7 @@ mod data_loss;
 mod disks;
 mod fake_api;
 mod fleet;
+mod gitops;
 mod idle;
 mod kerberos;
 mod multiple_operators;

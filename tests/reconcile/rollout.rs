@@ -417,6 +417,7 @@ async fn too_few_members_without_volumes_restart_only_after_others_have_joined()
         let mut cluster = changed_without_volumes(voters).await;
         cluster.assert_restarts(0);
         cluster.assert_degraded("RestartWouldLoseData");
+        assert_eq!(cluster.stalled().as_deref(), Some("RestartWouldLoseData"));
 
         cluster.set("replicas", json!(3));
         cluster.settle_ready().await;
@@ -429,7 +430,13 @@ async fn too_few_members_without_volumes_restart_only_after_others_have_joined()
 
 #[tokio::test]
 async fn deleting_the_only_pod_without_a_volume_completes_a_change() {
-    let mut cluster = changed_without_volumes(1).await;
+    let mut cluster = changed_without_volumes(2).await;
+    for (replicas, is_advised) in [(2, false), (1, true)] {
+        cluster.set("replicas", json!(replicas));
+        cluster.run(15).await;
+        let message = cluster.assert_degraded("RestartWouldLoseData");
+        assert_eq!(message.contains("delete the pod"), is_advised, "{message}");
+    }
     cluster.state().objects.remove(&pod_path(0));
     cluster.settle_ready().await;
     cluster.assert_restarts(0);
@@ -444,8 +451,20 @@ async fn a_stuck_pod_without_a_volume_is_replaced_only_if_its_server_has_never_r
             let server = &mut pod["status"]["containerStatuses"][0];
             server["state"] = json!({"waiting": {"reason": reason}});
             (server["ready"], server["restartCount"]) = (json!(false), json!(runs));
+            pod["status"]["conditions"][0]["status"] = json!("False");
         });
         cluster.run(1).await;
         cluster.assert_restarts(restarts);
+        assert_eq!(cluster.assert_degraded("QuorumLost").contains("delete the pod"), restarts == 0);
     }
+}
+
+#[tokio::test]
+async fn a_pod_with_damaged_data_and_no_volume_is_not_replaced() {
+    let cluster = changed_without_volumes(1).await;
+    cluster.state().lose_quorum(&[1]);
+    cluster.state().ensemble.damaged_disks.insert(1);
+    cluster.run(3).await;
+    cluster.assert_restarts(0);
+    assert_eq!(cluster.blocked_by(), ["DataSurvives"]);
 }

@@ -126,6 +126,7 @@ async fn a_foreign_secret_is_not_changed() {
     cluster.state().insert(SECRET, foreign);
     let before = cluster.object(SECRET);
     assert_eq!(reconcile_user(&cluster).await.0, "SecretExists");
+    assert_eq!(cluster.object(USER)["status"]["conditions"][1]["type"], "Stalled");
     assert_eq!(cluster.object(SECRET), before);
     cluster.touch();
     cluster.settle_ready().await;

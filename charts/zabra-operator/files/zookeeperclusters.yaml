@@ -524,6 +524,8 @@ spec:
                 description: |-
                   Labels and annotations of every generated object, including pods and volume claims. A change
                   restarts the members one at a time. Existing claims keep a key that is removed here.
+                  The labels app.kubernetes.io/name, instance and managed-by keep the operator's values. Keys by
+                  which tools such as Argo CD recognise their own objects are left out.
                 nullable: true
                 properties:
                   annotations:
@@ -2866,6 +2868,7 @@ spec:
                   Ready: every member serves and is up to date, or none runs as `replicas: 0` asks. QuorumAvailable: a quorum serves clients.
                   Progressing: a change is in progress. Degraded: a person has to act. Paused: spec.paused is
                   set. ContinuousArchiving, only with spec.backup: the archive is up to date.
+                  Stalled, only while it is True: waiting for Ready is in vain.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

@@ -125,6 +125,8 @@ pub(crate) struct State {
     pub(crate) has_older_crd: bool,
     /// Whether pods cannot be listed.
     pub(crate) hides_pods: bool,
+    /// Whether pods cannot be patched.
+    pub(crate) refuses_pod_patches: bool,
     /// Whether no object can be created for another reason, such as a quota.
     pub(crate) creation_forbidden: bool,
     /// Path and content of an object that another client writes just before the operator does.
@@ -212,6 +214,9 @@ impl State {
             return (StatusCode::NOT_FOUND, json!("404 page not found"));
         }
         if self.hides_pods && path.ends_with("/pods") {
+            return failure(StatusCode::FORBIDDEN);
+        }
+        if self.refuses_pod_patches && *method == Method::PATCH && path.contains("/pods/") {
             return failure(StatusCode::FORBIDDEN);
         }
         if self.has_older_crd && !body["status"]["undoFrom"].is_null() {

@@ -1,0 +1,54 @@
+//! The condition `Stalled`, at which Flux and other users of kstatus stop waiting and show the cause.
+//!
+//! They may then roll a release back. So a problem that can end by itself, such as a Secret that another
+//! controller is about to create, stalls a cluster only once it has lasted.
+
+use super::adoption;
+use crate::plan::{Action, Observed, Plan, Waiting};
+use crate::reasons::{Explanation, Reason};
+use k8s_openapi::jiff::SignedDuration;
+
+pub(super) const CONDITION: &str = "Stalled";
+
+/// Longer than a kubelet takes to update a mounted file, and shorter than Helm's timeout of 5 min.
+const PATIENCE: SignedDuration = SignedDuration::from_mins(3);
+
+/// The problems that only a person's decision ends.
+const NEEDS_DECISION: [Reason; 6] = [
+    Reason::AdoptionRefused,
+    Reason::RestartWouldLoseData,
+    Reason::RestoreSkipped,
+    Reason::TooFewVoters,
+    Reason::UnsupportedVersionChange,
+    Reason::VolumeNotExpandable,
+];
+
+/// Why waiting for the cluster is in vain. `degraded` is its worst problem.
+pub(super) fn cause(
+    observed: &Observed,
+    plan: &Plan,
+    degraded: Option<&Explanation>,
+) -> Option<Explanation> {
+    // The write may be the remedy.
+    if plan.action.writes() {
+        return None;
+    }
+    match degraded {
+        Some(problem) if NEEDS_DECISION.contains(&problem.reason) || has_lasted(observed) => {
+            Some(problem.clone())
+        }
+        _ if plan.action == Action::Wait(Waiting::Person) => Some(adoption::advice(plan)),
+        _ => None,
+    }
+}
+
+/// Whether the cluster has been degraded for [`PATIENCE`], without a change that could help.
+fn has_lasted(observed: &Observed) -> bool {
+    let Some(since) = observed.status.as_ref().and_then(|status| status.true_since("Degraded"))
+    else {
+        return false;
+    };
+    let sets = observed.objects.stateful_sets.values().filter_map(|set| set.changed);
+    let mut times = sets.chain(observed.objects.config.changed).chain([since]);
+    times.all(|time| observed.now.duration_since(time) >= PATIENCE)
+}
