@@ -1,11 +1,11 @@
-# Printed by `zabra-operator crd` from the types in src/crd; do not edit.
+# Printed by `zabra-operator crd` from the types in api/src; do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: config.zookeeper.ensemble.dev
 spec:
   matchConditions:
-  - expression: has(object.spec.config) && (oldObject == null || !has(oldObject.spec.config) || oldObject.spec.config != object.spec.config)
+  - expression: object.spec.?config.orValue(null) != null && (oldObject == null || !has(oldObject.spec.config) || oldObject.spec.config != object.spec.config)
     name: config-changed
   matchConstraints:
     matchPolicy: Equivalent
@@ -25,6 +25,8 @@ spec:
   validations:
   - expression: object.spec.config.all(key, type(object.spec.config[key]) != list && type(object.spec.config[key]) != map && size(string(object.spec.config[key])) <= 1024 && !string(object.spec.config[key]).matches(r'[\n\r\\]'))
     message: a zoo.cfg value is one line without a backslash, of at most 1024 characters
+  - expression: object.spec.config.all(key, key.matches('^[-._A-Za-z0-9]+$'))
+    message: write the keys of config with letters, digits, '.', '_' and '-'
   - expression: object.spec.config.all(key, !(key.lowerAscii() in ['digestauthenticationprovider.digestalg', 'digestauthenticationprovider.superdigest', 'digestauthenticationprovider.superdigestfile', 'x509authenticationprovider.usersonly', 'admin.enableserver', 'admin.serveraddress', 'admin.serverport', 'archive.credentialsdir', 'archive.encryptionkeyfile', 'archive.endpoint', 'archive.region', 'archive.retaincount', 'archive.retaindays', 'archive.standby', 'archive.url', 'clientport', 'clientportaddress', 'datadir', 'datalogdir', 'db.autocreate', 'dynamicconfigfile', 'electionalg', 'enforce.auth.enabled', 'enforce.auth.schemes', 'java.security.auth.login.config', 'java.security.krb5.realm', 'kerberos.removehostfromprincipal', 'kerberos.removerealmfromprincipal', 'loglevel', 'metricsprovider.classname', 'metricsprovider.httphost', 'metricsprovider.httpport', 'peertype', 'quorumlistenonallips', 'reconfigenabled', 'sasl.serverconfig', 'sasl.usersfile', 'security.auth_to_local', 'sessionrequireclientsaslauth', 'skipreconfigacl', 'standaloneenabled']))
     message: 'remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs, standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer and the metrics provider. The superuser, users, Kerberos and required logins are set in auth, the archive in backup, the log level in logLevel'
   - expression: object.spec.config.all(key, !(key.lowerAscii() in ['admin.forcehttps', 'admin.needclientauth', 'admin.portunification', 'admin.superuser', 'admin.trustloopback', 'client.portunification', 'client.requiretls', 'portunification', 'secureclientport', 'secureclientportaddress', 'sslquorum', 'client.certreload', 'sslquorumreloadcertfiles'])) && object.spec.config.all(key, !['ssl.'].exists(prefix, key.lowerAscii().startsWith(prefix)))
@@ -51,6 +53,26 @@ spec:
     message: 'config.initLimit must be a whole number from 1 to 10000: it is how many ticks a member may take to synchronise with the leader'
   - expression: '!(''syncLimit'' in object.spec.config) || (string(object.spec.config[''syncLimit'']).matches(''^[0-9]{1,9}$'') && int(object.spec.config[''syncLimit'']) >= 1 && int(object.spec.config[''syncLimit'']) <= 10000)'
     message: 'config.syncLimit must be a whole number from 1 to 10000: it is how many ticks a member may lag behind the leader'
+  - expression: '!(''autopurge.snapRetainCount'' in object.spec.config) || string(object.spec.config[''autopurge.snapRetainCount'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.autopurge.snapRetainCount must be a whole number, without a unit
+  - expression: '!(''cnxTimeout'' in object.spec.config) || string(object.spec.config[''cnxTimeout'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.cnxTimeout must be a whole number, without a unit
+  - expression: '!(''globalOutstandingLimit'' in object.spec.config) || string(object.spec.config[''globalOutstandingLimit'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.globalOutstandingLimit must be a whole number, without a unit
+  - expression: '!(''jute.maxbuffer'' in object.spec.config) || string(object.spec.config[''jute.maxbuffer'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.jute.maxbuffer must be a whole number, without a unit
+  - expression: '!(''maxClientCnxns'' in object.spec.config) || string(object.spec.config[''maxClientCnxns'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.maxClientCnxns must be a whole number, without a unit
+  - expression: '!(''maxCnxns'' in object.spec.config) || string(object.spec.config[''maxCnxns'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.maxCnxns must be a whole number, without a unit
+  - expression: '!(''maxSessionTimeout'' in object.spec.config) || string(object.spec.config[''maxSessionTimeout'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.maxSessionTimeout must be a whole number, without a unit
+  - expression: '!(''minSessionTimeout'' in object.spec.config) || string(object.spec.config[''minSessionTimeout'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.minSessionTimeout must be a whole number, without a unit
+  - expression: '!(''preAllocSize'' in object.spec.config) || string(object.spec.config[''preAllocSize'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.preAllocSize must be a whole number, without a unit
+  - expression: '!(''snapCount'' in object.spec.config) || string(object.spec.config[''snapCount'']).matches(''^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.snapCount must be a whole number, without a unit
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -58,6 +80,73 @@ metadata:
   name: config.zookeeper.ensemble.dev
 spec:
   policyName: config.zookeeper.ensemble.dev
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: objects.zookeeper.ensemble.dev
+spec:
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - zookeeper.ensemble.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - zookeeperclusters
+      scope: '*'
+  validations:
+  - expression: object.spec.?compatibility.?podLabels.orValue(null) == null || (oldObject != null && object.spec.?compatibility.?podLabels.orValue(null) == oldObject.spec.?compatibility.?podLabels.orValue(null)) || object.spec.?compatibility.?podLabels.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && object.spec.?compatibility.?podLabels.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of compatibility.podLabels with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?metadata.?annotations.orValue(null) == null || (oldObject != null && object.spec.?metadata.?annotations.orValue(null) == oldObject.spec.?metadata.?annotations.orValue(null)) || object.spec.?metadata.?annotations.orValue(null).all(key, key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of metadata.annotations with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?metadata.?labels.orValue(null) == null || (oldObject != null && object.spec.?metadata.?labels.orValue(null) == oldObject.spec.?metadata.?labels.orValue(null)) || object.spec.?metadata.?labels.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && object.spec.?metadata.?labels.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of metadata.labels with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?observers.?pod.?annotations.orValue(null) == null || (oldObject != null && object.spec.?observers.?pod.?annotations.orValue(null) == oldObject.spec.?observers.?pod.?annotations.orValue(null)) || object.spec.?observers.?pod.?annotations.orValue(null).all(key, key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of observers.pod.annotations with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?observers.?pod.?labels.orValue(null) == null || (oldObject != null && object.spec.?observers.?pod.?labels.orValue(null) == oldObject.spec.?observers.?pod.?labels.orValue(null)) || object.spec.?observers.?pod.?labels.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && object.spec.?observers.?pod.?labels.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of observers.pod.labels with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?observers.?pod.?nodeSelector.orValue(null) == null || (oldObject != null && object.spec.?observers.?pod.?nodeSelector.orValue(null) == oldObject.spec.?observers.?pod.?nodeSelector.orValue(null)) || object.spec.?observers.?pod.?nodeSelector.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && object.spec.?observers.?pod.?nodeSelector.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of observers.pod.nodeSelector with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?pod.?annotations.orValue(null) == null || (oldObject != null && object.spec.?pod.?annotations.orValue(null) == oldObject.spec.?pod.?annotations.orValue(null)) || object.spec.?pod.?annotations.orValue(null).all(key, key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of pod.annotations with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?pod.?labels.orValue(null) == null || (oldObject != null && object.spec.?pod.?labels.orValue(null) == oldObject.spec.?pod.?labels.orValue(null)) || object.spec.?pod.?labels.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && object.spec.?pod.?labels.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of pod.labels with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?pod.?nodeSelector.orValue(null) == null || (oldObject != null && object.spec.?pod.?nodeSelector.orValue(null) == oldObject.spec.?pod.?nodeSelector.orValue(null)) || object.spec.?pod.?nodeSelector.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && object.spec.?pod.?nodeSelector.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of pod.nodeSelector with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?services.?alias.?annotations.orValue(null) == null || (oldObject != null && object.spec.?services.?alias.?annotations.orValue(null) == oldObject.spec.?services.?alias.?annotations.orValue(null)) || object.spec.?services.?alias.?annotations.orValue(null).all(key, key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of services.alias.annotations with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?services.?client.?annotations.orValue(null) == null || (oldObject != null && object.spec.?services.?client.?annotations.orValue(null) == oldObject.spec.?services.?client.?annotations.orValue(null)) || object.spec.?services.?client.?annotations.orValue(null).all(key, key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of services.client.annotations with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?services.?members.?annotations.orValue(null) == null || (oldObject != null && object.spec.?services.?members.?annotations.orValue(null) == oldObject.spec.?services.?members.?annotations.orValue(null)) || object.spec.?services.?members.?annotations.orValue(null).all(key, key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of services.members.annotations with at most 63 letters, digits, '-', '_' and '.', which begin and end with a letter or a digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?pod.?resources.?limits.?memory.orValue(null) == null || !quantity(string(object.spec.?pod.?resources.?limits.?memory.orValue(null))).isLessThan(quantity(string('1Mi')))
+    message: 'write pod.resources.limits.memory with a unit such as Mi: 512m is half a byte'
+  - expression: object.spec.?pod.?resources.?requests.?memory.orValue(null) == null || object.spec.?pod.?resources.?limits.?memory.orValue(null) == null || !quantity(string(object.spec.?pod.?resources.?limits.?memory.orValue(null))).isLessThan(quantity(string(object.spec.?pod.?resources.?requests.?memory.orValue(null))))
+    message: set the request for memory in pod.resources to at most its limit
+  - expression: object.spec.?pod.?resources.?requests.?cpu.orValue(null) == null || object.spec.?pod.?resources.?limits.?cpu.orValue(null) == null || !quantity(string(object.spec.?pod.?resources.?limits.?cpu.orValue(null))).isLessThan(quantity(string(object.spec.?pod.?resources.?requests.?cpu.orValue(null))))
+    message: set the request for cpu in pod.resources to at most its limit
+  - expression: object.spec.?observers.?pod.?resources.?limits.?memory.orValue(null) == null || !quantity(string(object.spec.?observers.?pod.?resources.?limits.?memory.orValue(null))).isLessThan(quantity(string('1Mi')))
+    message: 'write observers.pod.resources.limits.memory with a unit such as Mi: 512m is half a byte'
+  - expression: object.spec.?observers.?pod.?resources.?requests.?memory.orValue(null) == null || object.spec.?observers.?pod.?resources.?limits.?memory.orValue(null) == null || !quantity(string(object.spec.?observers.?pod.?resources.?limits.?memory.orValue(null))).isLessThan(quantity(string(object.spec.?observers.?pod.?resources.?requests.?memory.orValue(null))))
+    message: set the request for memory in observers.pod.resources to at most its limit
+  - expression: object.spec.?observers.?pod.?resources.?requests.?cpu.orValue(null) == null || object.spec.?observers.?pod.?resources.?limits.?cpu.orValue(null) == null || !quantity(string(object.spec.?observers.?pod.?resources.?limits.?cpu.orValue(null))).isLessThan(quantity(string(object.spec.?observers.?pod.?resources.?requests.?cpu.orValue(null))))
+    message: set the request for cpu in observers.pod.resources to at most its limit
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: objects.zookeeper.ensemble.dev
+spec:
+  policyName: objects.zookeeper.ensemble.dev
   validationActions:
   - Deny
 ---
@@ -202,7 +291,9 @@ spec:
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : '',
       object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
+      object.?spec.?backup.?restorePolicy.orValue(null) != variables.old.?spec.?backup.?restorePolicy.orValue(null) ? 'spec.backup.restorePolicy' : '',
       object.?spec.?backup.?retention.orValue(null) != variables.old.?spec.?backup.?retention.orValue(null) ? 'spec.backup.retention' : '',
+      object.?spec.?compatibility.orValue(null) != variables.old.?spec.?compatibility.orValue(null) ? 'spec.compatibility' : '',
       object.?spec.?config.orValue(null) != variables.old.?spec.?config.orValue(null) ? 'spec.config' : '',
       object.?spec.?image.orValue(null) != variables.old.?spec.?image.orValue(null) ? 'spec.image' : '',
       object.?spec.?imagePullPolicy.orValue(null) != variables.old.?spec.?imagePullPolicy.orValue(null) ? 'spec.imagePullPolicy' : '',
@@ -225,7 +316,7 @@ spec:
       object.?metadata.?annotations[?'zookeeper.ensemble.dev/recover-quorum'].orValue(null) != variables.old.?metadata.?annotations[?'zookeeper.ensemble.dev/recover-quorum'].orValue(null) ? 'zookeeper.ensemble.dev/recover-quorum' : '',
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?storage.?retention.orValue(null) != variables.old.?spec.?storage.?retention.orValue(null) ? 'spec.storage.retention' : '',
-      object.?spec.?storage.?updatePolicy.orValue(null) != variables.old.?spec.?storage.?updatePolicy.orValue(null) ? 'spec.storage.updatePolicy' : ''
+      object.?spec.?storage.?mismatchPolicy.orValue(null) != variables.old.?spec.?storage.?mismatchPolicy.orValue(null) ? 'spec.storage.mismatchPolicy' : ''
       ].filter(field, field != '')
     name: delete_persistentvolumeclaims
   - expression: |-
@@ -249,6 +340,8 @@ spec:
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?auth.orValue(null) != variables.old.?spec.?auth.orValue(null) ? 'spec.auth' : '',
       object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
+      object.?spec.?backup.?restorePolicy.orValue(null) != variables.old.?spec.?backup.?restorePolicy.orValue(null) ? 'spec.backup.restorePolicy' : '',
+      object.?spec.?compatibility.orValue(null) != variables.old.?spec.?compatibility.orValue(null) ? 'spec.compatibility' : '',
       object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : '',
       object.?spec.?overrides.?clientService.orValue(null) != variables.old.?spec.?overrides.?clientService.orValue(null) ? 'spec.overrides.clientService' : '',
       object.?spec.?overrides.?memberService.orValue(null) != variables.old.?spec.?overrides.?memberService.orValue(null) ? 'spec.overrides.memberService' : '',

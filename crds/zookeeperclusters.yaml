@@ -1,4 +1,4 @@
-# Printed by `zabra-operator crd` from the types in src/crd; do not edit.
+# Printed by `zabra-operator crd` from the types in api/src; do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -71,18 +71,18 @@ spec:
                 description: |-
                   Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
                   you approve the plan in `status.adoption`. The source's volumes, settings and placement become
-                  the defaults of this spec, so the field can be neither added nor removed. Defaults to none.
+                  the defaults of this spec. Once the adoption is finished, `kubectl zk adopt` prints a manifest that has
+                  them in place of this field. Defaults to none.
                 nullable: true
                 properties:
                   accessLists:
                     description: |-
-                      Required if the source has `skipACL=yes`, which stays until the adoption is finished. Enforce:
-                      access lists are checked from then on. Ignore: every client can still read and change every node,
-                      and the membership. Defaults to the choice at the end of the adoption.
+                      Enforce: members check access lists. Ignore: every client can read and change every node, and the
+                      membership. The adoption of a source with `skipACL=yes` requires a choice, which applies once it is
+                      finished. Defaults to Enforce otherwise.
                     enum:
                     - Enforce
                     - Ignore
-                    nullable: true
                     type: string
                   approvedPlan:
                     description: |-
@@ -92,6 +92,7 @@ spec:
                     nullable: true
                     type: string
                   goal:
+                    default: Hold
                     description: |-
                       How far the adoption goes. Hold: all members run Zabra, and can return. Revert: they return
                       to Apache's server. Finish: reconfiguration and TLS are turned on, and there is no way back.
@@ -100,7 +101,6 @@ spec:
                     - Hold
                     - Revert
                     - Finish
-                    nullable: true
                     type: string
                   statefulSetRef:
                     description: The ensemble's StatefulSet. It has the name of this resource, because the pods keep theirs.
@@ -140,6 +140,7 @@ spec:
                         minItems: 1
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       keytabRef:
                         description: |-
                           Entry of a Secret (by default `keytab`) with the keys of `status.kerberosPrincipals`. The
@@ -417,35 +418,119 @@ spec:
                     x-kubernetes-validations:
                     - message: set either url or volumeClaimRef; endpoint, region and credentialsSecretRef need url
                       rule: 'has(self.volumeClaimRef) ? !(has(self.url) || has(self.endpoint) || has(self.region) || has(self.credentialsSecretRef)) : has(self.url)'
+                  restorePolicy:
+                    default: Never
+                    description: |-
+                      What an ensemble without volumes of an earlier one does at its creation if the destination has data.
+                      Never: it does not start. IfPresent: it restores the last transaction, in place of `restoreFrom`, and
+                      continues the archive. That requires an archive of the same name and namespace that no other ensemble
+                      writes. A change restarts the members one at a time. Defaults to Never.
+                    enum:
+                    - Never
+                    - IfPresent
+                    type: string
                   retention:
+                    default: {}
                     description: What the archive keeps.
-                    nullable: true
                     properties:
                       count:
+                        default: 3
                         description: Number of snapshots that are kept, however old they are. Defaults to 3.
                         format: int32
                         maximum: 36500.0
                         minimum: 1.0
-                        nullable: true
                         type: integer
                       days:
+                        default: 7
                         description: Days for which every moment stays restorable. Defaults to 7.
                         format: int32
                         maximum: 36500.0
                         minimum: 1.0
-                        nullable: true
                         type: integer
                     type: object
                   schedule:
+                    default: 0 3 * * *
                     description: |-
                       When a snapshot is archived, as a cron expression of five fields in UTC. Transactions are
                       archived all the time. A change restarts no member. Defaults to `0 3 * * *`.
                     maxLength: 128
                     minLength: 1
-                    nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: write backup.schedule as minute, hour, day, month and weekday, such as "0 3 * * *"
+                      rule: self.matches('^@(hourly|daily|weekly|monthly|yearly|annually)$') || (self.matches('^ *[^ ]+( +[^ ]+){4} *$') && self.matches('^ *([0-5]?[0-9])?([-*?,]([0-5]?[0-9])?|/0*[1-9][0-9]*)* +([01]?[0-9]|2[0-3])?([-*?,]([01]?[0-9]|2[0-3])?|/0*[1-9][0-9]*)* +(0?[1-9]|[12][0-9]|3[01])?([-*?,LWlw](0?[1-9]|[12][0-9]|3[01])?|/0*[1-9][0-9]*)* +(0?[1-9]|1[0-2])?([-*?,A-Za-z](0?[1-9]|1[0-2])?|/0*[1-9][0-9]*)* +(0?[0-7])?([-*?,A-Za-z#+](0?[0-7])?|/0*[1-9][0-9]*)* *$'))
                 required:
                 - destination
+                type: object
+              compatibility:
+                description: |-
+                  What the volumes and the clients of an adopted ensemble rely on. Other clusters do not need it.
+                  While `adopt` is set, the source's values apply instead. A change restarts the members one at a time.
+                nullable: true
+                properties:
+                  accessLists:
+                    description: |-
+                      Enforce: members check access lists. Ignore: every client can read and change every node, and the
+                      membership. The adoption of a source with `skipACL=yes` requires a choice, which applies once it is
+                      finished. Defaults to Enforce otherwise.
+                    enum:
+                    - Enforce
+                    - Ignore
+                    type: string
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Labels by which other objects select the pods. Unlike `pod.labels`, they replace the operator's
+                      labels of app.kubernetes.io.
+                    nullable: true
+                    type: object
+                  volumes:
+                    description: Where the files are on the volumes, and who owns them. Immutable.
+                    nullable: true
+                    properties:
+                      dataSubPath:
+                        description: Path of the data on the data volume. Defaults to the volume's top.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write dataSubPath as a relative path without '..'
+                          rule: '!self.matches(''^/|(^|/)[.][.](/|$)'')'
+                      logClaimPrefix:
+                        description: |-
+                          How the names of the voters' claims for `storage.log` begin: `data-log` or `datalog`. Defaults to
+                          `data-log`.
+                        maxLength: 8
+                        nullable: true
+                        pattern: ^data-?log$
+                        type: string
+                      owner:
+                        description: Ids with which the server runs, unless Kubernetes assigns them. Defaults to 10001 for each.
+                        nullable: true
+                        properties:
+                          fsGroup:
+                            description: The pods' `fsGroup`.
+                            format: int64
+                            minimum: 0.0
+                            type: integer
+                          group:
+                            description: The pods' `runAsGroup`.
+                            format: int64
+                            minimum: 0.0
+                            type: integer
+                          user:
+                            description: The pods' `runAsUser`.
+                            format: int64
+                            minimum: 1.0
+                            type: integer
+                        required:
+                        - fsGroup
+                        - group
+                        - user
+                        type: object
+                    type: object
                 type: object
               config:
                 additionalProperties:
@@ -457,17 +542,19 @@ spec:
                   audit.enable true. Running members apply the keys that the reference of zoo.cfg marks as
                   live. Any other change restarts the members one at a time, the leader last.
                 maxProperties: 64
+                nullable: true
                 type: object
               dryRunPolicy:
+                default: Always
                 description: |-
                   Always: a member keeps running if Kubernetes refuses its next pod in a dry run. Never: for
                   namespaces in which only controllers may create pods. Defaults to Always.
                 enum:
                 - Always
                 - Never
-                nullable: true
                 type: string
               firstServerId:
+                default: 1
                 description: |-
                   Server id (myid) of the first voter. The other voters have the ids that follow, and those of
                   observers are 100 higher. Immutable, because the ids are stored on the members' disks.
@@ -475,7 +562,6 @@ spec:
                 format: int32
                 maximum: 255.0
                 minimum: 1.0
-                nullable: true
                 type: integer
               image:
                 description: |-
@@ -493,7 +579,6 @@ spec:
                 - Always
                 - IfNotPresent
                 - Never
-                nullable: true
                 type: string
               imagePullSecrets:
                 description: Secrets in the same namespace to use for pulling the image.
@@ -508,6 +593,7 @@ spec:
                   type: object
                 nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
               logLevel:
                 description: |-
                   How much the members log: Error, Warn, Info, Debug or Trace. A change restarts no member.
@@ -518,7 +604,6 @@ spec:
                 - Info
                 - Debug
                 - Trace
-                nullable: true
                 type: string
               metadata:
                 description: |-
@@ -554,15 +639,19 @@ spec:
                       properties:
                         ipBlock:
                           description: ipBlock defines policy on a particular IPBlock. If this field is set then neither of the other fields can be.
+                          nullable: true
                           properties:
                             cidr:
                               description: cidr is a string representing the IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              format: cidr
                               type: string
                             except:
                               description: except is a slice of CIDRs that should not be included within an IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64" Except values will be rejected if they are outside the cidr range
                               items:
                                 type: string
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                           required:
                           - cidr
                           type: object
@@ -571,6 +660,7 @@ spec:
                             namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
 
                             If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -587,16 +677,21 @@ spec:
                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                         podSelector:
@@ -604,6 +699,7 @@ spec:
                             podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
 
                             If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -620,22 +716,28 @@ spec:
                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                       type: object
                     maxItems: 100
                     nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   metrics:
                     description: Who may read the metrics. The same rules hold as for `clients`.
                     items:
@@ -643,15 +745,19 @@ spec:
                       properties:
                         ipBlock:
                           description: ipBlock defines policy on a particular IPBlock. If this field is set then neither of the other fields can be.
+                          nullable: true
                           properties:
                             cidr:
                               description: cidr is a string representing the IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              format: cidr
                               type: string
                             except:
                               description: except is a slice of CIDRs that should not be included within an IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64" Except values will be rejected if they are outside the cidr range
                               items:
                                 type: string
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                           required:
                           - cidr
                           type: object
@@ -660,6 +766,7 @@ spec:
                             namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
 
                             If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -676,16 +783,21 @@ spec:
                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                         podSelector:
@@ -693,6 +805,7 @@ spec:
                             podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
 
                             If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -709,22 +822,28 @@ spec:
                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                       type: object
                     maxItems: 100
                     nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   mode:
                     description: |-
                       Whether the operator may write a NetworkPolicy. Automatic: it does so if `clients` or `metrics` is
@@ -733,7 +852,6 @@ spec:
                     enum:
                     - Automatic
                     - Disabled
-                    nullable: true
                     type: string
                 type: object
               observers:
@@ -752,6 +870,7 @@ spec:
                         properties:
                           nodeAffinity:
                             description: Describes node affinity scheduling rules for the pod.
+                            nullable: true
                             properties:
                               preferredDuringSchedulingIgnoredDuringExecution:
                                 description: The scheduler will prefer to schedule pods to nodes that satisfy the affinity expressions specified by this field, but it may choose a node that violates one or more of the expressions. The node that is most preferred is the one with the greatest sum of weights, i.e. for each node that meets all of the scheduling requirements (resource request, requiredDuringScheduling affinity expressions, etc.), compute a sum by iterating through the elements of this field and adding "weight" to the sum if the node matches the corresponding matchExpressions; the node(s) with the highest sum are the most preferred.
@@ -776,12 +895,16 @@ spec:
                                                 description: An array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. If the operator is Gt or Lt, the values array must have a single element, which will be interpreted as an integer. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchFields:
                                           description: A list of node selector requirements by node's fields.
                                           items:
@@ -797,12 +920,16 @@ spec:
                                                 description: An array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. If the operator is Gt or Lt, the values array must have a single element, which will be interpreted as an integer. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                       type: object
                                     weight:
                                       description: Weight associated with matching the corresponding nodeSelectorTerm, in the range 1-100.
@@ -812,9 +939,12 @@ spec:
                                   - preference
                                   - weight
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                               requiredDuringSchedulingIgnoredDuringExecution:
                                 description: If the affinity requirements specified by this field are not met at scheduling time, the pod will not be scheduled onto the node. If the affinity requirements specified by this field cease to be met at some point during pod execution (e.g. due to an update), the system may or may not try to eventually evict the pod from its node.
+                                nullable: true
                                 properties:
                                   nodeSelectorTerms:
                                     description: Required. A list of node selector terms. The terms are ORed.
@@ -836,12 +966,16 @@ spec:
                                                 description: An array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. If the operator is Gt or Lt, the values array must have a single element, which will be interpreted as an integer. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchFields:
                                           description: A list of node selector requirements by node's fields.
                                           items:
@@ -857,20 +991,26 @@ spec:
                                                 description: An array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. If the operator is Gt or Lt, the values array must have a single element, which will be interpreted as an integer. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                       type: object
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - nodeSelectorTerms
                                 type: object
                             type: object
                           podAffinity:
                             description: Describes pod affinity scheduling rules (e.g. co-locate this pod in the same node, zone, etc. as some other pod(s)).
+                            nullable: true
                             properties:
                               preferredDuringSchedulingIgnoredDuringExecution:
                                 description: The scheduler will prefer to schedule pods to nodes that satisfy the affinity expressions specified by this field, but it may choose a node that violates one or more of the expressions. The node that is most preferred is the one with the greatest sum of weights, i.e. for each node that meets all of the scheduling requirements (resource request, requiredDuringScheduling affinity expressions, etc.), compute a sum by iterating through the elements of this field and adding "weight" to the sum if the node has pods which matches the corresponding podAffinityTerm; the node(s) with the highest sum are the most preferred.
@@ -882,6 +1022,7 @@ spec:
                                       properties:
                                         labelSelector:
                                           description: A label query over a set of resources, in this case pods. If it's null, this PodAffinityTerm matches with no Pods.
+                                          nullable: true
                                           properties:
                                             matchExpressions:
                                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -898,30 +1039,40 @@ spec:
                                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                     items:
                                                       type: string
+                                                    nullable: true
                                                     type: array
+                                                    x-kubernetes-list-type: atomic
                                                 required:
                                                 - key
                                                 - operator
                                                 type: object
+                                              nullable: true
                                               type: array
+                                              x-kubernetes-list-type: atomic
                                             matchLabels:
                                               additionalProperties:
                                                 type: string
                                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                              nullable: true
                                               type: object
                                           type: object
                                         matchLabelKeys:
                                           description: MatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key in (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both matchLabelKeys and labelSelector. Also, matchLabelKeys cannot be set when labelSelector isn't set.
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         mismatchLabelKeys:
                                           description: MismatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key notin (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both mismatchLabelKeys and labelSelector. Also, mismatchLabelKeys cannot be set when labelSelector isn't set.
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         namespaceSelector:
                                           description: A label query over the set of namespaces that the term applies to. The term is applied to the union of the namespaces selected by this field and the ones listed in the namespaces field. null selector and null or empty namespaces list means "this pod's namespace". An empty selector ({}) matches all namespaces.
+                                          nullable: true
                                           properties:
                                             matchExpressions:
                                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -938,23 +1089,30 @@ spec:
                                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                     items:
                                                       type: string
+                                                    nullable: true
                                                     type: array
+                                                    x-kubernetes-list-type: atomic
                                                 required:
                                                 - key
                                                 - operator
                                                 type: object
+                                              nullable: true
                                               type: array
+                                              x-kubernetes-list-type: atomic
                                             matchLabels:
                                               additionalProperties:
                                                 type: string
                                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                              nullable: true
                                               type: object
                                           type: object
                                         namespaces:
                                           description: namespaces specifies a static list of namespace names that the term applies to. The term is applied to the union of the namespaces listed in this field and the ones selected by namespaceSelector. null or empty namespaces list and null namespaceSelector means "this pod's namespace".
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         topologyKey:
                                           description: This pod should be co-located (affinity) or not co-located (anti-affinity) with the pods matching the labelSelector in the specified namespaces, where co-located is defined as running on a node whose value of the label with key topologyKey matches that of any node on which any of the selected pods is running. Empty topologyKey is not allowed.
                                           type: string
@@ -969,7 +1127,9 @@ spec:
                                   - podAffinityTerm
                                   - weight
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                               requiredDuringSchedulingIgnoredDuringExecution:
                                 description: If the affinity requirements specified by this field are not met at scheduling time, the pod will not be scheduled onto the node. If the affinity requirements specified by this field cease to be met at some point during pod execution (e.g. due to a pod label update), the system may or may not try to eventually evict the pod from its node. When there are multiple elements, the lists of nodes corresponding to each podAffinityTerm are intersected, i.e. all terms must be satisfied.
                                 items:
@@ -977,6 +1137,7 @@ spec:
                                   properties:
                                     labelSelector:
                                       description: A label query over a set of resources, in this case pods. If it's null, this PodAffinityTerm matches with no Pods.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -993,30 +1154,40 @@ spec:
                                                 description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
                                           description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
                                       description: MatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key in (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both matchLabelKeys and labelSelector. Also, matchLabelKeys cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     mismatchLabelKeys:
                                       description: MismatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key notin (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both mismatchLabelKeys and labelSelector. Also, mismatchLabelKeys cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     namespaceSelector:
                                       description: A label query over the set of namespaces that the term applies to. The term is applied to the union of the namespaces selected by this field and the ones listed in the namespaces field. null selector and null or empty namespaces list means "this pod's namespace". An empty selector ({}) matches all namespaces.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1033,33 +1204,43 @@ spec:
                                                 description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
                                           description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     namespaces:
                                       description: namespaces specifies a static list of namespace names that the term applies to. The term is applied to the union of the namespaces listed in this field and the ones selected by namespaceSelector. null or empty namespaces list and null namespaceSelector means "this pod's namespace".
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     topologyKey:
                                       description: This pod should be co-located (affinity) or not co-located (anti-affinity) with the pods matching the labelSelector in the specified namespaces, where co-located is defined as running on a node whose value of the label with key topologyKey matches that of any node on which any of the selected pods is running. Empty topologyKey is not allowed.
                                       type: string
                                   required:
                                   - topologyKey
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                             type: object
                           podAntiAffinity:
                             description: Describes pod anti-affinity scheduling rules (e.g. avoid putting this pod in the same node, zone, etc. as some other pod(s)).
+                            nullable: true
                             properties:
                               preferredDuringSchedulingIgnoredDuringExecution:
                                 description: The scheduler will prefer to schedule pods to nodes that satisfy the anti-affinity expressions specified by this field, but it may choose a node that violates one or more of the expressions. The node that is most preferred is the one with the greatest sum of weights, i.e. for each node that meets all of the scheduling requirements (resource request, requiredDuringScheduling anti-affinity expressions, etc.), compute a sum by iterating through the elements of this field and adding "weight" to the sum if the node has pods which matches the corresponding podAffinityTerm; the node(s) with the highest sum are the most preferred.
@@ -1071,6 +1252,7 @@ spec:
                                       properties:
                                         labelSelector:
                                           description: A label query over a set of resources, in this case pods. If it's null, this PodAffinityTerm matches with no Pods.
+                                          nullable: true
                                           properties:
                                             matchExpressions:
                                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1087,30 +1269,40 @@ spec:
                                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                     items:
                                                       type: string
+                                                    nullable: true
                                                     type: array
+                                                    x-kubernetes-list-type: atomic
                                                 required:
                                                 - key
                                                 - operator
                                                 type: object
+                                              nullable: true
                                               type: array
+                                              x-kubernetes-list-type: atomic
                                             matchLabels:
                                               additionalProperties:
                                                 type: string
                                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                              nullable: true
                                               type: object
                                           type: object
                                         matchLabelKeys:
                                           description: MatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key in (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both matchLabelKeys and labelSelector. Also, matchLabelKeys cannot be set when labelSelector isn't set.
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         mismatchLabelKeys:
                                           description: MismatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key notin (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both mismatchLabelKeys and labelSelector. Also, mismatchLabelKeys cannot be set when labelSelector isn't set.
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         namespaceSelector:
                                           description: A label query over the set of namespaces that the term applies to. The term is applied to the union of the namespaces selected by this field and the ones listed in the namespaces field. null selector and null or empty namespaces list means "this pod's namespace". An empty selector ({}) matches all namespaces.
+                                          nullable: true
                                           properties:
                                             matchExpressions:
                                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1127,23 +1319,30 @@ spec:
                                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                     items:
                                                       type: string
+                                                    nullable: true
                                                     type: array
+                                                    x-kubernetes-list-type: atomic
                                                 required:
                                                 - key
                                                 - operator
                                                 type: object
+                                              nullable: true
                                               type: array
+                                              x-kubernetes-list-type: atomic
                                             matchLabels:
                                               additionalProperties:
                                                 type: string
                                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                              nullable: true
                                               type: object
                                           type: object
                                         namespaces:
                                           description: namespaces specifies a static list of namespace names that the term applies to. The term is applied to the union of the namespaces listed in this field and the ones selected by namespaceSelector. null or empty namespaces list and null namespaceSelector means "this pod's namespace".
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         topologyKey:
                                           description: This pod should be co-located (affinity) or not co-located (anti-affinity) with the pods matching the labelSelector in the specified namespaces, where co-located is defined as running on a node whose value of the label with key topologyKey matches that of any node on which any of the selected pods is running. Empty topologyKey is not allowed.
                                           type: string
@@ -1158,7 +1357,9 @@ spec:
                                   - podAffinityTerm
                                   - weight
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                               requiredDuringSchedulingIgnoredDuringExecution:
                                 description: If the anti-affinity requirements specified by this field are not met at scheduling time, the pod will not be scheduled onto the node. If the anti-affinity requirements specified by this field cease to be met at some point during pod execution (e.g. due to a pod label update), the system may or may not try to eventually evict the pod from its node. When there are multiple elements, the lists of nodes corresponding to each podAffinityTerm are intersected, i.e. all terms must be satisfied.
                                 items:
@@ -1166,6 +1367,7 @@ spec:
                                   properties:
                                     labelSelector:
                                       description: A label query over a set of resources, in this case pods. If it's null, this PodAffinityTerm matches with no Pods.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1182,30 +1384,40 @@ spec:
                                                 description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
                                           description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
                                       description: MatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key in (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both matchLabelKeys and labelSelector. Also, matchLabelKeys cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     mismatchLabelKeys:
                                       description: MismatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key notin (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both mismatchLabelKeys and labelSelector. Also, mismatchLabelKeys cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     namespaceSelector:
                                       description: A label query over the set of namespaces that the term applies to. The term is applied to the union of the namespaces selected by this field and the ones listed in the namespaces field. null selector and null or empty namespaces list means "this pod's namespace". An empty selector ({}) matches all namespaces.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1222,30 +1434,39 @@ spec:
                                                 description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
                                           description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     namespaces:
                                       description: namespaces specifies a static list of namespace names that the term applies to. The term is applied to the union of the namespaces listed in this field and the ones selected by namespaceSelector. null or empty namespaces list and null namespaceSelector means "this pod's namespace".
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     topologyKey:
                                       description: This pod should be co-located (affinity) or not co-located (anti-affinity) with the pods matching the labelSelector in the specified namespaces, where co-located is defined as running on a node whose value of the label with key topologyKey matches that of any node on which any of the selected pods is running. Empty topologyKey is not allowed.
                                       type: string
                                   required:
                                   - topologyKey
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                             type: object
                         type: object
                       annotations:
@@ -1298,22 +1519,29 @@ spec:
                                   type: string
                                 request:
                                   description: Request is the name chosen for a request in the referenced claim. If empty, everything from the claim is made available, otherwise only the result of this request.
+                                  nullable: true
                                   type: string
                               required:
                               - name
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                           limits:
                             additionalProperties:
-                              description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                              description: A quantity, such as 500m or 2Gi.
+                              pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
                             description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                            nullable: true
                             type: object
                           requests:
                             additionalProperties:
-                              description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                              description: A quantity, such as 500m or 2Gi.
+                              pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
                             description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                            nullable: true
                             type: object
                         type: object
                       serviceAccountName:
@@ -1336,23 +1564,29 @@ spec:
                           properties:
                             effect:
                               description: Effect indicates the taint effect to match. Empty means match all taint effects. When specified, allowed values are NoSchedule, PreferNoSchedule and NoExecute.
+                              nullable: true
                               type: string
                             key:
                               description: Key is the taint key that the toleration applies to. Empty means match all taint keys. If the key is empty, operator must be Exists; this combination means to match all values and all keys.
+                              nullable: true
                               type: string
                             operator:
                               description: Operator represents a key's relationship to the value. Valid operators are Exists and Equal. Defaults to Equal. Exists is equivalent to wildcard for value, so that a pod can tolerate all taints of a particular category.
+                              nullable: true
                               type: string
                             tolerationSeconds:
                               description: TolerationSeconds represents the period of time the toleration (which must be of effect NoExecute, otherwise this field is ignored) tolerates the taint. By default, it is not set, which means tolerate the taint forever (do not evict). Zero and negative values will be treated as 0 (evict immediately) by the system.
                               format: int64
+                              nullable: true
                               type: integer
                             value:
                               description: Value is the taint value the toleration matches to. If the operator is Exists, the value should be empty, otherwise just a regular string.
+                              nullable: true
                               type: string
                           type: object
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       topologySpreadConstraints:
                         description: |-
                           Topology spread constraints of the pods. One without a selector counts the members of the same
@@ -1363,6 +1597,7 @@ spec:
                           properties:
                             labelSelector:
                               description: LabelSelector is used to find matching pods. Pods that match this label selector are counted to determine the number of pods in their corresponding topology domain.
+                              nullable: true
                               properties:
                                 matchExpressions:
                                   description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1379,16 +1614,21 @@ spec:
                                         description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                         items:
                                           type: string
+                                        nullable: true
                                         type: array
+                                        x-kubernetes-list-type: atomic
                                     required:
                                     - key
                                     - operator
                                     type: object
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 matchLabels:
                                   additionalProperties:
                                     type: string
                                   description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                  nullable: true
                                   type: object
                               type: object
                             matchLabelKeys:
@@ -1398,7 +1638,9 @@ spec:
                                 This is a beta field and requires the MatchLabelKeysInPodTopologySpread feature gate to be enabled (enabled by default).
                               items:
                                 type: string
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             maxSkew:
                               description: 'MaxSkew describes the degree to which pods may be unevenly distributed. When `whenUnsatisfiable=DoNotSchedule`, it is the maximum permitted difference between the number of matching pods in the target topology and the global minimum. The global minimum is the minimum number of matching pods in an eligible domain or zero if the number of eligible domains is less than MinDomains. For example, in a 3-zone cluster, MaxSkew is set to 1, and pods with the same labelSelector spread as 2/2/1: In this case, the global minimum is 1. | zone1 | zone2 | zone3 | |  P P  |  P P  |   P   | - if MaxSkew is 1, incoming pod can only be scheduled to zone3 to become 2/2/2; scheduling it onto zone1(zone2) would make the ActualSkew(3-1) on zone1(zone2) violate MaxSkew(1). - if MaxSkew is 2, incoming pod can be scheduled onto any zone. When `whenUnsatisfiable=ScheduleAnyway`, it is used to give higher precedence to topologies that satisfy it. It''s a required field. Default value is 1 and 0 is not allowed.'
                               format: int32
@@ -1409,18 +1651,21 @@ spec:
 
                                 For example, in a 3-zone cluster, MaxSkew is set to 2, MinDomains is set to 5 and pods with the same labelSelector spread as 2/2/2: | zone1 | zone2 | zone3 | |  P P  |  P P  |  P P  | The number of domains is less than 5(MinDomains), so "global minimum" is treated as 0. In this situation, new pod with the same labelSelector cannot be scheduled, because computed skew will be 3(3 - 0) if new Pod is scheduled to any of the three zones, it will violate MaxSkew.
                               format: int32
+                              nullable: true
                               type: integer
                             nodeAffinityPolicy:
                               description: |-
                                 NodeAffinityPolicy indicates how we will treat Pod's nodeAffinity/nodeSelector when calculating pod topology spread skew. Options are: - Honor: only nodes matching nodeAffinity/nodeSelector are included in the calculations. - Ignore: nodeAffinity/nodeSelector are ignored. All nodes are included in the calculations.
 
                                 If this value is nil, the behavior is equivalent to the Honor policy.
+                              nullable: true
                               type: string
                             nodeTaintsPolicy:
                               description: |-
                                 NodeTaintsPolicy indicates how we will treat node taints when calculating pod topology spread skew. Options are: - Honor: nodes without taints, along with tainted nodes for which the incoming pod has a toleration, are included. - Ignore: node taints are ignored. All nodes are included.
 
                                 If this value is nil, the behavior is equivalent to the Ignore policy.
+                              nullable: true
                               type: string
                             topologyKey:
                               description: TopologyKey is the key of node labels. Nodes that have a label with this key and identical values are considered to be in the same topology. We consider each <key, value> as a "bucket", and try to put balanced number of pods into each bucket. We define a domain as a particular instance of a topology. Also, we define an eligible domain as a domain whose nodes meet the requirements of nodeAffinityPolicy and nodeTaintsPolicy. e.g. If TopologyKey is "kubernetes.io/hostname", each Node is a domain of that topology. And, if TopologyKey is "topology.kubernetes.io/zone", each zone is a domain of that topology. It's a required field.
@@ -1439,6 +1684,7 @@ spec:
                           type: object
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                     type: object
                   replicas:
                     description: |-
@@ -1461,11 +1707,10 @@ spec:
                             description: |-
                               Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
                               to 10Gi.
-                            nullable: true
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: write the size as a Kubernetes quantity above zero, such as 10Gi
-                              rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                            - message: write the size as a Kubernetes quantity of at least 1Mi, such as 10Gi
+                              rule: 'type(self) == int ? self >= 1048576 : isQuantity(self) && !quantity(self).isLessThan(quantity(''1Mi''))'
                           storageClassName:
                             description: StorageClass of new volumes. Defaults to the cluster's default class.
                             maxLength: 253
@@ -1481,11 +1726,10 @@ spec:
                             description: |-
                               Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
                               to 10Gi.
-                            nullable: true
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: write the size as a Kubernetes quantity above zero, such as 10Gi
-                              rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                            - message: write the size as a Kubernetes quantity of at least 1Mi, such as 10Gi
+                              rule: 'type(self) == int ? self >= 1048576 : isQuantity(self) && !quantity(self).isLessThan(quantity(''1Mi''))'
                           storageClassName:
                             description: StorageClass of new volumes. Defaults to the cluster's default class.
                             maxLength: 253
@@ -1561,6 +1805,7 @@ spec:
                     properties:
                       nodeAffinity:
                         description: Describes node affinity scheduling rules for the pod.
+                        nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
                             description: The scheduler will prefer to schedule pods to nodes that satisfy the affinity expressions specified by this field, but it may choose a node that violates one or more of the expressions. The node that is most preferred is the one with the greatest sum of weights, i.e. for each node that meets all of the scheduling requirements (resource request, requiredDuringScheduling affinity expressions, etc.), compute a sum by iterating through the elements of this field and adding "weight" to the sum if the node matches the corresponding matchExpressions; the node(s) with the highest sum are the most preferred.
@@ -1585,12 +1830,16 @@ spec:
                                             description: An array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. If the operator is Gt or Lt, the values array must have a single element, which will be interpreted as an integer. This array is replaced during a strategic merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchFields:
                                       description: A list of node selector requirements by node's fields.
                                       items:
@@ -1606,12 +1855,16 @@ spec:
                                             description: An array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. If the operator is Gt or Lt, the values array must have a single element, which will be interpreted as an integer. This array is replaced during a strategic merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                   type: object
                                 weight:
                                   description: Weight associated with matching the corresponding nodeSelectorTerm, in the range 1-100.
@@ -1621,9 +1874,12 @@ spec:
                               - preference
                               - weight
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                           requiredDuringSchedulingIgnoredDuringExecution:
                             description: If the affinity requirements specified by this field are not met at scheduling time, the pod will not be scheduled onto the node. If the affinity requirements specified by this field cease to be met at some point during pod execution (e.g. due to an update), the system may or may not try to eventually evict the pod from its node.
+                            nullable: true
                             properties:
                               nodeSelectorTerms:
                                 description: Required. A list of node selector terms. The terms are ORed.
@@ -1645,12 +1901,16 @@ spec:
                                             description: An array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. If the operator is Gt or Lt, the values array must have a single element, which will be interpreted as an integer. This array is replaced during a strategic merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchFields:
                                       description: A list of node selector requirements by node's fields.
                                       items:
@@ -1666,20 +1926,26 @@ spec:
                                             description: An array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. If the operator is Gt or Lt, the values array must have a single element, which will be interpreted as an integer. This array is replaced during a strategic merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                   type: object
                                 type: array
+                                x-kubernetes-list-type: atomic
                             required:
                             - nodeSelectorTerms
                             type: object
                         type: object
                       podAffinity:
                         description: Describes pod affinity scheduling rules (e.g. co-locate this pod in the same node, zone, etc. as some other pod(s)).
+                        nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
                             description: The scheduler will prefer to schedule pods to nodes that satisfy the affinity expressions specified by this field, but it may choose a node that violates one or more of the expressions. The node that is most preferred is the one with the greatest sum of weights, i.e. for each node that meets all of the scheduling requirements (resource request, requiredDuringScheduling affinity expressions, etc.), compute a sum by iterating through the elements of this field and adding "weight" to the sum if the node has pods which matches the corresponding podAffinityTerm; the node(s) with the highest sum are the most preferred.
@@ -1691,6 +1957,7 @@ spec:
                                   properties:
                                     labelSelector:
                                       description: A label query over a set of resources, in this case pods. If it's null, this PodAffinityTerm matches with no Pods.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1707,30 +1974,40 @@ spec:
                                                 description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
                                           description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
                                       description: MatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key in (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both matchLabelKeys and labelSelector. Also, matchLabelKeys cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     mismatchLabelKeys:
                                       description: MismatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key notin (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both mismatchLabelKeys and labelSelector. Also, mismatchLabelKeys cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     namespaceSelector:
                                       description: A label query over the set of namespaces that the term applies to. The term is applied to the union of the namespaces selected by this field and the ones listed in the namespaces field. null selector and null or empty namespaces list means "this pod's namespace". An empty selector ({}) matches all namespaces.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1747,23 +2024,30 @@ spec:
                                                 description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
                                           description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     namespaces:
                                       description: namespaces specifies a static list of namespace names that the term applies to. The term is applied to the union of the namespaces listed in this field and the ones selected by namespaceSelector. null or empty namespaces list and null namespaceSelector means "this pod's namespace".
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     topologyKey:
                                       description: This pod should be co-located (affinity) or not co-located (anti-affinity) with the pods matching the labelSelector in the specified namespaces, where co-located is defined as running on a node whose value of the label with key topologyKey matches that of any node on which any of the selected pods is running. Empty topologyKey is not allowed.
                                       type: string
@@ -1778,7 +2062,9 @@ spec:
                               - podAffinityTerm
                               - weight
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                           requiredDuringSchedulingIgnoredDuringExecution:
                             description: If the affinity requirements specified by this field are not met at scheduling time, the pod will not be scheduled onto the node. If the affinity requirements specified by this field cease to be met at some point during pod execution (e.g. due to a pod label update), the system may or may not try to eventually evict the pod from its node. When there are multiple elements, the lists of nodes corresponding to each podAffinityTerm are intersected, i.e. all terms must be satisfied.
                             items:
@@ -1786,6 +2072,7 @@ spec:
                               properties:
                                 labelSelector:
                                   description: A label query over a set of resources, in this case pods. If it's null, this PodAffinityTerm matches with no Pods.
+                                  nullable: true
                                   properties:
                                     matchExpressions:
                                       description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1802,30 +2089,40 @@ spec:
                                             description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchLabels:
                                       additionalProperties:
                                         type: string
                                       description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                      nullable: true
                                       type: object
                                   type: object
                                 matchLabelKeys:
                                   description: MatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key in (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both matchLabelKeys and labelSelector. Also, matchLabelKeys cannot be set when labelSelector isn't set.
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 mismatchLabelKeys:
                                   description: MismatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key notin (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both mismatchLabelKeys and labelSelector. Also, mismatchLabelKeys cannot be set when labelSelector isn't set.
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 namespaceSelector:
                                   description: A label query over the set of namespaces that the term applies to. The term is applied to the union of the namespaces selected by this field and the ones listed in the namespaces field. null selector and null or empty namespaces list means "this pod's namespace". An empty selector ({}) matches all namespaces.
+                                  nullable: true
                                   properties:
                                     matchExpressions:
                                       description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1842,33 +2139,43 @@ spec:
                                             description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchLabels:
                                       additionalProperties:
                                         type: string
                                       description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                      nullable: true
                                       type: object
                                   type: object
                                 namespaces:
                                   description: namespaces specifies a static list of namespace names that the term applies to. The term is applied to the union of the namespaces listed in this field and the ones selected by namespaceSelector. null or empty namespaces list and null namespaceSelector means "this pod's namespace".
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 topologyKey:
                                   description: This pod should be co-located (affinity) or not co-located (anti-affinity) with the pods matching the labelSelector in the specified namespaces, where co-located is defined as running on a node whose value of the label with key topologyKey matches that of any node on which any of the selected pods is running. Empty topologyKey is not allowed.
                                   type: string
                               required:
                               - topologyKey
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                         type: object
                       podAntiAffinity:
                         description: Describes pod anti-affinity scheduling rules (e.g. avoid putting this pod in the same node, zone, etc. as some other pod(s)).
+                        nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
                             description: The scheduler will prefer to schedule pods to nodes that satisfy the anti-affinity expressions specified by this field, but it may choose a node that violates one or more of the expressions. The node that is most preferred is the one with the greatest sum of weights, i.e. for each node that meets all of the scheduling requirements (resource request, requiredDuringScheduling anti-affinity expressions, etc.), compute a sum by iterating through the elements of this field and adding "weight" to the sum if the node has pods which matches the corresponding podAffinityTerm; the node(s) with the highest sum are the most preferred.
@@ -1880,6 +2187,7 @@ spec:
                                   properties:
                                     labelSelector:
                                       description: A label query over a set of resources, in this case pods. If it's null, this PodAffinityTerm matches with no Pods.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1896,30 +2204,40 @@ spec:
                                                 description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
                                           description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
                                       description: MatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key in (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both matchLabelKeys and labelSelector. Also, matchLabelKeys cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     mismatchLabelKeys:
                                       description: MismatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key notin (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both mismatchLabelKeys and labelSelector. Also, mismatchLabelKeys cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     namespaceSelector:
                                       description: A label query over the set of namespaces that the term applies to. The term is applied to the union of the namespaces selected by this field and the ones listed in the namespaces field. null selector and null or empty namespaces list means "this pod's namespace". An empty selector ({}) matches all namespaces.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1936,23 +2254,30 @@ spec:
                                                 description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
                                           description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     namespaces:
                                       description: namespaces specifies a static list of namespace names that the term applies to. The term is applied to the union of the namespaces listed in this field and the ones selected by namespaceSelector. null or empty namespaces list and null namespaceSelector means "this pod's namespace".
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     topologyKey:
                                       description: This pod should be co-located (affinity) or not co-located (anti-affinity) with the pods matching the labelSelector in the specified namespaces, where co-located is defined as running on a node whose value of the label with key topologyKey matches that of any node on which any of the selected pods is running. Empty topologyKey is not allowed.
                                       type: string
@@ -1967,7 +2292,9 @@ spec:
                               - podAffinityTerm
                               - weight
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                           requiredDuringSchedulingIgnoredDuringExecution:
                             description: If the anti-affinity requirements specified by this field are not met at scheduling time, the pod will not be scheduled onto the node. If the anti-affinity requirements specified by this field cease to be met at some point during pod execution (e.g. due to a pod label update), the system may or may not try to eventually evict the pod from its node. When there are multiple elements, the lists of nodes corresponding to each podAffinityTerm are intersected, i.e. all terms must be satisfied.
                             items:
@@ -1975,6 +2302,7 @@ spec:
                               properties:
                                 labelSelector:
                                   description: A label query over a set of resources, in this case pods. If it's null, this PodAffinityTerm matches with no Pods.
+                                  nullable: true
                                   properties:
                                     matchExpressions:
                                       description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -1991,30 +2319,40 @@ spec:
                                             description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchLabels:
                                       additionalProperties:
                                         type: string
                                       description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                      nullable: true
                                       type: object
                                   type: object
                                 matchLabelKeys:
                                   description: MatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key in (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both matchLabelKeys and labelSelector. Also, matchLabelKeys cannot be set when labelSelector isn't set.
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 mismatchLabelKeys:
                                   description: MismatchLabelKeys is a set of pod label keys to select which pods will be taken into consideration. The keys are used to lookup values from the incoming pod labels, those key-value labels are merged with `labelSelector` as `key notin (value)` to select the group of existing pods which pods will be taken into consideration for the incoming pod's pod (anti) affinity. Keys that don't exist in the incoming pod labels will be ignored. The default value is empty. The same key is forbidden to exist in both mismatchLabelKeys and labelSelector. Also, mismatchLabelKeys cannot be set when labelSelector isn't set.
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 namespaceSelector:
                                   description: A label query over the set of namespaces that the term applies to. The term is applied to the union of the namespaces selected by this field and the ones listed in the namespaces field. null selector and null or empty namespaces list means "this pod's namespace". An empty selector ({}) matches all namespaces.
+                                  nullable: true
                                   properties:
                                     matchExpressions:
                                       description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -2031,30 +2369,39 @@ spec:
                                             description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchLabels:
                                       additionalProperties:
                                         type: string
                                       description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                                      nullable: true
                                       type: object
                                   type: object
                                 namespaces:
                                   description: namespaces specifies a static list of namespace names that the term applies to. The term is applied to the union of the namespaces listed in this field and the ones selected by namespaceSelector. null or empty namespaces list and null namespaceSelector means "this pod's namespace".
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 topologyKey:
                                   description: This pod should be co-located (affinity) or not co-located (anti-affinity) with the pods matching the labelSelector in the specified namespaces, where co-located is defined as running on a node whose value of the label with key topologyKey matches that of any node on which any of the selected pods is running. Empty topologyKey is not allowed.
                                   type: string
                               required:
                               - topologyKey
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                         type: object
                     type: object
                   annotations:
@@ -2107,22 +2454,29 @@ spec:
                               type: string
                             request:
                               description: Request is the name chosen for a request in the referenced claim. If empty, everything from the claim is made available, otherwise only the result of this request.
+                              nullable: true
                               type: string
                           required:
                           - name
                           type: object
+                        nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       limits:
                         additionalProperties:
-                          description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                          description: A quantity, such as 500m or 2Gi.
+                          pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
                         description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
-                          description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                          description: A quantity, such as 500m or 2Gi.
+                          pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
                         description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                        nullable: true
                         type: object
                     type: object
                   serviceAccountName:
@@ -2145,23 +2499,29 @@ spec:
                       properties:
                         effect:
                           description: Effect indicates the taint effect to match. Empty means match all taint effects. When specified, allowed values are NoSchedule, PreferNoSchedule and NoExecute.
+                          nullable: true
                           type: string
                         key:
                           description: Key is the taint key that the toleration applies to. Empty means match all taint keys. If the key is empty, operator must be Exists; this combination means to match all values and all keys.
+                          nullable: true
                           type: string
                         operator:
                           description: Operator represents a key's relationship to the value. Valid operators are Exists and Equal. Defaults to Equal. Exists is equivalent to wildcard for value, so that a pod can tolerate all taints of a particular category.
+                          nullable: true
                           type: string
                         tolerationSeconds:
                           description: TolerationSeconds represents the period of time the toleration (which must be of effect NoExecute, otherwise this field is ignored) tolerates the taint. By default, it is not set, which means tolerate the taint forever (do not evict). Zero and negative values will be treated as 0 (evict immediately) by the system.
                           format: int64
+                          nullable: true
                           type: integer
                         value:
                           description: Value is the taint value the toleration matches to. If the operator is Exists, the value should be empty, otherwise just a regular string.
+                          nullable: true
                           type: string
                       type: object
                     nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   topologySpreadConstraints:
                     description: |-
                       Topology spread constraints of the pods. One without a selector counts the members of the same
@@ -2172,6 +2532,7 @@ spec:
                       properties:
                         labelSelector:
                           description: LabelSelector is used to find matching pods. Pods that match this label selector are counted to determine the number of pods in their corresponding topology domain.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
@@ -2188,16 +2549,21 @@ spec:
                                     description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
                               description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                         matchLabelKeys:
@@ -2207,7 +2573,9 @@ spec:
                             This is a beta field and requires the MatchLabelKeysInPodTopologySpread feature gate to be enabled (enabled by default).
                           items:
                             type: string
+                          nullable: true
                           type: array
+                          x-kubernetes-list-type: atomic
                         maxSkew:
                           description: 'MaxSkew describes the degree to which pods may be unevenly distributed. When `whenUnsatisfiable=DoNotSchedule`, it is the maximum permitted difference between the number of matching pods in the target topology and the global minimum. The global minimum is the minimum number of matching pods in an eligible domain or zero if the number of eligible domains is less than MinDomains. For example, in a 3-zone cluster, MaxSkew is set to 1, and pods with the same labelSelector spread as 2/2/1: In this case, the global minimum is 1. | zone1 | zone2 | zone3 | |  P P  |  P P  |   P   | - if MaxSkew is 1, incoming pod can only be scheduled to zone3 to become 2/2/2; scheduling it onto zone1(zone2) would make the ActualSkew(3-1) on zone1(zone2) violate MaxSkew(1). - if MaxSkew is 2, incoming pod can be scheduled onto any zone. When `whenUnsatisfiable=ScheduleAnyway`, it is used to give higher precedence to topologies that satisfy it. It''s a required field. Default value is 1 and 0 is not allowed.'
                           format: int32
@@ -2218,18 +2586,21 @@ spec:
 
                             For example, in a 3-zone cluster, MaxSkew is set to 2, MinDomains is set to 5 and pods with the same labelSelector spread as 2/2/2: | zone1 | zone2 | zone3 | |  P P  |  P P  |  P P  | The number of domains is less than 5(MinDomains), so "global minimum" is treated as 0. In this situation, new pod with the same labelSelector cannot be scheduled, because computed skew will be 3(3 - 0) if new Pod is scheduled to any of the three zones, it will violate MaxSkew.
                           format: int32
+                          nullable: true
                           type: integer
                         nodeAffinityPolicy:
                           description: |-
                             NodeAffinityPolicy indicates how we will treat Pod's nodeAffinity/nodeSelector when calculating pod topology spread skew. Options are: - Honor: only nodes matching nodeAffinity/nodeSelector are included in the calculations. - Ignore: nodeAffinity/nodeSelector are ignored. All nodes are included in the calculations.
 
                             If this value is nil, the behavior is equivalent to the Honor policy.
+                          nullable: true
                           type: string
                         nodeTaintsPolicy:
                           description: |-
                             NodeTaintsPolicy indicates how we will treat node taints when calculating pod topology spread skew. Options are: - Honor: nodes without taints, along with tainted nodes for which the incoming pod has a toleration, are included. - Ignore: node taints are ignored. All nodes are included.
 
                             If this value is nil, the behavior is equivalent to the Ignore policy.
+                          nullable: true
                           type: string
                         topologyKey:
                           description: TopologyKey is the key of node labels. Nodes that have a label with this key and identical values are considered to be in the same topology. We consider each <key, value> as a "bucket", and try to put balanced number of pods into each bucket. We define a domain as a particular instance of a topology. Also, we define an eligible domain as a domain whose nodes meet the requirements of nodeAffinityPolicy and nodeTaintsPolicy. e.g. If TopologyKey is "kubernetes.io/hostname", each Node is a domain of that topology. And, if TopologyKey is "topology.kubernetes.io/zone", each zone is a domain of that topology. It's a required field.
@@ -2248,6 +2619,7 @@ spec:
                       type: object
                     nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                 type: object
               replicas:
                 description: |-
@@ -2269,9 +2641,9 @@ spec:
                 type: string
               restoreFrom:
                 description: |-
-                  Creates the ensemble with the data of an archive. It cannot be added later. Until the first
-                  quorum it can be corrected. After that it can be removed, which may restart the members one
-                  at a time. Defaults to an empty ensemble.
+                  Creates the ensemble with the data of an archive. It counts only for a new ensemble. Once
+                  the ensemble has data, any change of this field restores nothing, but
+                  may restart the members one at a time. Defaults to an empty ensemble.
                 nullable: true
                 properties:
                   archive:
@@ -2362,7 +2734,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: set restoreFrom.at to latest, a zxid such as "0x1000004bb", or a time with its zone such as "2026-12-17T10:00:00Z"
-                      rule: self.matches('^(latest|0x[0-9a-fA-F]{1,16}|[-0-9]{10}T[0-9:.]+(Z|[-+][0-9:]{5}))$')
+                      rule: self.matches('^(latest|0x[0-9a-fA-F]{1,16}|[0-9]{4}-(0[1-9]|1[0-2])-[0-3][0-9]T[0-2][0-9][0-9:.]*(Z|[-+][0-9:]{5}))$')
                   backupRef:
                     description: Completed ZooKeeperBackup in the same namespace, in place of `archive` and `at`.
                     nullable: true
@@ -2377,6 +2749,7 @@ spec:
                     - name
                     type: object
                   versions:
+                    default: Raise
                     description: |-
                       The versions of nodes that were written after the restored moment. Raise: stale conditional writes
                       fail. Keep: for applications that store versions in their data, such as ClickHouse; restart all
@@ -2384,7 +2757,6 @@ spec:
                     enum:
                     - Raise
                     - Keep
-                    nullable: true
                     type: string
                 type: object
                 x-kubernetes-validations:
@@ -2394,6 +2766,56 @@ spec:
                 description: Services through which clients reach the ensemble.
                 nullable: true
                 properties:
+                  alias:
+                    description: |-
+                      Second Service for clients, which is named like the cluster, as in Bitnami's and Pinot's charts.
+                      Defaults to none.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the Service, such as options for a cloud's load balancer.
+                        nullable: true
+                        type: object
+                      ipFamilyPolicy:
+                        description: |-
+                          Address families of a Service. SingleStack: the cluster's first one. PreferDualStack: both if the
+                          cluster has both. RequireDualStack: both, or the Service is refused. Defaults to SingleStack.
+                        enum:
+                        - SingleStack
+                        - PreferDualStack
+                        - RequireDualStack
+                        type: string
+                      loadBalancerSourceRanges:
+                        description: Address ranges, such as `10.0.0.0/8`, that may connect to the load balancer. Defaults to all.
+                        items:
+                          format: cidr
+                          type: string
+                        nullable: true
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      port:
+                        description: Port for clients without TLS. Defaults to 2181.
+                        format: int32
+                        maximum: 65535.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: 'choose another port: the Service has this one for TLS'
+                          rule: self != 2281
+                      type:
+                        description: |-
+                          Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
+                          port of every node. LoadBalancer: reachable through the cloud's load balancer.
+                          Defaults to ClusterIP.
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                        type: string
+                    type: object
                   client:
                     description: Service `<name>-client`, which routes to serving members only.
                     nullable: true
@@ -2412,14 +2834,15 @@ spec:
                         - SingleStack
                         - PreferDualStack
                         - RequireDualStack
-                        nullable: true
                         type: string
                       loadBalancerSourceRanges:
                         description: Address ranges, such as `10.0.0.0/8`, that may connect to the load balancer. Defaults to all.
                         items:
+                          format: cidr
                           type: string
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       type:
                         description: |-
                           Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
@@ -2429,7 +2852,6 @@ spec:
                         - ClusterIP
                         - NodePort
                         - LoadBalancer
-                        nullable: true
                         type: string
                     type: object
                   members:
@@ -2462,14 +2884,15 @@ spec:
                         - SingleStack
                         - PreferDualStack
                         - RequireDualStack
-                        nullable: true
                         type: string
                       loadBalancerSourceRanges:
                         description: Address ranges, such as `10.0.0.0/8`, that may connect to the load balancers. Defaults to all.
                         items:
+                          format: cidr
                           type: string
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       type:
                         description: |-
                           Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
@@ -2479,10 +2902,12 @@ spec:
                         - ClusterIP
                         - NodePort
                         - LoadBalancer
-                        nullable: true
                         type: string
                     type: object
                 type: object
+                x-kubernetes-validations:
+                - message: set the Service's type to LoadBalancer, or remove its loadBalancerSourceRanges
+                  rule: (size(self.?client.?loadBalancerSourceRanges.orValue([])) == 0 || self.?client.?type.orValue('') == 'LoadBalancer') && (size(self.?members.?loadBalancerSourceRanges.orValue([])) == 0 || self.?members.?type.orValue('') == 'LoadBalancer') && (size(self.?alias.?loadBalancerSourceRanges.orValue([])) == 0 || self.?alias.?type.orValue('') == 'LoadBalancer')
               storage:
                 description: Volumes of the members.
                 nullable: true
@@ -2496,11 +2921,10 @@ spec:
                         description: |-
                           Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
                           to 10Gi.
-                        nullable: true
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - message: write the size as a Kubernetes quantity above zero, such as 10Gi
-                          rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                        - message: write the size as a Kubernetes quantity of at least 1Mi, such as 10Gi
+                          rule: 'type(self) == int ? self >= 1048576 : isQuantity(self) && !quantity(self).isLessThan(quantity(''1Mi''))'
                       storageClassName:
                         description: StorageClass of new volumes. Defaults to the cluster's default class.
                         maxLength: 253
@@ -2511,7 +2935,7 @@ spec:
                     description: |-
                       Separate volume for the transaction log. Every write waits for this disk, so a fast one
                       reduces the latency of writes. Adding it restarts the members one at a time. Removing it needs
-                      `updatePolicy: Replace`. Defaults to none.
+                      `mismatchPolicy: Replace`. Defaults to none.
                     nullable: true
                     properties:
                       size:
@@ -2519,17 +2943,26 @@ spec:
                         description: |-
                           Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
                           to 10Gi.
-                        nullable: true
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - message: write the size as a Kubernetes quantity above zero, such as 10Gi
-                          rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                        - message: write the size as a Kubernetes quantity of at least 1Mi, such as 10Gi
+                          rule: 'type(self) == int ? self >= 1048576 : isQuantity(self) && !quantity(self).isLessThan(quantity(''1Mi''))'
                       storageClassName:
                         description: StorageClass of new volumes. Defaults to the cluster's default class.
                         maxLength: 253
                         nullable: true
                         type: string
                     type: object
+                  mismatchPolicy:
+                    description: |-
+                      What happens to a member's volumes if they have another class or size than the spec, and cannot
+                      be expanded. Keep: they stay. Replace: one member at a time gets new volumes and copies the
+                      leader's data, which needs at least three voters. Claims that were never bound are always
+                      replaced. Defaults to Keep.
+                    enum:
+                    - Keep
+                    - Replace
+                    type: string
                   retention:
                     description: What happens to volumes that are no longer used.
                     nullable: true
@@ -2543,7 +2976,6 @@ spec:
                         enum:
                         - Retain
                         - Delete
-                        nullable: true
                         type: string
                       whenScaled:
                         description: |-
@@ -2554,7 +2986,6 @@ spec:
                         enum:
                         - Retain
                         - Delete
-                        nullable: true
                         type: string
                     type: object
                   type:
@@ -2565,18 +2996,6 @@ spec:
                     enum:
                     - Persistent
                     - Ephemeral
-                    nullable: true
-                    type: string
-                  updatePolicy:
-                    description: |-
-                      What happens to a member's volumes if they have another class or size than the spec, and cannot
-                      be expanded. Keep: they stay. Replace: one member at a time gets new volumes and copies the
-                      leader's data, which needs at least three voters. Claims that were never bound are always
-                      replaced. Defaults to Keep.
-                    enum:
-                    - Keep
-                    - Replace
-                    nullable: true
                     type: string
                 type: object
               tls:
@@ -2636,7 +3055,6 @@ spec:
                         enum:
                         - Allowed
                         - Denied
-                        nullable: true
                         type: string
                       secretRef:
                         description: |-
@@ -2669,11 +3087,11 @@ spec:
                         enum:
                         - Required
                         - Disabled
-                        nullable: true
                         type: string
                     type: object
                 type: object
               updatePolicy:
+                default: Automatic
                 description: |-
                   When the members' pods get the changes that an upgrade of the operator brings to their image,
                   arguments, probes and zoo.cfg. Automatic: one cluster after another. Manual: once you allow the
@@ -2682,15 +3100,20 @@ spec:
                 enum:
                 - Automatic
                 - Manual
-                nullable: true
                 type: string
             required:
             - replicas
             type: object
             x-kubernetes-validations:
             - fieldPath: .adopt
-              message: adopt can be neither added nor removed, because the layout of the volumes depends on it. To end an adoption, set adopt.goal to Revert or Finish
-              rule: has(self.adopt) == has(oldSelf.adopt)
+              message: 'adopt cannot be added to an existing cluster: create the resource with it'
+              rule: '!has(self.adopt) || has(oldSelf.adopt) || oldSelf.?compatibility.?volumes.hasValue()'
+            - fieldPath: .adopt
+              message: to remove adopt, set adopt.goal to Finish, wait for the phase Finished, and apply the manifest that `kubectl zk adopt` prints
+              rule: has(self.adopt) || !has(oldSelf.adopt) || (oldSelf.adopt.?goal.orValue('') == 'Finish' && has(self.compatibility))
+            - fieldPath: .compatibility.volumes
+              message: compatibility.volumes is immutable, because existing files would not be moved. Set it back
+              rule: 'has(self.adopt) != has(oldSelf.adopt) || (self.?compatibility.?volumes.hasValue() ? oldSelf.?compatibility.?volumes.hasValue() && self.compatibility.volumes == oldSelf.compatibility.volumes : !oldSelf.?compatibility.?volumes.hasValue())'
             - fieldPath: .firstServerId
               message: 'server ids run from 1 to 255, and those of observers begin at firstServerId + 100: lower firstServerId'
               rule: 'self.?firstServerId.orValue(1) + (self.?observers.?replicas.orValue(0) > 0 ? 100 + self.?observers.?replicas.orValue(0) : self.replicas) <= 256'
@@ -2699,15 +3122,15 @@ spec:
               rule: self.?firstServerId.orValue(1) == oldSelf.?firstServerId.orValue(1)
             - fieldPath: .storage.type
               message: storage.type is immutable, because existing data would not be moved. Set it back, or create a second cluster
-              rule: (self.?storage.?type.orValue('') == 'Ephemeral') == (oldSelf.?storage.?type.orValue('') == 'Ephemeral')
+              rule: has(self.adopt) != has(oldSelf.adopt) || (self.?storage.?type.orValue('') == 'Ephemeral') == (oldSelf.?storage.?type.orValue('') == 'Ephemeral')
             - fieldPath: .storage
-              message: 'remove the volumes, their retention and their update policy, or storage.type: data kept in the pods has no volumes'
-              rule: '!(self.?storage.?type.orValue('''') == ''Ephemeral'') || !(has(self.storage.data) || has(self.storage.log) || has(self.storage.retention) || has(self.storage.updatePolicy) || self.?observers.?storage.hasValue())'
+              message: 'remove the volumes, their retention and their mismatchPolicy, or storage.type: data kept in the pods has no volumes'
+              rule: '!(self.?storage.?type.orValue('''') == ''Ephemeral'') || !(has(self.storage.data) || has(self.storage.log) || has(self.storage.retention) || has(self.storage.mismatchPolicy) || self.?observers.?storage.hasValue())'
             - fieldPath: .replicas
               message: 'with storage.type Ephemeral, 0 replicas would delete all data: delete the cluster instead'
               rule: self.replicas > 0 || !(self.?storage.?type.orValue('') == 'Ephemeral')
             - fieldPath: .backup.destination
-              message: 'choose a backup.destination other than restoreFrom.archive: an archive holds the history of one ensemble'
+              message: choose a backup.destination other than restoreFrom.archive. To restore an archive and continue it, set backup.restorePolicy to IfPresent instead
               rule: '!(has(self.backup) && has(self.restoreFrom) && has(self.restoreFrom.archive) && (has(self.backup.destination.url) ? has(self.restoreFrom.archive.url) && self.backup.destination.url == self.restoreFrom.archive.url : !has(self.restoreFrom.archive.url)) && (has(self.backup.destination.endpoint) ? has(self.restoreFrom.archive.endpoint) && self.backup.destination.endpoint == self.restoreFrom.archive.endpoint : !has(self.restoreFrom.archive.endpoint)) && (has(self.backup.destination.volumeClaimRef) ? has(self.restoreFrom.archive.volumeClaimRef) && self.backup.destination.volumeClaimRef.name == self.restoreFrom.archive.volumeClaimRef.name : !has(self.restoreFrom.archive.volumeClaimRef)))'
             - fieldPath: .backup
               message: 'remove backup, or tls.members.mode: Disabled. Members accept the operator''s commands for the archive only with TLS'
@@ -2719,12 +3142,28 @@ spec:
             properties:
               adoption:
                 description: Plan and progress of `spec.adopt`.
-                nullable: true
                 properties:
                   movedMembers:
                     description: Number of members whose pods run Zabra.
                     format: int32
                     type: integer
+                  obstacles:
+                    description: Why the goal cannot be reached. The plan repeats their messages.
+                    items:
+                      description: Why an adoption cannot reach its goal.
+                      properties:
+                        message:
+                          description: What is in the way, and what to do.
+                          type: string
+                        reason:
+                          description: Kind of the obstacle, such as SourceUnsupported.
+                          type: string
+                      required:
+                      - message
+                      - reason
+                      type: object
+                    type: array
+                    x-kubernetes-list-type: atomic
                   phase:
                     description: |-
                       Refused: the plan lists obstacles. AwaitingApproval: `spec.adopt.approvedPlan` is not the
@@ -2739,12 +3178,17 @@ spec:
                     - Reverted
                     - Finished
                     type: string
+                  plainSpec:
+                    description: |-
+                      Once the adoption is finished: the spec without `adopt` that describes the same ensemble.
+                      `kubectl zk adopt` prints it as a manifest.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   plan:
                     description: What the operator has found, and what it will change.
                     type: string
                   planId:
                     description: Id of the plan, for `spec.adopt.approvedPlan`. Unset while the plan lists obstacles.
-                    nullable: true
                     type: string
                 required:
                 - movedMembers
@@ -2753,11 +3197,9 @@ spec:
                 type: object
               backup:
                 description: State of the archive of `spec.backup`.
-                nullable: true
                 properties:
                   destination:
                     description: The archive that the other fields describe.
-                    nullable: true
                     type: string
                   gaps:
                     description: Periods that cannot be restored, because their transactions are missing.
@@ -2776,47 +3218,39 @@ spec:
                       - from
                       - to
                       type: object
-                    nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   lastSnapshot:
                     description: Time of the newest snapshot in the archive.
                     format: date-time
-                    nullable: true
                     type: string
                   lastZxid:
                     description: |-
                       Last transaction that is known to be archived. It is updated about once an hour, and together
                       with other fields of the status.
-                    nullable: true
                     type: string
                   member:
                     description: Pod of the member that writes the archive.
-                    nullable: true
                     type: string
                   memberSince:
                     description: Time at which the operator chose this member.
                     format: date-time
-                    nullable: true
                     type: string
                   restorableFrom:
                     description: Earliest time that can be restored.
                     format: date-time
-                    nullable: true
                     type: string
                   restorableTo:
                     description: |-
                       Latest time that is known to be restorable. While the condition ContinuousArchiving is True,
                       later times can be restored, too.
                     format: date-time
-                    nullable: true
                     type: string
                   verification:
                     description: Last check that the archive can be restored.
-                    nullable: true
                     properties:
                       error:
                         description: Why the check failed. Unset if it passed.
-                        nullable: true
                         type: string
                       time:
                         description: Time of the check.
@@ -2828,7 +3262,6 @@ spec:
                 type: object
               binding:
                 description: Secret with the connection details, as defined by the Service Binding Specification.
-                nullable: true
                 properties:
                   name:
                     description: Name of the Secret.
@@ -2851,17 +3284,15 @@ spec:
                   - message
                   - predicate
                   type: object
-                nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
               clientEndpoint:
                 description: Address for clients in Kubernetes, as host:port.
-                nullable: true
                 type: string
               clusterId:
                 description: |-
                   Identity of the ensemble. It is set once a quorum has served. From then on, members with an
                   empty disk have no vote.
-                nullable: true
                 type: string
               conditions:
                 description: |-
@@ -2905,12 +3336,10 @@ spec:
                 x-kubernetes-list-type: map
               configVersion:
                 description: Version of the committed membership, in hexadecimal.
-                nullable: true
                 type: string
               diskFullAt:
                 description: Forecast of when the first member's disk is full. Unset if that is more than a week away.
                 format: date-time
-                nullable: true
                 type: string
               kerberosPrincipals:
                 description: |-
@@ -2918,11 +3347,10 @@ spec:
                   `auth.kerberos` needs their keys.
                 items:
                   type: string
-                nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
               leader:
                 description: Name of the leader's pod.
-                nullable: true
                 type: string
               members:
                 description: State of each member.
@@ -2931,7 +3359,6 @@ spec:
                   properties:
                     clientAddress:
                       description: Address for clients outside of Kubernetes, as host:port.
-                      nullable: true
                       type: string
                     id:
                       description: Server id (myid).
@@ -2940,7 +3367,6 @@ spec:
                     lastSeen:
                       description: Time at which the member reported `zxid`.
                       format: date-time
-                      nullable: true
                       type: string
                     mode:
                       description: |-
@@ -2956,7 +3382,6 @@ spec:
                       type: string
                     node:
                       description: Node that the pod is scheduled to.
-                      nullable: true
                       type: string
                     pod:
                       description: Name of the pod.
@@ -2970,17 +3395,14 @@ spec:
                       type: string
                     version:
                       description: Version of the server.
-                      nullable: true
                       type: string
                     zone:
                       description: Zone of that node, if the operator may list nodes.
-                      nullable: true
                       type: string
                     zxid:
                       description: |-
                         Last transaction that the member is known to have applied. It is updated only together with
                         other fields of the status, so a running member may be ahead.
-                      nullable: true
                       type: string
                   required:
                   - id
@@ -2988,7 +3410,6 @@ spec:
                   - pod
                   - role
                   type: object
-                nullable: true
                 type: array
                 x-kubernetes-list-map-keys:
                 - pod
@@ -2996,18 +3417,15 @@ spec:
               observedGeneration:
                 description: Generation of the resource that this status describes.
                 format: int64
-                nullable: true
                 type: integer
               observers:
                 description: Number of observers' pods.
                 format: int32
-                nullable: true
                 type: integer
               operator:
                 description: |-
                   Namespace of the operator that is responsible for this cluster. Operators of other
                   namespaces change nothing while it runs.
-                nullable: true
                 type: string
               plaintextClients:
                 description: |-
@@ -3015,47 +3433,43 @@ spec:
                   The operator reads it about every ten minutes, and writes it when it changes from or to 0, or
                   by a factor of two.
                 format: int32
-                nullable: true
                 type: integer
               readyObservers:
                 description: Number of observers that serve clients.
                 format: int32
-                nullable: true
                 type: integer
               readyReplicas:
                 description: Number of voting members that serve clients.
                 format: int32
-                nullable: true
                 type: integer
               replicas:
                 description: Number of voting members. Without a quorum, number of their pods.
                 format: int32
-                nullable: true
                 type: integer
               restoredFrom:
-                description: Result of `spec.restoreFrom`. It stays if that field is removed.
-                nullable: true
+                description: Result of `spec.restoreFrom` or `spec.backup.restorePolicy`. It stays if these are removed.
                 properties:
                   at:
                     description: The requested moment.
                     type: string
+                  rebuilt:
+                    description: Whether it was the ensemble's own archive, by `backup.restorePolicy`.
+                    type: boolean
                   time:
                     description: Time of that transaction.
                     format: date-time
-                    nullable: true
                     type: string
                   url:
-                    description: URL of the archive. `file:///restore` stands for a volume claim.
+                    description: URL of the archive. `file:///restore` and `file:///archive` stand for volume claims.
                     type: string
                   warnings:
                     description: The first problems that did not prevent the restore.
                     items:
                       type: string
-                    nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   zxid:
                     description: Last restored transaction.
-                    nullable: true
                     type: string
                 required:
                 - at
@@ -3063,18 +3477,15 @@ spec:
                 type: object
               selector:
                 description: Label selector of the voters' pods, for the scale subresource.
-                nullable: true
                 type: string
               undoFrom:
                 description: |-
                   Earliest time to which `kubectl zk restore` can go back with the members' own logs. Changes of
                   less than an hour are written only together with other fields of the status.
                 format: date-time
-                nullable: true
                 type: string
               update:
                 description: Update of the members' pods that an upgrade of the operator brings. Unset if there is none.
-                nullable: true
                 properties:
                   message:
                     description: What changes, and what the update waits for.
@@ -3099,16 +3510,13 @@ spec:
               updatedObservers:
                 description: Number of observers whose pods need no restart.
                 format: int32
-                nullable: true
                 type: integer
               updatedReplicas:
                 description: Number of voting members whose pods need no restart.
                 format: int32
-                nullable: true
                 type: integer
               version:
                 description: Version of the server. During an upgrade, the oldest version that serves.
-                nullable: true
                 type: string
               warnings:
                 description: Risks that do not keep the ensemble from serving.
@@ -3124,14 +3532,13 @@ spec:
                     until:
                       description: Time at which a warning about a past event is removed.
                       format: date-time
-                      nullable: true
                       type: string
                   required:
                   - message
                   - reason
                   type: object
-                nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec
@@ -3145,15 +3552,6 @@ spec:
         - fieldPath: .spec.adopt
           message: give the resource the name of adopt.statefulSetRef, because the pods keep their names. With adopt, there can be no restoreFrom
           rule: '!has(self.spec.adopt) || (self.spec.adopt.statefulSetRef.name == self.metadata.name && !has(self.spec.restoreFrom))'
-        - fieldPath: .spec.restoreFrom
-          message: 'restoreFrom cannot be added to an existing cluster: create another cluster with it, or restore nodes with `kubectl zk restore`'
-          rule: '!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom)'
-        - fieldPath: .spec.restoreFrom
-          message: 'restoreFrom cannot be removed before the data is restored, because the ensemble would start empty: correct it, or delete the cluster'
-          rule: has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || (has(oldSelf.status) && has(oldSelf.status.clusterId))
-        - fieldPath: .spec.restoreFrom
-          message: 'restoreFrom cannot be changed after the data is restored: remove it, or create another cluster'
-          rule: '!(has(self.spec.restoreFrom) && has(oldSelf.spec.restoreFrom) && has(oldSelf.status) && has(oldSelf.status.clusterId)) || self.spec.restoreFrom == oldSelf.spec.restoreFrom'
     served: true
     storage: true
     subresources:

@@ -97,18 +97,18 @@ spec:
                 description: |-
                   Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
                   you approve the plan in `status.adoption`. The source's volumes, settings and placement become
-                  the defaults of this spec, so the field can be neither added nor removed. Defaults to none.
+                  the defaults of this spec. Once the adoption is finished, `kubectl zk adopt` prints a manifest that has
+                  them in place of this field. Defaults to none.
                 nullable: true
                 properties:
                   accessLists:
                     description: |-
-                      Required if the source has `skipACL=yes`, which stays until the adoption is finished. Enforce:
-                      access lists are checked from then on. Ignore: every client can still read and change every node,
-                      and the membership. Defaults to the choice at the end of the adoption.
+                      Enforce: members check access lists. Ignore: every client can read and change every node, and the
+                      membership. The adoption of a source with `skipACL=yes` requires a choice, which applies once it is
+                      finished. Defaults to Enforce otherwise.
                     enum:
                     - Enforce
                     - Ignore
-                    nullable: true
                     type: string
                   approvedPlan:
                     description: |-
@@ -118,6 +118,7 @@ spec:
                     nullable: true
                     type: string
                   goal:
+                    default: Hold
                     description: |-
                       How far the adoption goes. Hold: all members run Zabra, and can return. Revert: they return
                       to Apache's server. Finish: reconfiguration and TLS are turned on, and there is no way back.
@@ -126,7 +127,6 @@ spec:
                     - Hold
                     - Revert
                     - Finish
-                    nullable: true
                     type: string
                   statefulSetRef:
                     description: The ensemble's StatefulSet. It has the name of this
@@ -167,6 +167,7 @@ spec:
                         minItems: 1
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       keytabRef:
                         description: |-
                           Entry of a Secret (by default `keytab`) with the keys of `status.kerberosPrincipals`. The
@@ -473,37 +474,130 @@ spec:
                         and credentialsSecretRef need url
                       rule: 'has(self.volumeClaimRef) ? !(has(self.url) || has(self.endpoint)
                         || has(self.region) || has(self.credentialsSecretRef)) : has(self.url)'
+                  restorePolicy:
+                    default: Never
+                    description: |-
+                      What an ensemble without volumes of an earlier one does at its creation if the destination has data.
+                      Never: it does not start. IfPresent: it restores the last transaction, in place of `restoreFrom`, and
+                      continues the archive. That requires an archive of the same name and namespace that no other ensemble
+                      writes. A change restarts the members one at a time. Defaults to Never.
+                    enum:
+                    - Never
+                    - IfPresent
+                    type: string
                   retention:
+                    default: {}
                     description: What the archive keeps.
-                    nullable: true
                     properties:
                       count:
+                        default: 3
                         description: Number of snapshots that are kept, however old
                           they are. Defaults to 3.
                         format: int32
                         maximum: 36500
                         minimum: 1
-                        nullable: true
                         type: integer
                       days:
+                        default: 7
                         description: Days for which every moment stays restorable.
                           Defaults to 7.
                         format: int32
                         maximum: 36500
                         minimum: 1
-                        nullable: true
                         type: integer
                     type: object
                   schedule:
+                    default: 0 3 * * *
                     description: |-
                       When a snapshot is archived, as a cron expression of five fields in UTC. Transactions are
                       archived all the time. A change restarts no member. Defaults to `0 3 * * *`.
                     maxLength: 128
                     minLength: 1
-                    nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: write backup.schedule as minute, hour, day, month and
+                        weekday, such as "0 3 * * *"
+                      rule: self.matches('^@(hourly|daily|weekly|monthly|yearly|annually)$')
+                        || (self.matches('^ *[^ ]+( +[^ ]+){4} *$') && self.matches('^
+                        *([0-5]?[0-9])?([-*?,]([0-5]?[0-9])?|/0*[1-9][0-9]*)* +([01]?[0-9]|2[0-3])?([-*?,]([01]?[0-9]|2[0-3])?|/0*[1-9][0-9]*)*
+                        +(0?[1-9]|[12][0-9]|3[01])?([-*?,LWlw](0?[1-9]|[12][0-9]|3[01])?|/0*[1-9][0-9]*)*
+                        +(0?[1-9]|1[0-2])?([-*?,A-Za-z](0?[1-9]|1[0-2])?|/0*[1-9][0-9]*)*
+                        +(0?[0-7])?([-*?,A-Za-z#+](0?[0-7])?|/0*[1-9][0-9]*)* *$'))
                 required:
                 - destination
+                type: object
+              compatibility:
+                description: |-
+                  What the volumes and the clients of an adopted ensemble rely on. Other clusters do not need it.
+                  While `adopt` is set, the source's values apply instead. A change restarts the members one at a time.
+                nullable: true
+                properties:
+                  accessLists:
+                    description: |-
+                      Enforce: members check access lists. Ignore: every client can read and change every node, and the
+                      membership. The adoption of a source with `skipACL=yes` requires a choice, which applies once it is
+                      finished. Defaults to Enforce otherwise.
+                    enum:
+                    - Enforce
+                    - Ignore
+                    type: string
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Labels by which other objects select the pods. Unlike `pod.labels`, they replace the operator's
+                      labels of app.kubernetes.io.
+                    nullable: true
+                    type: object
+                  volumes:
+                    description: Where the files are on the volumes, and who owns
+                      them. Immutable.
+                    nullable: true
+                    properties:
+                      dataSubPath:
+                        description: Path of the data on the data volume. Defaults
+                          to the volume's top.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write dataSubPath as a relative path without '..'
+                          rule: '!self.matches(''^/|(^|/)[.][.](/|$)'')'
+                      logClaimPrefix:
+                        description: |-
+                          How the names of the voters' claims for `storage.log` begin: `data-log` or `datalog`. Defaults to
+                          `data-log`.
+                        maxLength: 8
+                        nullable: true
+                        pattern: ^data-?log$
+                        type: string
+                      owner:
+                        description: Ids with which the server runs, unless Kubernetes
+                          assigns them. Defaults to 10001 for each.
+                        nullable: true
+                        properties:
+                          fsGroup:
+                            description: The pods' `fsGroup`.
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          group:
+                            description: The pods' `runAsGroup`.
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          user:
+                            description: The pods' `runAsUser`.
+                            format: int64
+                            minimum: 1
+                            type: integer
+                        required:
+                        - fsGroup
+                        - group
+                        - user
+                        type: object
+                    type: object
                 type: object
               config:
                 additionalProperties:
@@ -515,17 +609,19 @@ spec:
                   audit.enable true. Running members apply the keys that the reference of zoo.cfg marks as
                   live. Any other change restarts the members one at a time, the leader last.
                 maxProperties: 64
+                nullable: true
                 type: object
               dryRunPolicy:
+                default: Always
                 description: |-
                   Always: a member keeps running if Kubernetes refuses its next pod in a dry run. Never: for
                   namespaces in which only controllers may create pods. Defaults to Always.
                 enum:
                 - Always
                 - Never
-                nullable: true
                 type: string
               firstServerId:
+                default: 1
                 description: |-
                   Server id (myid) of the first voter. The other voters have the ids that follow, and those of
                   observers are 100 higher. Immutable, because the ids are stored on the members' disks.
@@ -533,7 +629,6 @@ spec:
                 format: int32
                 maximum: 255
                 minimum: 1
-                nullable: true
                 type: integer
               image:
                 description: |-
@@ -551,7 +646,6 @@ spec:
                 - Always
                 - IfNotPresent
                 - Never
-                nullable: true
                 type: string
               imagePullSecrets:
                 description: Secrets in the same namespace to use for pulling the
@@ -571,6 +665,7 @@ spec:
                   type: object
                 nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
               logLevel:
                 description: |-
                   How much the members log: Error, Warn, Info, Debug or Trace. A change restarts no member.
@@ -581,7 +676,6 @@ spec:
                 - Info
                 - Debug
                 - Trace
-                nullable: true
                 type: string
               metadata:
                 description: |-
@@ -620,10 +714,12 @@ spec:
                           description: ipBlock defines policy on a particular IPBlock.
                             If this field is set then neither of the other fields
                             can be.
+                          nullable: true
                           properties:
                             cidr:
                               description: cidr is a string representing the IPBlock
                                 Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              format: cidr
                               type: string
                             except:
                               description: except is a slice of CIDRs that should
@@ -632,7 +728,9 @@ spec:
                                 will be rejected if they are outside the cidr range
                               items:
                                 type: string
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                           required:
                           - cidr
                           type: object
@@ -641,6 +739,7 @@ spec:
                             namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
 
                             If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector
@@ -668,12 +767,16 @@ spec:
                                       patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
@@ -682,6 +785,7 @@ spec:
                                 to an element of matchExpressions, whose key field
                                 is "key", the operator is "In", and the values array
                                 contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                         podSelector:
@@ -689,6 +793,7 @@ spec:
                             podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
 
                             If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector
@@ -716,12 +821,16 @@ spec:
                                       patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
@@ -730,12 +839,14 @@ spec:
                                 to an element of matchExpressions, whose key field
                                 is "key", the operator is "In", and the values array
                                 contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                       type: object
                     maxItems: 100
                     nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   metrics:
                     description: Who may read the metrics. The same rules hold as
                       for `clients`.
@@ -747,10 +858,12 @@ spec:
                           description: ipBlock defines policy on a particular IPBlock.
                             If this field is set then neither of the other fields
                             can be.
+                          nullable: true
                           properties:
                             cidr:
                               description: cidr is a string representing the IPBlock
                                 Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              format: cidr
                               type: string
                             except:
                               description: except is a slice of CIDRs that should
@@ -759,7 +872,9 @@ spec:
                                 will be rejected if they are outside the cidr range
                               items:
                                 type: string
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                           required:
                           - cidr
                           type: object
@@ -768,6 +883,7 @@ spec:
                             namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
 
                             If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector
@@ -795,12 +911,16 @@ spec:
                                       patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
@@ -809,6 +929,7 @@ spec:
                                 to an element of matchExpressions, whose key field
                                 is "key", the operator is "In", and the values array
                                 contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                         podSelector:
@@ -816,6 +937,7 @@ spec:
                             podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
 
                             If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector
@@ -843,12 +965,16 @@ spec:
                                       patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
@@ -857,12 +983,14 @@ spec:
                                 to an element of matchExpressions, whose key field
                                 is "key", the operator is "In", and the values array
                                 contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                       type: object
                     maxItems: 100
                     nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   mode:
                     description: |-
                       Whether the operator may write a NetworkPolicy. Automatic: it does so if `clients` or `metrics` is
@@ -871,7 +999,6 @@ spec:
                     enum:
                     - Automatic
                     - Disabled
-                    nullable: true
                     type: string
                 type: object
               observers:
@@ -893,6 +1020,7 @@ spec:
                           nodeAffinity:
                             description: Describes node affinity scheduling rules
                               for the pod.
+                            nullable: true
                             properties:
                               preferredDuringSchedulingIgnoredDuringExecution:
                                 description: The scheduler will prefer to schedule
@@ -949,12 +1077,16 @@ spec:
                                                   during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchFields:
                                           description: A list of node selector requirements
                                             by node's fields.
@@ -987,12 +1119,16 @@ spec:
                                                   during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                       type: object
                                     weight:
                                       description: Weight associated with matching
@@ -1004,7 +1140,9 @@ spec:
                                   - preference
                                   - weight
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                               requiredDuringSchedulingIgnoredDuringExecution:
                                 description: If the affinity requirements specified
                                   by this field are not met at scheduling time, the
@@ -1013,6 +1151,7 @@ spec:
                                   to be met at some point during pod execution (e.g.
                                   due to an update), the system may or may not try
                                   to eventually evict the pod from its node.
+                                nullable: true
                                 properties:
                                   nodeSelectorTerms:
                                     description: Required. A list of node selector
@@ -1055,12 +1194,16 @@ spec:
                                                   during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchFields:
                                           description: A list of node selector requirements
                                             by node's fields.
@@ -1093,14 +1236,19 @@ spec:
                                                   during a strategic merge patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                       type: object
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - nodeSelectorTerms
                                 type: object
@@ -1109,6 +1257,7 @@ spec:
                             description: Describes pod affinity scheduling rules (e.g.
                               co-locate this pod in the same node, zone, etc. as some
                               other pod(s)).
+                            nullable: true
                             properties:
                               preferredDuringSchedulingIgnoredDuringExecution:
                                 description: The scheduler will prefer to schedule
@@ -1138,6 +1287,7 @@ spec:
                                             resources, in this case pods. If it's
                                             null, this PodAffinityTerm matches with
                                             no Pods.
+                                          nullable: true
                                           properties:
                                             matchExpressions:
                                               description: matchExpressions is a list
@@ -1171,12 +1321,16 @@ spec:
                                                       a strategic merge patch.
                                                     items:
                                                       type: string
+                                                    nullable: true
                                                     type: array
+                                                    x-kubernetes-list-type: atomic
                                                 required:
                                                 - key
                                                 - operator
                                                 type: object
+                                              nullable: true
                                               type: array
+                                              x-kubernetes-list-type: atomic
                                             matchLabels:
                                               additionalProperties:
                                                 type: string
@@ -1188,6 +1342,7 @@ spec:
                                                 is "In", and the values array contains
                                                 only "value". The requirements are
                                                 ANDed.
+                                              nullable: true
                                               type: object
                                           type: object
                                         matchLabelKeys:
@@ -1208,7 +1363,9 @@ spec:
                                             labelSelector isn't set.
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         mismatchLabelKeys:
                                           description: MismatchLabelKeys is a set
                                             of pod label keys to select which pods
@@ -1228,7 +1385,9 @@ spec:
                                             set.
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         namespaceSelector:
                                           description: A label query over the set
                                             of namespaces that the term applies to.
@@ -1238,6 +1397,7 @@ spec:
                                             null selector and null or empty namespaces
                                             list means "this pod's namespace". An
                                             empty selector ({}) matches all namespaces.
+                                          nullable: true
                                           properties:
                                             matchExpressions:
                                               description: matchExpressions is a list
@@ -1271,12 +1431,16 @@ spec:
                                                       a strategic merge patch.
                                                     items:
                                                       type: string
+                                                    nullable: true
                                                     type: array
+                                                    x-kubernetes-list-type: atomic
                                                 required:
                                                 - key
                                                 - operator
                                                 type: object
+                                              nullable: true
                                               type: array
+                                              x-kubernetes-list-type: atomic
                                             matchLabels:
                                               additionalProperties:
                                                 type: string
@@ -1288,6 +1452,7 @@ spec:
                                                 is "In", and the values array contains
                                                 only "value". The requirements are
                                                 ANDed.
+                                              nullable: true
                                               type: object
                                           type: object
                                         namespaces:
@@ -1300,7 +1465,9 @@ spec:
                                             namespaceSelector means "this pod's namespace".
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         topologyKey:
                                           description: This pod should be co-located
                                             (affinity) or not co-located (anti-affinity)
@@ -1325,7 +1492,9 @@ spec:
                                   - podAffinityTerm
                                   - weight
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                               requiredDuringSchedulingIgnoredDuringExecution:
                                 description: If the affinity requirements specified
                                   by this field are not met at scheduling time, the
@@ -1351,6 +1520,7 @@ spec:
                                       description: A label query over a set of resources,
                                         in this case pods. If it's null, this PodAffinityTerm
                                         matches with no Pods.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list
@@ -1383,12 +1553,16 @@ spec:
                                                   patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
@@ -1398,6 +1572,7 @@ spec:
                                             whose key field is "key", the operator
                                             is "In", and the values array contains
                                             only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
@@ -1417,7 +1592,9 @@ spec:
                                         isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     mismatchLabelKeys:
                                       description: MismatchLabelKeys is a set of pod
                                         label keys to select which pods will be taken
@@ -1435,7 +1612,9 @@ spec:
                                         cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     namespaceSelector:
                                       description: A label query over the set of namespaces
                                         that the term applies to. The term is applied
@@ -1444,6 +1623,7 @@ spec:
                                         field. null selector and null or empty namespaces
                                         list means "this pod's namespace". An empty
                                         selector ({}) matches all namespaces.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list
@@ -1476,12 +1656,16 @@ spec:
                                                   patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
@@ -1491,6 +1675,7 @@ spec:
                                             whose key field is "key", the operator
                                             is "In", and the values array contains
                                             only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     namespaces:
@@ -1503,7 +1688,9 @@ spec:
                                         pod's namespace".
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     topologyKey:
                                       description: This pod should be co-located (affinity)
                                         or not co-located (anti-affinity) with the
@@ -1517,12 +1704,15 @@ spec:
                                   required:
                                   - topologyKey
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                             type: object
                           podAntiAffinity:
                             description: Describes pod anti-affinity scheduling rules
                               (e.g. avoid putting this pod in the same node, zone,
                               etc. as some other pod(s)).
+                            nullable: true
                             properties:
                               preferredDuringSchedulingIgnoredDuringExecution:
                                 description: The scheduler will prefer to schedule
@@ -1552,6 +1742,7 @@ spec:
                                             resources, in this case pods. If it's
                                             null, this PodAffinityTerm matches with
                                             no Pods.
+                                          nullable: true
                                           properties:
                                             matchExpressions:
                                               description: matchExpressions is a list
@@ -1585,12 +1776,16 @@ spec:
                                                       a strategic merge patch.
                                                     items:
                                                       type: string
+                                                    nullable: true
                                                     type: array
+                                                    x-kubernetes-list-type: atomic
                                                 required:
                                                 - key
                                                 - operator
                                                 type: object
+                                              nullable: true
                                               type: array
+                                              x-kubernetes-list-type: atomic
                                             matchLabels:
                                               additionalProperties:
                                                 type: string
@@ -1602,6 +1797,7 @@ spec:
                                                 is "In", and the values array contains
                                                 only "value". The requirements are
                                                 ANDed.
+                                              nullable: true
                                               type: object
                                           type: object
                                         matchLabelKeys:
@@ -1622,7 +1818,9 @@ spec:
                                             labelSelector isn't set.
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         mismatchLabelKeys:
                                           description: MismatchLabelKeys is a set
                                             of pod label keys to select which pods
@@ -1642,7 +1840,9 @@ spec:
                                             set.
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         namespaceSelector:
                                           description: A label query over the set
                                             of namespaces that the term applies to.
@@ -1652,6 +1852,7 @@ spec:
                                             null selector and null or empty namespaces
                                             list means "this pod's namespace". An
                                             empty selector ({}) matches all namespaces.
+                                          nullable: true
                                           properties:
                                             matchExpressions:
                                               description: matchExpressions is a list
@@ -1685,12 +1886,16 @@ spec:
                                                       a strategic merge patch.
                                                     items:
                                                       type: string
+                                                    nullable: true
                                                     type: array
+                                                    x-kubernetes-list-type: atomic
                                                 required:
                                                 - key
                                                 - operator
                                                 type: object
+                                              nullable: true
                                               type: array
+                                              x-kubernetes-list-type: atomic
                                             matchLabels:
                                               additionalProperties:
                                                 type: string
@@ -1702,6 +1907,7 @@ spec:
                                                 is "In", and the values array contains
                                                 only "value". The requirements are
                                                 ANDed.
+                                              nullable: true
                                               type: object
                                           type: object
                                         namespaces:
@@ -1714,7 +1920,9 @@ spec:
                                             namespaceSelector means "this pod's namespace".
                                           items:
                                             type: string
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         topologyKey:
                                           description: This pod should be co-located
                                             (affinity) or not co-located (anti-affinity)
@@ -1739,7 +1947,9 @@ spec:
                                   - podAffinityTerm
                                   - weight
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                               requiredDuringSchedulingIgnoredDuringExecution:
                                 description: If the anti-affinity requirements specified
                                   by this field are not met at scheduling time, the
@@ -1765,6 +1975,7 @@ spec:
                                       description: A label query over a set of resources,
                                         in this case pods. If it's null, this PodAffinityTerm
                                         matches with no Pods.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list
@@ -1797,12 +2008,16 @@ spec:
                                                   patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
@@ -1812,6 +2027,7 @@ spec:
                                             whose key field is "key", the operator
                                             is "In", and the values array contains
                                             only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
@@ -1831,7 +2047,9 @@ spec:
                                         isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     mismatchLabelKeys:
                                       description: MismatchLabelKeys is a set of pod
                                         label keys to select which pods will be taken
@@ -1849,7 +2067,9 @@ spec:
                                         cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     namespaceSelector:
                                       description: A label query over the set of namespaces
                                         that the term applies to. The term is applied
@@ -1858,6 +2078,7 @@ spec:
                                         field. null selector and null or empty namespaces
                                         list means "this pod's namespace". An empty
                                         selector ({}) matches all namespaces.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list
@@ -1890,12 +2111,16 @@ spec:
                                                   patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
@@ -1905,6 +2130,7 @@ spec:
                                             whose key field is "key", the operator
                                             is "In", and the values array contains
                                             only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     namespaces:
@@ -1917,7 +2143,9 @@ spec:
                                         pod's namespace".
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     topologyKey:
                                       description: This pod should be co-located (affinity)
                                         or not co-located (anti-affinity) with the
@@ -1931,7 +2159,9 @@ spec:
                                   required:
                                   - topologyKey
                                   type: object
+                                nullable: true
                                 type: array
+                                x-kubernetes-list-type: atomic
                             type: object
                         type: object
                       annotations:
@@ -1993,117 +2223,34 @@ spec:
                                     in the referenced claim. If empty, everything
                                     from the claim is made available, otherwise only
                                     the result of this request.
+                                  nullable: true
                                   type: string
                               required:
                               - name
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                           limits:
                             additionalProperties:
-                              description: "Quantity is a fixed-point representation
-                                of a number. It provides convenient marshaling/unmarshaling
-                                in JSON and YAML, in addition to String() and AsInt64()
-                                accessors.\n\nThe serialization format is:\n\n```
-                                <quantity>        ::= <signedNumber><suffix>\n\n\t(Note
-                                that <suffix> may be empty, from the \"\" case in
-                                <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ...
-                                | 9 <digits>          ::= <digit> | <digit><digits>
-                                <number>          ::= <digits> | <digits>.<digits>
-                                | <digits>. | .<digits> <sign>            ::= \"+\"
-                                | \"-\" <signedNumber>    ::= <number> | <sign><number>
-                                <suffix>          ::= <binarySI> | <decimalExponent>
-                                | <decimalSI> <binarySI>        ::= Ki | Mi | Gi |
-                                Ti | Pi | Ei\n\n\t(International System of units;
-                                See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>
-                                \      ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note
-                                that 1024 = 1Ki but 1000 = 1k; I didn't choose the
-                                capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber>
-                                | \"E\" <signedNumber> ```\n\nNo matter which of the
-                                three exponent forms is used, no quantity may represent
-                                a number greater than 2^63-1 in magnitude, nor may
-                                it have more than 3 decimal places. Numbers larger
-                                or more precise will be capped or rounded up. (E.g.:
-                                0.1m will rounded up to 1m.) This may be extended
-                                in the future if we require larger or smaller quantities.\n\nWhen
-                                a Quantity is parsed from a string, it will remember
-                                the type of suffix it had, and will use the same type
-                                again when it is serialized.\n\nBefore serializing,
-                                Quantity will be put in \"canonical form\". This means
-                                that Exponent/suffix will be adjusted up or down (with
-                                a corresponding increase or decrease in Mantissa)
-                                such that:\n\n- No precision is lost - No fractional
-                                digits will be emitted - The exponent (or suffix)
-                                is as large as possible.\n\nThe sign will be omitted
-                                unless the number is negative.\n\nExamples:\n\n- 1.5
-                                will be serialized as \"1500m\" - 1.5Gi will be serialized
-                                as \"1536Mi\"\n\nNote that the quantity will NEVER
-                                be internally represented by a floating point number.
-                                That is the whole point of this exercise.\n\nNon-canonical
-                                values will still parse as long as they are well formed,
-                                but will be re-emitted in their canonical form. (So
-                                always use canonical form, or don't diff.)\n\nThis
-                                format is intended to make it difficult to use these
-                                numbers without writing some sort of special handling
-                                code in the hopes that that will cause implementors
-                                to also use a fixed point implementation."
+                              description: A quantity, such as 500m or 2Gi.
+                              pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
                             description: 'Limits describes the maximum amount of compute
                               resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                            nullable: true
                             type: object
                           requests:
                             additionalProperties:
-                              description: "Quantity is a fixed-point representation
-                                of a number. It provides convenient marshaling/unmarshaling
-                                in JSON and YAML, in addition to String() and AsInt64()
-                                accessors.\n\nThe serialization format is:\n\n```
-                                <quantity>        ::= <signedNumber><suffix>\n\n\t(Note
-                                that <suffix> may be empty, from the \"\" case in
-                                <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ...
-                                | 9 <digits>          ::= <digit> | <digit><digits>
-                                <number>          ::= <digits> | <digits>.<digits>
-                                | <digits>. | .<digits> <sign>            ::= \"+\"
-                                | \"-\" <signedNumber>    ::= <number> | <sign><number>
-                                <suffix>          ::= <binarySI> | <decimalExponent>
-                                | <decimalSI> <binarySI>        ::= Ki | Mi | Gi |
-                                Ti | Pi | Ei\n\n\t(International System of units;
-                                See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>
-                                \      ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note
-                                that 1024 = 1Ki but 1000 = 1k; I didn't choose the
-                                capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber>
-                                | \"E\" <signedNumber> ```\n\nNo matter which of the
-                                three exponent forms is used, no quantity may represent
-                                a number greater than 2^63-1 in magnitude, nor may
-                                it have more than 3 decimal places. Numbers larger
-                                or more precise will be capped or rounded up. (E.g.:
-                                0.1m will rounded up to 1m.) This may be extended
-                                in the future if we require larger or smaller quantities.\n\nWhen
-                                a Quantity is parsed from a string, it will remember
-                                the type of suffix it had, and will use the same type
-                                again when it is serialized.\n\nBefore serializing,
-                                Quantity will be put in \"canonical form\". This means
-                                that Exponent/suffix will be adjusted up or down (with
-                                a corresponding increase or decrease in Mantissa)
-                                such that:\n\n- No precision is lost - No fractional
-                                digits will be emitted - The exponent (or suffix)
-                                is as large as possible.\n\nThe sign will be omitted
-                                unless the number is negative.\n\nExamples:\n\n- 1.5
-                                will be serialized as \"1500m\" - 1.5Gi will be serialized
-                                as \"1536Mi\"\n\nNote that the quantity will NEVER
-                                be internally represented by a floating point number.
-                                That is the whole point of this exercise.\n\nNon-canonical
-                                values will still parse as long as they are well formed,
-                                but will be re-emitted in their canonical form. (So
-                                always use canonical form, or don't diff.)\n\nThis
-                                format is intended to make it difficult to use these
-                                numbers without writing some sort of special handling
-                                code in the hopes that that will cause implementors
-                                to also use a fixed point implementation."
+                              description: A quantity, such as 500m or 2Gi.
+                              pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
                             description: 'Requests describes the minimum amount of
                               compute resources required. If Requests is omitted for
                               a container, it defaults to Limits if that is explicitly
                               specified, otherwise to an implementation-defined value.
                               Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                            nullable: true
                             type: object
                         type: object
                       serviceAccountName:
@@ -2133,12 +2280,14 @@ spec:
                                 Empty means match all taint effects. When specified,
                                 allowed values are NoSchedule, PreferNoSchedule and
                                 NoExecute.
+                              nullable: true
                               type: string
                             key:
                               description: Key is the taint key that the toleration
                                 applies to. Empty means match all taint keys. If the
                                 key is empty, operator must be Exists; this combination
                                 means to match all values and all keys.
+                              nullable: true
                               type: string
                             operator:
                               description: Operator represents a key's relationship
@@ -2146,6 +2295,7 @@ spec:
                                 Defaults to Equal. Exists is equivalent to wildcard
                                 for value, so that a pod can tolerate all taints of
                                 a particular category.
+                              nullable: true
                               type: string
                             tolerationSeconds:
                               description: TolerationSeconds represents the period
@@ -2155,15 +2305,18 @@ spec:
                                 taint forever (do not evict). Zero and negative values
                                 will be treated as 0 (evict immediately) by the system.
                               format: int64
+                              nullable: true
                               type: integer
                             value:
                               description: Value is the taint value the toleration
                                 matches to. If the operator is Exists, the value should
                                 be empty, otherwise just a regular string.
+                              nullable: true
                               type: string
                           type: object
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       topologySpreadConstraints:
                         description: |-
                           Topology spread constraints of the pods. One without a selector counts the members of the same
@@ -2178,6 +2331,7 @@ spec:
                                 pods. Pods that match this label selector are counted
                                 to determine the number of pods in their corresponding
                                 topology domain.
+                              nullable: true
                               properties:
                                 matchExpressions:
                                   description: matchExpressions is a list of label
@@ -2205,12 +2359,16 @@ spec:
                                           replaced during a strategic merge patch.
                                         items:
                                           type: string
+                                        nullable: true
                                         type: array
+                                        x-kubernetes-list-type: atomic
                                     required:
                                     - key
                                     - operator
                                     type: object
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 matchLabels:
                                   additionalProperties:
                                     type: string
@@ -2220,6 +2378,7 @@ spec:
                                     whose key field is "key", the operator is "In",
                                     and the values array contains only "value". The
                                     requirements are ANDed.
+                                  nullable: true
                                   type: object
                               type: object
                             matchLabelKeys:
@@ -2229,7 +2388,9 @@ spec:
                                 This is a beta field and requires the MatchLabelKeysInPodTopologySpread feature gate to be enabled (enabled by default).
                               items:
                                 type: string
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             maxSkew:
                               description: 'MaxSkew describes the degree to which
                                 pods may be unevenly distributed. When `whenUnsatisfiable=DoNotSchedule`,
@@ -2258,18 +2419,21 @@ spec:
 
                                 For example, in a 3-zone cluster, MaxSkew is set to 2, MinDomains is set to 5 and pods with the same labelSelector spread as 2/2/2: | zone1 | zone2 | zone3 | |  P P  |  P P  |  P P  | The number of domains is less than 5(MinDomains), so "global minimum" is treated as 0. In this situation, new pod with the same labelSelector cannot be scheduled, because computed skew will be 3(3 - 0) if new Pod is scheduled to any of the three zones, it will violate MaxSkew.
                               format: int32
+                              nullable: true
                               type: integer
                             nodeAffinityPolicy:
                               description: |-
                                 NodeAffinityPolicy indicates how we will treat Pod's nodeAffinity/nodeSelector when calculating pod topology spread skew. Options are: - Honor: only nodes matching nodeAffinity/nodeSelector are included in the calculations. - Ignore: nodeAffinity/nodeSelector are ignored. All nodes are included in the calculations.
 
                                 If this value is nil, the behavior is equivalent to the Honor policy.
+                              nullable: true
                               type: string
                             nodeTaintsPolicy:
                               description: |-
                                 NodeTaintsPolicy indicates how we will treat node taints when calculating pod topology spread skew. Options are: - Honor: nodes without taints, along with tainted nodes for which the incoming pod has a toleration, are included. - Ignore: node taints are ignored. All nodes are included.
 
                                 If this value is nil, the behavior is equivalent to the Ignore policy.
+                              nullable: true
                               type: string
                             topologyKey:
                               description: TopologyKey is the key of node labels.
@@ -2299,6 +2463,7 @@ spec:
                           type: object
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                     type: object
                   replicas:
                     description: |-
@@ -2322,13 +2487,12 @@ spec:
                             description: |-
                               Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
                               to 10Gi.
-                            nullable: true
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: write the size as a Kubernetes quantity above
-                                zero, such as 10Gi
-                              rule: 'type(self) == int ? self > 0 : isQuantity(self)
-                                && quantity(self).isGreaterThan(quantity(''0''))'
+                            - message: write the size as a Kubernetes quantity of
+                                at least 1Mi, such as 10Gi
+                              rule: 'type(self) == int ? self >= 1048576 : isQuantity(self)
+                                && !quantity(self).isLessThan(quantity(''1Mi''))'
                           storageClassName:
                             description: StorageClass of new volumes. Defaults to
                               the cluster's default class.
@@ -2346,13 +2510,12 @@ spec:
                             description: |-
                               Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
                               to 10Gi.
-                            nullable: true
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
-                            - message: write the size as a Kubernetes quantity above
-                                zero, such as 10Gi
-                              rule: 'type(self) == int ? self > 0 : isQuantity(self)
-                                && quantity(self).isGreaterThan(quantity(''0''))'
+                            - message: write the size as a Kubernetes quantity of
+                                at least 1Mi, such as 10Gi
+                              rule: 'type(self) == int ? self >= 1048576 : isQuantity(self)
+                                && !quantity(self).isLessThan(quantity(''1Mi''))'
                           storageClassName:
                             description: StorageClass of new volumes. Defaults to
                               the cluster's default class.
@@ -2432,6 +2595,7 @@ spec:
                       nodeAffinity:
                         description: Describes node affinity scheduling rules for
                           the pod.
+                        nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
                             description: The scheduler will prefer to schedule pods
@@ -2487,12 +2651,16 @@ spec:
                                               patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchFields:
                                       description: A list of node selector requirements
                                         by node's fields.
@@ -2525,12 +2693,16 @@ spec:
                                               patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                   type: object
                                 weight:
                                   description: Weight associated with matching the
@@ -2541,7 +2713,9 @@ spec:
                               - preference
                               - weight
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                           requiredDuringSchedulingIgnoredDuringExecution:
                             description: If the affinity requirements specified by
                               this field are not met at scheduling time, the pod will
@@ -2550,6 +2724,7 @@ spec:
                               during pod execution (e.g. due to an update), the system
                               may or may not try to eventually evict the pod from
                               its node.
+                            nullable: true
                             properties:
                               nodeSelectorTerms:
                                 description: Required. A list of node selector terms.
@@ -2592,12 +2767,16 @@ spec:
                                               patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchFields:
                                       description: A list of node selector requirements
                                         by node's fields.
@@ -2630,14 +2809,19 @@ spec:
                                               patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                   type: object
                                 type: array
+                                x-kubernetes-list-type: atomic
                             required:
                             - nodeSelectorTerms
                             type: object
@@ -2646,6 +2830,7 @@ spec:
                         description: Describes pod affinity scheduling rules (e.g.
                           co-locate this pod in the same node, zone, etc. as some
                           other pod(s)).
+                        nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
                             description: The scheduler will prefer to schedule pods
@@ -2673,6 +2858,7 @@ spec:
                                       description: A label query over a set of resources,
                                         in this case pods. If it's null, this PodAffinityTerm
                                         matches with no Pods.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list
@@ -2705,12 +2891,16 @@ spec:
                                                   patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
@@ -2720,6 +2910,7 @@ spec:
                                             whose key field is "key", the operator
                                             is "In", and the values array contains
                                             only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
@@ -2739,7 +2930,9 @@ spec:
                                         isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     mismatchLabelKeys:
                                       description: MismatchLabelKeys is a set of pod
                                         label keys to select which pods will be taken
@@ -2757,7 +2950,9 @@ spec:
                                         cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     namespaceSelector:
                                       description: A label query over the set of namespaces
                                         that the term applies to. The term is applied
@@ -2766,6 +2961,7 @@ spec:
                                         field. null selector and null or empty namespaces
                                         list means "this pod's namespace". An empty
                                         selector ({}) matches all namespaces.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list
@@ -2798,12 +2994,16 @@ spec:
                                                   patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
@@ -2813,6 +3013,7 @@ spec:
                                             whose key field is "key", the operator
                                             is "In", and the values array contains
                                             only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     namespaces:
@@ -2825,7 +3026,9 @@ spec:
                                         pod's namespace".
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     topologyKey:
                                       description: This pod should be co-located (affinity)
                                         or not co-located (anti-affinity) with the
@@ -2848,7 +3051,9 @@ spec:
                               - podAffinityTerm
                               - weight
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                           requiredDuringSchedulingIgnoredDuringExecution:
                             description: If the affinity requirements specified by
                               this field are not met at scheduling time, the pod will
@@ -2872,6 +3077,7 @@ spec:
                                   description: A label query over a set of resources,
                                     in this case pods. If it's null, this PodAffinityTerm
                                     matches with no Pods.
+                                  nullable: true
                                   properties:
                                     matchExpressions:
                                       description: matchExpressions is a list of label
@@ -2903,12 +3109,16 @@ spec:
                                               merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchLabels:
                                       additionalProperties:
                                         type: string
@@ -2918,6 +3128,7 @@ spec:
                                         whose key field is "key", the operator is
                                         "In", and the values array contains only "value".
                                         The requirements are ANDed.
+                                      nullable: true
                                       type: object
                                   type: object
                                 matchLabelKeys:
@@ -2936,7 +3147,9 @@ spec:
                                     isn't set.
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 mismatchLabelKeys:
                                   description: MismatchLabelKeys is a set of pod label
                                     keys to select which pods will be taken into consideration.
@@ -2953,7 +3166,9 @@ spec:
                                     isn't set.
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 namespaceSelector:
                                   description: A label query over the set of namespaces
                                     that the term applies to. The term is applied
@@ -2962,6 +3177,7 @@ spec:
                                     null selector and null or empty namespaces list
                                     means "this pod's namespace". An empty selector
                                     ({}) matches all namespaces.
+                                  nullable: true
                                   properties:
                                     matchExpressions:
                                       description: matchExpressions is a list of label
@@ -2993,12 +3209,16 @@ spec:
                                               merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchLabels:
                                       additionalProperties:
                                         type: string
@@ -3008,6 +3228,7 @@ spec:
                                         whose key field is "key", the operator is
                                         "In", and the values array contains only "value".
                                         The requirements are ANDed.
+                                      nullable: true
                                       type: object
                                   type: object
                                 namespaces:
@@ -3019,7 +3240,9 @@ spec:
                                     and null namespaceSelector means "this pod's namespace".
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 topologyKey:
                                   description: This pod should be co-located (affinity)
                                     or not co-located (anti-affinity) with the pods
@@ -3032,12 +3255,15 @@ spec:
                               required:
                               - topologyKey
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                         type: object
                       podAntiAffinity:
                         description: Describes pod anti-affinity scheduling rules
                           (e.g. avoid putting this pod in the same node, zone, etc.
                           as some other pod(s)).
+                        nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
                             description: The scheduler will prefer to schedule pods
@@ -3065,6 +3291,7 @@ spec:
                                       description: A label query over a set of resources,
                                         in this case pods. If it's null, this PodAffinityTerm
                                         matches with no Pods.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list
@@ -3097,12 +3324,16 @@ spec:
                                                   patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
@@ -3112,6 +3343,7 @@ spec:
                                             whose key field is "key", the operator
                                             is "In", and the values array contains
                                             only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
@@ -3131,7 +3363,9 @@ spec:
                                         isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     mismatchLabelKeys:
                                       description: MismatchLabelKeys is a set of pod
                                         label keys to select which pods will be taken
@@ -3149,7 +3383,9 @@ spec:
                                         cannot be set when labelSelector isn't set.
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     namespaceSelector:
                                       description: A label query over the set of namespaces
                                         that the term applies to. The term is applied
@@ -3158,6 +3394,7 @@ spec:
                                         field. null selector and null or empty namespaces
                                         list means "this pod's namespace". An empty
                                         selector ({}) matches all namespaces.
+                                      nullable: true
                                       properties:
                                         matchExpressions:
                                           description: matchExpressions is a list
@@ -3190,12 +3427,16 @@ spec:
                                                   patch.
                                                 items:
                                                   type: string
+                                                nullable: true
                                                 type: array
+                                                x-kubernetes-list-type: atomic
                                             required:
                                             - key
                                             - operator
                                             type: object
+                                          nullable: true
                                           type: array
+                                          x-kubernetes-list-type: atomic
                                         matchLabels:
                                           additionalProperties:
                                             type: string
@@ -3205,6 +3446,7 @@ spec:
                                             whose key field is "key", the operator
                                             is "In", and the values array contains
                                             only "value". The requirements are ANDed.
+                                          nullable: true
                                           type: object
                                       type: object
                                     namespaces:
@@ -3217,7 +3459,9 @@ spec:
                                         pod's namespace".
                                       items:
                                         type: string
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     topologyKey:
                                       description: This pod should be co-located (affinity)
                                         or not co-located (anti-affinity) with the
@@ -3240,7 +3484,9 @@ spec:
                               - podAffinityTerm
                               - weight
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                           requiredDuringSchedulingIgnoredDuringExecution:
                             description: If the anti-affinity requirements specified
                               by this field are not met at scheduling time, the pod
@@ -3264,6 +3510,7 @@ spec:
                                   description: A label query over a set of resources,
                                     in this case pods. If it's null, this PodAffinityTerm
                                     matches with no Pods.
+                                  nullable: true
                                   properties:
                                     matchExpressions:
                                       description: matchExpressions is a list of label
@@ -3295,12 +3542,16 @@ spec:
                                               merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchLabels:
                                       additionalProperties:
                                         type: string
@@ -3310,6 +3561,7 @@ spec:
                                         whose key field is "key", the operator is
                                         "In", and the values array contains only "value".
                                         The requirements are ANDed.
+                                      nullable: true
                                       type: object
                                   type: object
                                 matchLabelKeys:
@@ -3328,7 +3580,9 @@ spec:
                                     isn't set.
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 mismatchLabelKeys:
                                   description: MismatchLabelKeys is a set of pod label
                                     keys to select which pods will be taken into consideration.
@@ -3345,7 +3599,9 @@ spec:
                                     isn't set.
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 namespaceSelector:
                                   description: A label query over the set of namespaces
                                     that the term applies to. The term is applied
@@ -3354,6 +3610,7 @@ spec:
                                     null selector and null or empty namespaces list
                                     means "this pod's namespace". An empty selector
                                     ({}) matches all namespaces.
+                                  nullable: true
                                   properties:
                                     matchExpressions:
                                       description: matchExpressions is a list of label
@@ -3385,12 +3642,16 @@ spec:
                                               merge patch.
                                             items:
                                               type: string
+                                            nullable: true
                                             type: array
+                                            x-kubernetes-list-type: atomic
                                         required:
                                         - key
                                         - operator
                                         type: object
+                                      nullable: true
                                       type: array
+                                      x-kubernetes-list-type: atomic
                                     matchLabels:
                                       additionalProperties:
                                         type: string
@@ -3400,6 +3661,7 @@ spec:
                                         whose key field is "key", the operator is
                                         "In", and the values array contains only "value".
                                         The requirements are ANDed.
+                                      nullable: true
                                       type: object
                                   type: object
                                 namespaces:
@@ -3411,7 +3673,9 @@ spec:
                                     and null namespaceSelector means "this pod's namespace".
                                   items:
                                     type: string
+                                  nullable: true
                                   type: array
+                                  x-kubernetes-list-type: atomic
                                 topologyKey:
                                   description: This pod should be co-located (affinity)
                                     or not co-located (anti-affinity) with the pods
@@ -3424,7 +3688,9 @@ spec:
                               required:
                               - topologyKey
                               type: object
+                            nullable: true
                             type: array
+                            x-kubernetes-list-type: atomic
                         type: object
                     type: object
                   annotations:
@@ -3486,109 +3752,34 @@ spec:
                                 in the referenced claim. If empty, everything from
                                 the claim is made available, otherwise only the result
                                 of this request.
+                              nullable: true
                               type: string
                           required:
                           - name
                           type: object
+                        nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       limits:
                         additionalProperties:
-                          description: "Quantity is a fixed-point representation of
-                            a number. It provides convenient marshaling/unmarshaling
-                            in JSON and YAML, in addition to String() and AsInt64()
-                            accessors.\n\nThe serialization format is:\n\n``` <quantity>
-                            \       ::= <signedNumber><suffix>\n\n\t(Note that <suffix>
-                            may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>
-                            \          ::= 0 | 1 | ... | 9 <digits>          ::= <digit>
-                            | <digit><digits> <number>          ::= <digits> | <digits>.<digits>
-                            | <digits>. | .<digits> <sign>            ::= \"+\" |
-                            \"-\" <signedNumber>    ::= <number> | <sign><number>
-                            <suffix>          ::= <binarySI> | <decimalExponent> |
-                            <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti |
-                            Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>
-                            \      ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note
-                            that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent>
-                            ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo
-                            matter which of the three exponent forms is used, no quantity
-                            may represent a number greater than 2^63-1 in magnitude,
-                            nor may it have more than 3 decimal places. Numbers larger
-                            or more precise will be capped or rounded up. (E.g.: 0.1m
-                            will rounded up to 1m.) This may be extended in the future
-                            if we require larger or smaller quantities.\n\nWhen a
-                            Quantity is parsed from a string, it will remember the
-                            type of suffix it had, and will use the same type again
-                            when it is serialized.\n\nBefore serializing, Quantity
-                            will be put in \"canonical form\". This means that Exponent/suffix
-                            will be adjusted up or down (with a corresponding increase
-                            or decrease in Mantissa) such that:\n\n- No precision
-                            is lost - No fractional digits will be emitted - The exponent
-                            (or suffix) is as large as possible.\n\nThe sign will
-                            be omitted unless the number is negative.\n\nExamples:\n\n-
-                            1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized
-                            as \"1536Mi\"\n\nNote that the quantity will NEVER be
-                            internally represented by a floating point number. That
-                            is the whole point of this exercise.\n\nNon-canonical
-                            values will still parse as long as they are well formed,
-                            but will be re-emitted in their canonical form. (So always
-                            use canonical form, or don't diff.)\n\nThis format is
-                            intended to make it difficult to use these numbers without
-                            writing some sort of special handling code in the hopes
-                            that that will cause implementors to also use a fixed
-                            point implementation."
+                          description: A quantity, such as 500m or 2Gi.
+                          pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
                         description: 'Limits describes the maximum amount of compute
                           resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                        nullable: true
                         type: object
                       requests:
                         additionalProperties:
-                          description: "Quantity is a fixed-point representation of
-                            a number. It provides convenient marshaling/unmarshaling
-                            in JSON and YAML, in addition to String() and AsInt64()
-                            accessors.\n\nThe serialization format is:\n\n``` <quantity>
-                            \       ::= <signedNumber><suffix>\n\n\t(Note that <suffix>
-                            may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>
-                            \          ::= 0 | 1 | ... | 9 <digits>          ::= <digit>
-                            | <digit><digits> <number>          ::= <digits> | <digits>.<digits>
-                            | <digits>. | .<digits> <sign>            ::= \"+\" |
-                            \"-\" <signedNumber>    ::= <number> | <sign><number>
-                            <suffix>          ::= <binarySI> | <decimalExponent> |
-                            <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti |
-                            Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>
-                            \      ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note
-                            that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent>
-                            ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo
-                            matter which of the three exponent forms is used, no quantity
-                            may represent a number greater than 2^63-1 in magnitude,
-                            nor may it have more than 3 decimal places. Numbers larger
-                            or more precise will be capped or rounded up. (E.g.: 0.1m
-                            will rounded up to 1m.) This may be extended in the future
-                            if we require larger or smaller quantities.\n\nWhen a
-                            Quantity is parsed from a string, it will remember the
-                            type of suffix it had, and will use the same type again
-                            when it is serialized.\n\nBefore serializing, Quantity
-                            will be put in \"canonical form\". This means that Exponent/suffix
-                            will be adjusted up or down (with a corresponding increase
-                            or decrease in Mantissa) such that:\n\n- No precision
-                            is lost - No fractional digits will be emitted - The exponent
-                            (or suffix) is as large as possible.\n\nThe sign will
-                            be omitted unless the number is negative.\n\nExamples:\n\n-
-                            1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized
-                            as \"1536Mi\"\n\nNote that the quantity will NEVER be
-                            internally represented by a floating point number. That
-                            is the whole point of this exercise.\n\nNon-canonical
-                            values will still parse as long as they are well formed,
-                            but will be re-emitted in their canonical form. (So always
-                            use canonical form, or don't diff.)\n\nThis format is
-                            intended to make it difficult to use these numbers without
-                            writing some sort of special handling code in the hopes
-                            that that will cause implementors to also use a fixed
-                            point implementation."
+                          description: A quantity, such as 500m or 2Gi.
+                          pattern: ^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
                         description: 'Requests describes the minimum amount of compute
                           resources required. If Requests is omitted for a container,
                           it defaults to Limits if that is explicitly specified, otherwise
                           to an implementation-defined value. Requests cannot exceed
                           Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                        nullable: true
                         type: object
                     type: object
                   serviceAccountName:
@@ -3617,12 +3808,14 @@ spec:
                           description: Effect indicates the taint effect to match.
                             Empty means match all taint effects. When specified, allowed
                             values are NoSchedule, PreferNoSchedule and NoExecute.
+                          nullable: true
                           type: string
                         key:
                           description: Key is the taint key that the toleration applies
                             to. Empty means match all taint keys. If the key is empty,
                             operator must be Exists; this combination means to match
                             all values and all keys.
+                          nullable: true
                           type: string
                         operator:
                           description: Operator represents a key's relationship to
@@ -3630,6 +3823,7 @@ spec:
                             to Equal. Exists is equivalent to wildcard for value,
                             so that a pod can tolerate all taints of a particular
                             category.
+                          nullable: true
                           type: string
                         tolerationSeconds:
                           description: TolerationSeconds represents the period of
@@ -3639,15 +3833,18 @@ spec:
                             forever (do not evict). Zero and negative values will
                             be treated as 0 (evict immediately) by the system.
                           format: int64
+                          nullable: true
                           type: integer
                         value:
                           description: Value is the taint value the toleration matches
                             to. If the operator is Exists, the value should be empty,
                             otherwise just a regular string.
+                          nullable: true
                           type: string
                       type: object
                     nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   topologySpreadConstraints:
                     description: |-
                       Topology spread constraints of the pods. One without a selector counts the members of the same
@@ -3661,6 +3858,7 @@ spec:
                           description: LabelSelector is used to find matching pods.
                             Pods that match this label selector are counted to determine
                             the number of pods in their corresponding topology domain.
+                          nullable: true
                           properties:
                             matchExpressions:
                               description: matchExpressions is a list of label selector
@@ -3688,12 +3886,16 @@ spec:
                                       patch.
                                     items:
                                       type: string
+                                    nullable: true
                                     type: array
+                                    x-kubernetes-list-type: atomic
                                 required:
                                 - key
                                 - operator
                                 type: object
+                              nullable: true
                               type: array
+                              x-kubernetes-list-type: atomic
                             matchLabels:
                               additionalProperties:
                                 type: string
@@ -3702,6 +3904,7 @@ spec:
                                 to an element of matchExpressions, whose key field
                                 is "key", the operator is "In", and the values array
                                 contains only "value". The requirements are ANDed.
+                              nullable: true
                               type: object
                           type: object
                         matchLabelKeys:
@@ -3711,7 +3914,9 @@ spec:
                             This is a beta field and requires the MatchLabelKeysInPodTopologySpread feature gate to be enabled (enabled by default).
                           items:
                             type: string
+                          nullable: true
                           type: array
+                          x-kubernetes-list-type: atomic
                         maxSkew:
                           description: 'MaxSkew describes the degree to which pods
                             may be unevenly distributed. When `whenUnsatisfiable=DoNotSchedule`,
@@ -3739,18 +3944,21 @@ spec:
 
                             For example, in a 3-zone cluster, MaxSkew is set to 2, MinDomains is set to 5 and pods with the same labelSelector spread as 2/2/2: | zone1 | zone2 | zone3 | |  P P  |  P P  |  P P  | The number of domains is less than 5(MinDomains), so "global minimum" is treated as 0. In this situation, new pod with the same labelSelector cannot be scheduled, because computed skew will be 3(3 - 0) if new Pod is scheduled to any of the three zones, it will violate MaxSkew.
                           format: int32
+                          nullable: true
                           type: integer
                         nodeAffinityPolicy:
                           description: |-
                             NodeAffinityPolicy indicates how we will treat Pod's nodeAffinity/nodeSelector when calculating pod topology spread skew. Options are: - Honor: only nodes matching nodeAffinity/nodeSelector are included in the calculations. - Ignore: nodeAffinity/nodeSelector are ignored. All nodes are included in the calculations.
 
                             If this value is nil, the behavior is equivalent to the Honor policy.
+                          nullable: true
                           type: string
                         nodeTaintsPolicy:
                           description: |-
                             NodeTaintsPolicy indicates how we will treat node taints when calculating pod topology spread skew. Options are: - Honor: nodes without taints, along with tainted nodes for which the incoming pod has a toleration, are included. - Ignore: node taints are ignored. All nodes are included.
 
                             If this value is nil, the behavior is equivalent to the Ignore policy.
+                          nullable: true
                           type: string
                         topologyKey:
                           description: TopologyKey is the key of node labels. Nodes
@@ -3779,6 +3987,7 @@ spec:
                       type: object
                     nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                 type: object
               replicas:
                 description: |-
@@ -3800,9 +4009,9 @@ spec:
                 type: string
               restoreFrom:
                 description: |-
-                  Creates the ensemble with the data of an archive. It cannot be added later. Until the first
-                  quorum it can be corrected. After that it can be removed, which may restart the members one
-                  at a time. Defaults to an empty ensemble.
+                  Creates the ensemble with the data of an archive. It counts only for a new ensemble. Once
+                  the ensemble has data, any change of this field restores nothing, but
+                  may restart the members one at a time. Defaults to an empty ensemble.
                 nullable: true
                 properties:
                   archive:
@@ -3901,7 +4110,7 @@ spec:
                     x-kubernetes-validations:
                     - message: set restoreFrom.at to latest, a zxid such as "0x1000004bb",
                         or a time with its zone such as "2026-12-17T10:00:00Z"
-                      rule: self.matches('^(latest|0x[0-9a-fA-F]{1,16}|[-0-9]{10}T[0-9:.]+(Z|[-+][0-9:]{5}))$')
+                      rule: self.matches('^(latest|0x[0-9a-fA-F]{1,16}|[0-9]{4}-(0[1-9]|1[0-2])-[0-3][0-9]T[0-2][0-9][0-9:.]*(Z|[-+][0-9:]{5}))$')
                   backupRef:
                     description: Completed ZooKeeperBackup in the same namespace,
                       in place of `archive` and `at`.
@@ -3917,6 +4126,7 @@ spec:
                     - name
                     type: object
                   versions:
+                    default: Raise
                     description: |-
                       The versions of nodes that were written after the restored moment. Raise: stale conditional writes
                       fail. Keep: for applications that store versions in their data, such as ClickHouse; restart all
@@ -3924,7 +4134,6 @@ spec:
                     enum:
                     - Raise
                     - Keep
-                    nullable: true
                     type: string
                 type: object
                 x-kubernetes-validations:
@@ -3936,6 +4145,59 @@ spec:
                 description: Services through which clients reach the ensemble.
                 nullable: true
                 properties:
+                  alias:
+                    description: |-
+                      Second Service for clients, which is named like the cluster, as in Bitnami's and Pinot's charts.
+                      Defaults to none.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the Service, such as options for
+                          a cloud's load balancer.
+                        nullable: true
+                        type: object
+                      ipFamilyPolicy:
+                        description: |-
+                          Address families of a Service. SingleStack: the cluster's first one. PreferDualStack: both if the
+                          cluster has both. RequireDualStack: both, or the Service is refused. Defaults to SingleStack.
+                        enum:
+                        - SingleStack
+                        - PreferDualStack
+                        - RequireDualStack
+                        type: string
+                      loadBalancerSourceRanges:
+                        description: Address ranges, such as `10.0.0.0/8`, that may
+                          connect to the load balancer. Defaults to all.
+                        items:
+                          format: cidr
+                          type: string
+                        nullable: true
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      port:
+                        description: Port for clients without TLS. Defaults to 2181.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        nullable: true
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: 'choose another port: the Service has this one
+                            for TLS'
+                          rule: self != 2281
+                      type:
+                        description: |-
+                          Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
+                          port of every node. LoadBalancer: reachable through the cloud's load balancer.
+                          Defaults to ClusterIP.
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                        type: string
+                    type: object
                   client:
                     description: Service `<name>-client`, which routes to serving
                       members only.
@@ -3956,15 +4218,16 @@ spec:
                         - SingleStack
                         - PreferDualStack
                         - RequireDualStack
-                        nullable: true
                         type: string
                       loadBalancerSourceRanges:
                         description: Address ranges, such as `10.0.0.0/8`, that may
                           connect to the load balancer. Defaults to all.
                         items:
+                          format: cidr
                           type: string
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       type:
                         description: |-
                           Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
@@ -3974,7 +4237,6 @@ spec:
                         - ClusterIP
                         - NodePort
                         - LoadBalancer
-                        nullable: true
                         type: string
                     type: object
                   members:
@@ -4007,15 +4269,16 @@ spec:
                         - SingleStack
                         - PreferDualStack
                         - RequireDualStack
-                        nullable: true
                         type: string
                       loadBalancerSourceRanges:
                         description: Address ranges, such as `10.0.0.0/8`, that may
                           connect to the load balancers. Defaults to all.
                         items:
+                          format: cidr
                           type: string
                         nullable: true
                         type: array
+                        x-kubernetes-list-type: atomic
                       type:
                         description: |-
                           Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
@@ -4025,10 +4288,16 @@ spec:
                         - ClusterIP
                         - NodePort
                         - LoadBalancer
-                        nullable: true
                         type: string
                     type: object
                 type: object
+                x-kubernetes-validations:
+                - message: set the Service's type to LoadBalancer, or remove its loadBalancerSourceRanges
+                  rule: (size(self.?client.?loadBalancerSourceRanges.orValue([]))
+                    == 0 || self.?client.?type.orValue('') == 'LoadBalancer') && (size(self.?members.?loadBalancerSourceRanges.orValue([]))
+                    == 0 || self.?members.?type.orValue('') == 'LoadBalancer') &&
+                    (size(self.?alias.?loadBalancerSourceRanges.orValue([])) == 0
+                    || self.?alias.?type.orValue('') == 'LoadBalancer')
               storage:
                 description: Volumes of the members.
                 nullable: true
@@ -4043,13 +4312,12 @@ spec:
                         description: |-
                           Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
                           to 10Gi.
-                        nullable: true
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - message: write the size as a Kubernetes quantity above zero,
-                            such as 10Gi
-                          rule: 'type(self) == int ? self > 0 : isQuantity(self) &&
-                            quantity(self).isGreaterThan(quantity(''0''))'
+                        - message: write the size as a Kubernetes quantity of at least
+                            1Mi, such as 10Gi
+                          rule: 'type(self) == int ? self >= 1048576 : isQuantity(self)
+                            && !quantity(self).isLessThan(quantity(''1Mi''))'
                       storageClassName:
                         description: StorageClass of new volumes. Defaults to the
                           cluster's default class.
@@ -4061,7 +4329,7 @@ spec:
                     description: |-
                       Separate volume for the transaction log. Every write waits for this disk, so a fast one
                       reduces the latency of writes. Adding it restarts the members one at a time. Removing it needs
-                      `updatePolicy: Replace`. Defaults to none.
+                      `mismatchPolicy: Replace`. Defaults to none.
                     nullable: true
                     properties:
                       size:
@@ -4069,13 +4337,12 @@ spec:
                         description: |-
                           Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
                           to 10Gi.
-                        nullable: true
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - message: write the size as a Kubernetes quantity above zero,
-                            such as 10Gi
-                          rule: 'type(self) == int ? self > 0 : isQuantity(self) &&
-                            quantity(self).isGreaterThan(quantity(''0''))'
+                        - message: write the size as a Kubernetes quantity of at least
+                            1Mi, such as 10Gi
+                          rule: 'type(self) == int ? self >= 1048576 : isQuantity(self)
+                            && !quantity(self).isLessThan(quantity(''1Mi''))'
                       storageClassName:
                         description: StorageClass of new volumes. Defaults to the
                           cluster's default class.
@@ -4083,6 +4350,16 @@ spec:
                         nullable: true
                         type: string
                     type: object
+                  mismatchPolicy:
+                    description: |-
+                      What happens to a member's volumes if they have another class or size than the spec, and cannot
+                      be expanded. Keep: they stay. Replace: one member at a time gets new volumes and copies the
+                      leader's data, which needs at least three voters. Claims that were never bound are always
+                      replaced. Defaults to Keep.
+                    enum:
+                    - Keep
+                    - Replace
+                    type: string
                   retention:
                     description: What happens to volumes that are no longer used.
                     nullable: true
@@ -4096,7 +4373,6 @@ spec:
                         enum:
                         - Retain
                         - Delete
-                        nullable: true
                         type: string
                       whenScaled:
                         description: |-
@@ -4107,7 +4383,6 @@ spec:
                         enum:
                         - Retain
                         - Delete
-                        nullable: true
                         type: string
                     type: object
                   type:
@@ -4118,18 +4393,6 @@ spec:
                     enum:
                     - Persistent
                     - Ephemeral
-                    nullable: true
-                    type: string
-                  updatePolicy:
-                    description: |-
-                      What happens to a member's volumes if they have another class or size than the spec, and cannot
-                      be expanded. Keep: they stay. Replace: one member at a time gets new volumes and copies the
-                      leader's data, which needs at least three voters. Claims that were never bound are always
-                      replaced. Defaults to Keep.
-                    enum:
-                    - Keep
-                    - Replace
-                    nullable: true
                     type: string
                 type: object
               tls:
@@ -4194,7 +4457,6 @@ spec:
                         enum:
                         - Allowed
                         - Denied
-                        nullable: true
                         type: string
                       secretRef:
                         description: |-
@@ -4228,11 +4490,11 @@ spec:
                         enum:
                         - Required
                         - Disabled
-                        nullable: true
                         type: string
                     type: object
                 type: object
               updatePolicy:
+                default: Automatic
                 description: |-
                   When the members' pods get the changes that an upgrade of the operator brings to their image,
                   arguments, probes and zoo.cfg. Automatic: one cluster after another. Manual: once you allow the
@@ -4241,17 +4503,26 @@ spec:
                 enum:
                 - Automatic
                 - Manual
-                nullable: true
                 type: string
             required:
             - replicas
             type: object
             x-kubernetes-validations:
             - fieldPath: .adopt
-              message: adopt can be neither added nor removed, because the layout
-                of the volumes depends on it. To end an adoption, set adopt.goal to
-                Revert or Finish
-              rule: has(self.adopt) == has(oldSelf.adopt)
+              message: 'adopt cannot be added to an existing cluster: create the resource
+                with it'
+              rule: '!has(self.adopt) || has(oldSelf.adopt) || oldSelf.?compatibility.?volumes.hasValue()'
+            - fieldPath: .adopt
+              message: to remove adopt, set adopt.goal to Finish, wait for the phase
+                Finished, and apply the manifest that `kubectl zk adopt` prints
+              rule: has(self.adopt) || !has(oldSelf.adopt) || (oldSelf.adopt.?goal.orValue('')
+                == 'Finish' && has(self.compatibility))
+            - fieldPath: .compatibility.volumes
+              message: compatibility.volumes is immutable, because existing files
+                would not be moved. Set it back
+              rule: 'has(self.adopt) != has(oldSelf.adopt) || (self.?compatibility.?volumes.hasValue()
+                ? oldSelf.?compatibility.?volumes.hasValue() && self.compatibility.volumes
+                == oldSelf.compatibility.volumes : !oldSelf.?compatibility.?volumes.hasValue())'
             - fieldPath: .firstServerId
               message: 'server ids run from 1 to 255, and those of observers begin
                 at firstServerId + 100: lower firstServerId'
@@ -4265,21 +4536,22 @@ spec:
             - fieldPath: .storage.type
               message: storage.type is immutable, because existing data would not
                 be moved. Set it back, or create a second cluster
-              rule: (self.?storage.?type.orValue('') == 'Ephemeral') == (oldSelf.?storage.?type.orValue('')
-                == 'Ephemeral')
+              rule: has(self.adopt) != has(oldSelf.adopt) || (self.?storage.?type.orValue('')
+                == 'Ephemeral') == (oldSelf.?storage.?type.orValue('') == 'Ephemeral')
             - fieldPath: .storage
-              message: 'remove the volumes, their retention and their update policy,
+              message: 'remove the volumes, their retention and their mismatchPolicy,
                 or storage.type: data kept in the pods has no volumes'
               rule: '!(self.?storage.?type.orValue('''') == ''Ephemeral'') || !(has(self.storage.data)
-                || has(self.storage.log) || has(self.storage.retention) || has(self.storage.updatePolicy)
+                || has(self.storage.log) || has(self.storage.retention) || has(self.storage.mismatchPolicy)
                 || self.?observers.?storage.hasValue())'
             - fieldPath: .replicas
               message: 'with storage.type Ephemeral, 0 replicas would delete all data:
                 delete the cluster instead'
               rule: self.replicas > 0 || !(self.?storage.?type.orValue('') == 'Ephemeral')
             - fieldPath: .backup.destination
-              message: 'choose a backup.destination other than restoreFrom.archive:
-                an archive holds the history of one ensemble'
+              message: choose a backup.destination other than restoreFrom.archive.
+                To restore an archive and continue it, set backup.restorePolicy to
+                IfPresent instead
               rule: '!(has(self.backup) && has(self.restoreFrom) && has(self.restoreFrom.archive)
                 && (has(self.backup.destination.url) ? has(self.restoreFrom.archive.url)
                 && self.backup.destination.url == self.restoreFrom.archive.url : !has(self.restoreFrom.archive.url))
@@ -4300,12 +4572,29 @@ spec:
             properties:
               adoption:
                 description: Plan and progress of `spec.adopt`.
-                nullable: true
                 properties:
                   movedMembers:
                     description: Number of members whose pods run Zabra.
                     format: int32
                     type: integer
+                  obstacles:
+                    description: Why the goal cannot be reached. The plan repeats
+                      their messages.
+                    items:
+                      description: Why an adoption cannot reach its goal.
+                      properties:
+                        message:
+                          description: What is in the way, and what to do.
+                          type: string
+                        reason:
+                          description: Kind of the obstacle, such as SourceUnsupported.
+                          type: string
+                      required:
+                      - message
+                      - reason
+                      type: object
+                    type: array
+                    x-kubernetes-list-type: atomic
                   phase:
                     description: |-
                       Refused: the plan lists obstacles. AwaitingApproval: `spec.adopt.approvedPlan` is not the
@@ -4320,13 +4609,18 @@ spec:
                     - Reverted
                     - Finished
                     type: string
+                  plainSpec:
+                    description: |-
+                      Once the adoption is finished: the spec without `adopt` that describes the same ensemble.
+                      `kubectl zk adopt` prints it as a manifest.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   plan:
                     description: What the operator has found, and what it will change.
                     type: string
                   planId:
                     description: Id of the plan, for `spec.adopt.approvedPlan`. Unset
                       while the plan lists obstacles.
-                    nullable: true
                     type: string
                 required:
                 - movedMembers
@@ -4335,11 +4629,9 @@ spec:
                 type: object
               backup:
                 description: State of the archive of `spec.backup`.
-                nullable: true
                 properties:
                   destination:
                     description: The archive that the other fields describe.
-                    nullable: true
                     type: string
                   gaps:
                     description: Periods that cannot be restored, because their transactions
@@ -4359,47 +4651,39 @@ spec:
                       - from
                       - to
                       type: object
-                    nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   lastSnapshot:
                     description: Time of the newest snapshot in the archive.
                     format: date-time
-                    nullable: true
                     type: string
                   lastZxid:
                     description: |-
                       Last transaction that is known to be archived. It is updated about once an hour, and together
                       with other fields of the status.
-                    nullable: true
                     type: string
                   member:
                     description: Pod of the member that writes the archive.
-                    nullable: true
                     type: string
                   memberSince:
                     description: Time at which the operator chose this member.
                     format: date-time
-                    nullable: true
                     type: string
                   restorableFrom:
                     description: Earliest time that can be restored.
                     format: date-time
-                    nullable: true
                     type: string
                   restorableTo:
                     description: |-
                       Latest time that is known to be restorable. While the condition ContinuousArchiving is True,
                       later times can be restored, too.
                     format: date-time
-                    nullable: true
                     type: string
                   verification:
                     description: Last check that the archive can be restored.
-                    nullable: true
                     properties:
                       error:
                         description: Why the check failed. Unset if it passed.
-                        nullable: true
                         type: string
                       time:
                         description: Time of the check.
@@ -4412,7 +4696,6 @@ spec:
               binding:
                 description: Secret with the connection details, as defined by the
                   Service Binding Specification.
-                nullable: true
                 properties:
                   name:
                     description: Name of the Secret.
@@ -4435,17 +4718,15 @@ spec:
                   - message
                   - predicate
                   type: object
-                nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
               clientEndpoint:
                 description: Address for clients in Kubernetes, as host:port.
-                nullable: true
                 type: string
               clusterId:
                 description: |-
                   Identity of the ensemble. It is set once a quorum has served. From then on, members with an
                   empty disk have no vote.
-                nullable: true
                 type: string
               conditions:
                 description: |-
@@ -4503,13 +4784,11 @@ spec:
                 x-kubernetes-list-type: map
               configVersion:
                 description: Version of the committed membership, in hexadecimal.
-                nullable: true
                 type: string
               diskFullAt:
                 description: Forecast of when the first member's disk is full. Unset
                   if that is more than a week away.
                 format: date-time
-                nullable: true
                 type: string
               kerberosPrincipals:
                 description: |-
@@ -4517,11 +4796,10 @@ spec:
                   `auth.kerberos` needs their keys.
                 items:
                   type: string
-                nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
               leader:
                 description: Name of the leader's pod.
-                nullable: true
                 type: string
               members:
                 description: State of each member.
@@ -4530,7 +4808,6 @@ spec:
                   properties:
                     clientAddress:
                       description: Address for clients outside of Kubernetes, as host:port.
-                      nullable: true
                       type: string
                     id:
                       description: Server id (myid).
@@ -4539,7 +4816,6 @@ spec:
                     lastSeen:
                       description: Time at which the member reported `zxid`.
                       format: date-time
-                      nullable: true
                       type: string
                     mode:
                       description: |-
@@ -4555,7 +4831,6 @@ spec:
                       type: string
                     node:
                       description: Node that the pod is scheduled to.
-                      nullable: true
                       type: string
                     pod:
                       description: Name of the pod.
@@ -4570,17 +4845,14 @@ spec:
                       type: string
                     version:
                       description: Version of the server.
-                      nullable: true
                       type: string
                     zone:
                       description: Zone of that node, if the operator may list nodes.
-                      nullable: true
                       type: string
                     zxid:
                       description: |-
                         Last transaction that the member is known to have applied. It is updated only together with
                         other fields of the status, so a running member may be ahead.
-                      nullable: true
                       type: string
                   required:
                   - id
@@ -4588,7 +4860,6 @@ spec:
                   - pod
                   - role
                   type: object
-                nullable: true
                 type: array
                 x-kubernetes-list-map-keys:
                 - pod
@@ -4596,18 +4867,15 @@ spec:
               observedGeneration:
                 description: Generation of the resource that this status describes.
                 format: int64
-                nullable: true
                 type: integer
               observers:
                 description: Number of observers' pods.
                 format: int32
-                nullable: true
                 type: integer
               operator:
                 description: |-
                   Namespace of the operator that is responsible for this cluster. Operators of other
                   namespaces change nothing while it runs.
-                nullable: true
                 type: string
               plaintextClients:
                 description: |-
@@ -4615,50 +4883,46 @@ spec:
                   The operator reads it about every ten minutes, and writes it when it changes from or to 0, or
                   by a factor of two.
                 format: int32
-                nullable: true
                 type: integer
               readyObservers:
                 description: Number of observers that serve clients.
                 format: int32
-                nullable: true
                 type: integer
               readyReplicas:
                 description: Number of voting members that serve clients.
                 format: int32
-                nullable: true
                 type: integer
               replicas:
                 description: Number of voting members. Without a quorum, number of
                   their pods.
                 format: int32
-                nullable: true
                 type: integer
               restoredFrom:
-                description: Result of `spec.restoreFrom`. It stays if that field
-                  is removed.
-                nullable: true
+                description: Result of `spec.restoreFrom` or `spec.backup.restorePolicy`.
+                  It stays if these are removed.
                 properties:
                   at:
                     description: The requested moment.
                     type: string
+                  rebuilt:
+                    description: Whether it was the ensemble's own archive, by `backup.restorePolicy`.
+                    type: boolean
                   time:
                     description: Time of that transaction.
                     format: date-time
-                    nullable: true
                     type: string
                   url:
-                    description: URL of the archive. `file:///restore` stands for
-                      a volume claim.
+                    description: URL of the archive. `file:///restore` and `file:///archive`
+                      stand for volume claims.
                     type: string
                   warnings:
                     description: The first problems that did not prevent the restore.
                     items:
                       type: string
-                    nullable: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   zxid:
                     description: Last restored transaction.
-                    nullable: true
                     type: string
                 required:
                 - at
@@ -4666,19 +4930,16 @@ spec:
                 type: object
               selector:
                 description: Label selector of the voters' pods, for the scale subresource.
-                nullable: true
                 type: string
               undoFrom:
                 description: |-
                   Earliest time to which `kubectl zk restore` can go back with the members' own logs. Changes of
                   less than an hour are written only together with other fields of the status.
                 format: date-time
-                nullable: true
                 type: string
               update:
                 description: Update of the members' pods that an upgrade of the operator
                   brings. Unset if there is none.
-                nullable: true
                 properties:
                   message:
                     description: What changes, and what the update waits for.
@@ -4703,17 +4964,14 @@ spec:
               updatedObservers:
                 description: Number of observers whose pods need no restart.
                 format: int32
-                nullable: true
                 type: integer
               updatedReplicas:
                 description: Number of voting members whose pods need no restart.
                 format: int32
-                nullable: true
                 type: integer
               version:
                 description: Version of the server. During an upgrade, the oldest
                   version that serves.
-                nullable: true
                 type: string
               warnings:
                 description: Risks that do not keep the ensemble from serving.
@@ -4729,14 +4987,13 @@ spec:
                     until:
                       description: Time at which a warning about a past event is removed.
                       format: date-time
-                      nullable: true
                       type: string
                   required:
                   - message
                   - reason
                   type: object
-                nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec
@@ -4755,21 +5012,6 @@ spec:
             pods keep their names. With adopt, there can be no restoreFrom
           rule: '!has(self.spec.adopt) || (self.spec.adopt.statefulSetRef.name ==
             self.metadata.name && !has(self.spec.restoreFrom))'
-        - fieldPath: .spec.restoreFrom
-          message: 'restoreFrom cannot be added to an existing cluster: create another
-            cluster with it, or restore nodes with `kubectl zk restore`'
-          rule: '!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom)'
-        - fieldPath: .spec.restoreFrom
-          message: 'restoreFrom cannot be removed before the data is restored, because
-            the ensemble would start empty: correct it, or delete the cluster'
-          rule: has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || (has(oldSelf.status)
-            && has(oldSelf.status.clusterId))
-        - fieldPath: .spec.restoreFrom
-          message: 'restoreFrom cannot be changed after the data is restored: remove
-            it, or create another cluster'
-          rule: '!(has(self.spec.restoreFrom) && has(oldSelf.spec.restoreFrom) &&
-            has(oldSelf.status) && has(oldSelf.status.clusterId)) || self.spec.restoreFrom
-            == oldSelf.spec.restoreFrom'
     served: true
     storage: true
     subresources:
@@ -4873,7 +5115,6 @@ spec:
                       enum:
                       - Read
                       - ReadWrite
-                      nullable: true
                       type: string
                     path:
                       description: The node as this user's clients see it, such as
@@ -4895,6 +5136,7 @@ spec:
                 maxItems: 16
                 nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
               metadata:
                 description: Labels and annotations of the user's Secret.
                 nullable: true
@@ -4963,7 +5205,6 @@ spec:
             properties:
               binding:
                 description: Secret with everything that a client needs to connect.
-                nullable: true
                 properties:
                   name:
                     description: Name of the Secret.
@@ -5025,13 +5266,11 @@ spec:
               observedGeneration:
                 description: Generation of the resource that this status describes.
                 format: int64
-                nullable: true
                 type: integer
               path:
                 description: |-
                   Node below which the user's nodes are. It is part of the connect strings, so that clients
                   see it as `/`.
-                nullable: true
                 type: string
             type: object
         required:
@@ -5105,7 +5344,9 @@ spec:
         description: A snapshot on demand in the archive of an ensemble.
         properties:
           spec:
-            description: Request to archive a snapshot now.
+            description: |-
+              Request to archive a snapshot now. The archive records the name, so a later resource of the same
+              name stands for the same moment.
             properties:
               clusterRef:
                 description: A ZooKeeperCluster with `spec.backup`, in the same namespace.
@@ -5134,13 +5375,11 @@ spec:
             properties:
               archive:
                 description: The archive that contains the backup.
-                nullable: true
                 properties:
                   credentialsSecretRef:
                     description: |-
                       Secret in the same namespace with keys such as `AWS_ACCESS_KEY_ID`, and `ca.crt` for a private
                       authority. New content restarts no member. Defaults to the identity of the pod.
-                    nullable: true
                     properties:
                       name:
                         description: Name of the object.
@@ -5155,13 +5394,11 @@ spec:
                     description: |-
                       Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
                       cannot be restored. Defaults to no encryption.
-                    nullable: true
                     properties:
                       key:
                         description: Key of the entry.
                         maxLength: 253
                         minLength: 1
-                        nullable: true
                         type: string
                       name:
                         description: Name of the Secret.
@@ -5177,19 +5414,16 @@ spec:
                       Defaults to the cloud's.
                     maxLength: 512
                     minLength: 1
-                    nullable: true
                     type: string
                   region:
                     description: Region of an S3 bucket.
                     maxLength: 63
                     minLength: 1
-                    nullable: true
                     type: string
                   url:
                     description: 'Bucket and path: `s3://bucket/path`, `gs://bucket/path`
                       or `az://container/path`.'
                     maxLength: 512
-                    nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: write url as s3://bucket/path, gs://bucket/path or
@@ -5199,7 +5433,6 @@ spec:
                     description: |-
                       PersistentVolumeClaim in the same namespace that contains the archive. All members mount a
                       destination, so it needs the access mode ReadWriteMany.
-                    nullable: true
                     properties:
                       name:
                         description: Name of the object.
@@ -5219,7 +5452,6 @@ spec:
               completionTime:
                 description: Time at which the backup was completed.
                 format: date-time
-                nullable: true
                 type: string
               conditions:
                 description: |-
@@ -5275,37 +5507,30 @@ spec:
                 x-kubernetes-list-type: map
               member:
                 description: Pod of the member that takes the snapshot.
-                nullable: true
                 type: string
               observedGeneration:
                 description: Generation of the resource that this status describes.
                 format: int64
-                nullable: true
                 type: integer
               restorableFrom:
                 description: Earliest time that the archive could restore when the
                   backup was completed.
                 format: date-time
-                nullable: true
                 type: string
               restorableTo:
                 description: Latest time that the backup covers.
                 format: date-time
-                nullable: true
                 type: string
               sizeBytes:
                 description: Size of the snapshot in the archive.
                 format: int64
-                nullable: true
                 type: integer
               startTime:
                 description: Time at which the member began the backup.
                 format: date-time
-                nullable: true
                 type: string
               zxid:
                 description: 'Last transaction in the backup: the value for `restoreFrom.at`.'
-                nullable: true
                 type: string
             type: object
         required:
@@ -5344,8 +5569,9 @@ rules:
   - apiGroups: [zookeeper.ensemble.dev]
     resources: [zookeeperclusters, zookeeperbackups]
     verbs: [get, list, watch]
+  # A completed backup also gets an annotation, which outlasts its status.
   - apiGroups: [zookeeper.ensemble.dev]
-    resources: [zookeeperclusters/status, zookeeperbackups/status]
+    resources: [zookeeperclusters/status, zookeeperbackups, zookeeperbackups/status]
     verbs: [patch]
   # The admission plugin OwnerReferencesPermissionEnforcement, which OpenShift enables, requires two permissions for
   # setting an owner: to update the owner's finalizers, and to delete the object. So the operator needs the verb delete
@@ -5379,7 +5605,7 @@ rules:
   - apiGroups: [zookeeper.pravega.io]
     resources: [zookeeperclusters/finalizers]
     verbs: [update]
-  # The operator deletes claims as `storage.retention` and `storage.updatePolicy` say, and those that were never bound.
+  # The operator deletes claims as `storage.retention` and `storage.mismatchPolicy` say, and those that were never bound.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, create, patch, delete]
@@ -5609,8 +5835,8 @@ metadata:
   name: config.zookeeper.ensemble.dev
 spec:
   matchConditions:
-  - expression: has(object.spec.config) && (oldObject == null || !has(oldObject.spec.config)
-      || oldObject.spec.config != object.spec.config)
+  - expression: object.spec.?config.orValue(null) != null && (oldObject == null ||
+      !has(oldObject.spec.config) || oldObject.spec.config != object.spec.config)
     name: config-changed
   matchConstraints:
     matchPolicy: Equivalent
@@ -5632,6 +5858,8 @@ spec:
       && type(object.spec.config[key]) != map && size(string(object.spec.config[key]))
       <= 1024 && !string(object.spec.config[key]).matches(r'[\n\r\\]'))
     message: a zoo.cfg value is one line without a backslash, of at most 1024 characters
+  - expression: object.spec.config.all(key, key.matches('^[-._A-Za-z0-9]+$'))
+    message: write the keys of config with letters, digits, '.', '_' and '-'
   - expression: object.spec.config.all(key, !(key.lowerAscii() in ['digestauthenticationprovider.digestalg',
       'digestauthenticationprovider.superdigest', 'digestauthenticationprovider.superdigestfile',
       'x509authenticationprovider.usersonly', 'admin.enableserver', 'admin.serveraddress',
@@ -5709,6 +5937,172 @@ spec:
       <= 10000)'
     message: 'config.syncLimit must be a whole number from 1 to 10000: it is how many
       ticks a member may lag behind the leader'
+  - expression: '!(''autopurge.snapRetainCount'' in object.spec.config) || string(object.spec.config[''autopurge.snapRetainCount'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.autopurge.snapRetainCount must be a whole number, without a unit
+  - expression: '!(''cnxTimeout'' in object.spec.config) || string(object.spec.config[''cnxTimeout'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.cnxTimeout must be a whole number, without a unit
+  - expression: '!(''globalOutstandingLimit'' in object.spec.config) || string(object.spec.config[''globalOutstandingLimit'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.globalOutstandingLimit must be a whole number, without a unit
+  - expression: '!(''jute.maxbuffer'' in object.spec.config) || string(object.spec.config[''jute.maxbuffer'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.jute.maxbuffer must be a whole number, without a unit
+  - expression: '!(''maxClientCnxns'' in object.spec.config) || string(object.spec.config[''maxClientCnxns'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.maxClientCnxns must be a whole number, without a unit
+  - expression: '!(''maxCnxns'' in object.spec.config) || string(object.spec.config[''maxCnxns'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.maxCnxns must be a whole number, without a unit
+  - expression: '!(''maxSessionTimeout'' in object.spec.config) || string(object.spec.config[''maxSessionTimeout'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.maxSessionTimeout must be a whole number, without a unit
+  - expression: '!(''minSessionTimeout'' in object.spec.config) || string(object.spec.config[''minSessionTimeout'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.minSessionTimeout must be a whole number, without a unit
+  - expression: '!(''preAllocSize'' in object.spec.config) || string(object.spec.config[''preAllocSize'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.preAllocSize must be a whole number, without a unit
+  - expression: '!(''snapCount'' in object.spec.config) || string(object.spec.config[''snapCount'']).matches(''^
+      *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$'')'
+    message: config.snapCount must be a whole number, without a unit
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
+    app.kubernetes.io/version: 0.1.0
+  name: objects.zookeeper.ensemble.dev
+spec:
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - zookeeper.ensemble.dev
+      apiVersions:
+      - '*'
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - zookeeperclusters
+      scope: '*'
+  validations:
+  - expression: object.spec.?compatibility.?podLabels.orValue(null) == null || (oldObject
+      != null && object.spec.?compatibility.?podLabels.orValue(null) == oldObject.spec.?compatibility.?podLabels.orValue(null))
+      || object.spec.?compatibility.?podLabels.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+      && object.spec.?compatibility.?podLabels.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of compatibility.podLabels with at most 63
+      letters, digits, '-', '_' and '.', which begin and end with a letter or a digit.
+      A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?metadata.?annotations.orValue(null) == null || (oldObject
+      != null && object.spec.?metadata.?annotations.orValue(null) == oldObject.spec.?metadata.?annotations.orValue(null))
+      || object.spec.?metadata.?annotations.orValue(null).all(key, key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of metadata.annotations with at most 63 letters, digits,
+      '-', '_' and '.', which begin and end with a letter or a digit. A key may have
+      a lower-case prefix such as example.com/
+  - expression: object.spec.?metadata.?labels.orValue(null) == null || (oldObject
+      != null && object.spec.?metadata.?labels.orValue(null) == oldObject.spec.?metadata.?labels.orValue(null))
+      || object.spec.?metadata.?labels.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+      && object.spec.?metadata.?labels.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of metadata.labels with at most 63 letters,
+      digits, '-', '_' and '.', which begin and end with a letter or a digit. A key
+      may have a lower-case prefix such as example.com/
+  - expression: object.spec.?observers.?pod.?annotations.orValue(null) == null ||
+      (oldObject != null && object.spec.?observers.?pod.?annotations.orValue(null)
+      == oldObject.spec.?observers.?pod.?annotations.orValue(null)) || object.spec.?observers.?pod.?annotations.orValue(null).all(key,
+      key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of observers.pod.annotations with at most 63 letters,
+      digits, '-', '_' and '.', which begin and end with a letter or a digit. A key
+      may have a lower-case prefix such as example.com/
+  - expression: object.spec.?observers.?pod.?labels.orValue(null) == null || (oldObject
+      != null && object.spec.?observers.?pod.?labels.orValue(null) == oldObject.spec.?observers.?pod.?labels.orValue(null))
+      || object.spec.?observers.?pod.?labels.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+      && object.spec.?observers.?pod.?labels.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of observers.pod.labels with at most 63 letters,
+      digits, '-', '_' and '.', which begin and end with a letter or a digit. A key
+      may have a lower-case prefix such as example.com/
+  - expression: object.spec.?observers.?pod.?nodeSelector.orValue(null) == null ||
+      (oldObject != null && object.spec.?observers.?pod.?nodeSelector.orValue(null)
+      == oldObject.spec.?observers.?pod.?nodeSelector.orValue(null)) || object.spec.?observers.?pod.?nodeSelector.orValue(null).all(key,
+      key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+      && object.spec.?observers.?pod.?nodeSelector.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of observers.pod.nodeSelector with at most
+      63 letters, digits, '-', '_' and '.', which begin and end with a letter or a
+      digit. A key may have a lower-case prefix such as example.com/
+  - expression: object.spec.?pod.?annotations.orValue(null) == null || (oldObject
+      != null && object.spec.?pod.?annotations.orValue(null) == oldObject.spec.?pod.?annotations.orValue(null))
+      || object.spec.?pod.?annotations.orValue(null).all(key, key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of pod.annotations with at most 63 letters, digits, '-',
+      '_' and '.', which begin and end with a letter or a digit. A key may have a
+      lower-case prefix such as example.com/
+  - expression: object.spec.?pod.?labels.orValue(null) == null || (oldObject != null
+      && object.spec.?pod.?labels.orValue(null) == oldObject.spec.?pod.?labels.orValue(null))
+      || object.spec.?pod.?labels.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+      && object.spec.?pod.?labels.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of pod.labels with at most 63 letters, digits,
+      '-', '_' and '.', which begin and end with a letter or a digit. A key may have
+      a lower-case prefix such as example.com/
+  - expression: object.spec.?pod.?nodeSelector.orValue(null) == null || (oldObject
+      != null && object.spec.?pod.?nodeSelector.orValue(null) == oldObject.spec.?pod.?nodeSelector.orValue(null))
+      || object.spec.?pod.?nodeSelector.orValue(null).all(key, key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+      && object.spec.?pod.?nodeSelector.orValue(null)[key].matches('^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$'))
+    message: write the keys and values of pod.nodeSelector with at most 63 letters,
+      digits, '-', '_' and '.', which begin and end with a letter or a digit. A key
+      may have a lower-case prefix such as example.com/
+  - expression: object.spec.?services.?alias.?annotations.orValue(null) == null ||
+      (oldObject != null && object.spec.?services.?alias.?annotations.orValue(null)
+      == oldObject.spec.?services.?alias.?annotations.orValue(null)) || object.spec.?services.?alias.?annotations.orValue(null).all(key,
+      key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of services.alias.annotations with at most 63 letters,
+      digits, '-', '_' and '.', which begin and end with a letter or a digit. A key
+      may have a lower-case prefix such as example.com/
+  - expression: object.spec.?services.?client.?annotations.orValue(null) == null ||
+      (oldObject != null && object.spec.?services.?client.?annotations.orValue(null)
+      == oldObject.spec.?services.?client.?annotations.orValue(null)) || object.spec.?services.?client.?annotations.orValue(null).all(key,
+      key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of services.client.annotations with at most 63 letters,
+      digits, '-', '_' and '.', which begin and end with a letter or a digit. A key
+      may have a lower-case prefix such as example.com/
+  - expression: object.spec.?services.?members.?annotations.orValue(null) == null
+      || (oldObject != null && object.spec.?services.?members.?annotations.orValue(null)
+      == oldObject.spec.?services.?members.?annotations.orValue(null)) || object.spec.?services.?members.?annotations.orValue(null).all(key,
+      key.lowerAscii().matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+    message: write the keys of services.members.annotations with at most 63 letters,
+      digits, '-', '_' and '.', which begin and end with a letter or a digit. A key
+      may have a lower-case prefix such as example.com/
+  - expression: object.spec.?pod.?resources.?limits.?memory.orValue(null) == null
+      || !quantity(string(object.spec.?pod.?resources.?limits.?memory.orValue(null))).isLessThan(quantity(string('1Mi')))
+    message: 'write pod.resources.limits.memory with a unit such as Mi: 512m is half
+      a byte'
+  - expression: object.spec.?pod.?resources.?requests.?memory.orValue(null) == null
+      || object.spec.?pod.?resources.?limits.?memory.orValue(null) == null || !quantity(string(object.spec.?pod.?resources.?limits.?memory.orValue(null))).isLessThan(quantity(string(object.spec.?pod.?resources.?requests.?memory.orValue(null))))
+    message: set the request for memory in pod.resources to at most its limit
+  - expression: object.spec.?pod.?resources.?requests.?cpu.orValue(null) == null ||
+      object.spec.?pod.?resources.?limits.?cpu.orValue(null) == null || !quantity(string(object.spec.?pod.?resources.?limits.?cpu.orValue(null))).isLessThan(quantity(string(object.spec.?pod.?resources.?requests.?cpu.orValue(null))))
+    message: set the request for cpu in pod.resources to at most its limit
+  - expression: object.spec.?observers.?pod.?resources.?limits.?memory.orValue(null)
+      == null || !quantity(string(object.spec.?observers.?pod.?resources.?limits.?memory.orValue(null))).isLessThan(quantity(string('1Mi')))
+    message: 'write observers.pod.resources.limits.memory with a unit such as Mi:
+      512m is half a byte'
+  - expression: object.spec.?observers.?pod.?resources.?requests.?memory.orValue(null)
+      == null || object.spec.?observers.?pod.?resources.?limits.?memory.orValue(null)
+      == null || !quantity(string(object.spec.?observers.?pod.?resources.?limits.?memory.orValue(null))).isLessThan(quantity(string(object.spec.?observers.?pod.?resources.?requests.?memory.orValue(null))))
+    message: set the request for memory in observers.pod.resources to at most its
+      limit
+  - expression: object.spec.?observers.?pod.?resources.?requests.?cpu.orValue(null)
+      == null || object.spec.?observers.?pod.?resources.?limits.?cpu.orValue(null)
+      == null || !quantity(string(object.spec.?observers.?pod.?resources.?limits.?cpu.orValue(null))).isLessThan(quantity(string(object.spec.?observers.?pod.?resources.?requests.?cpu.orValue(null))))
+    message: set the request for cpu in observers.pod.resources to at most its limit
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -5893,7 +6287,9 @@ spec:
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : '',
       object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
+      object.?spec.?backup.?restorePolicy.orValue(null) != variables.old.?spec.?backup.?restorePolicy.orValue(null) ? 'spec.backup.restorePolicy' : '',
       object.?spec.?backup.?retention.orValue(null) != variables.old.?spec.?backup.?retention.orValue(null) ? 'spec.backup.retention' : '',
+      object.?spec.?compatibility.orValue(null) != variables.old.?spec.?compatibility.orValue(null) ? 'spec.compatibility' : '',
       object.?spec.?config.orValue(null) != variables.old.?spec.?config.orValue(null) ? 'spec.config' : '',
       object.?spec.?image.orValue(null) != variables.old.?spec.?image.orValue(null) ? 'spec.image' : '',
       object.?spec.?imagePullPolicy.orValue(null) != variables.old.?spec.?imagePullPolicy.orValue(null) ? 'spec.imagePullPolicy' : '',
@@ -5916,7 +6312,7 @@ spec:
       object.?metadata.?annotations[?'zookeeper.ensemble.dev/recover-quorum'].orValue(null) != variables.old.?metadata.?annotations[?'zookeeper.ensemble.dev/recover-quorum'].orValue(null) ? 'zookeeper.ensemble.dev/recover-quorum' : '',
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?storage.?retention.orValue(null) != variables.old.?spec.?storage.?retention.orValue(null) ? 'spec.storage.retention' : '',
-      object.?spec.?storage.?updatePolicy.orValue(null) != variables.old.?spec.?storage.?updatePolicy.orValue(null) ? 'spec.storage.updatePolicy' : ''
+      object.?spec.?storage.?mismatchPolicy.orValue(null) != variables.old.?spec.?storage.?mismatchPolicy.orValue(null) ? 'spec.storage.mismatchPolicy' : ''
       ].filter(field, field != '')
     name: delete_persistentvolumeclaims
   - expression: |-
@@ -5940,6 +6336,8 @@ spec:
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?auth.orValue(null) != variables.old.?spec.?auth.orValue(null) ? 'spec.auth' : '',
       object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
+      object.?spec.?backup.?restorePolicy.orValue(null) != variables.old.?spec.?backup.?restorePolicy.orValue(null) ? 'spec.backup.restorePolicy' : '',
+      object.?spec.?compatibility.orValue(null) != variables.old.?spec.?compatibility.orValue(null) ? 'spec.compatibility' : '',
       object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : '',
       object.?spec.?overrides.?clientService.orValue(null) != variables.old.?spec.?overrides.?clientService.orValue(null) ? 'spec.overrides.clientService' : '',
       object.?spec.?overrides.?memberService.orValue(null) != variables.old.?spec.?overrides.?memberService.orValue(null) ? 'spec.overrides.memberService' : '',
@@ -6228,6 +6626,23 @@ metadata:
   name: config.zookeeper.ensemble.dev
 spec:
   policyName: config.zookeeper.ensemble.dev
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/instance: zabra-operator
+    app.kubernetes.io/name: zabra-operator
+    app.kubernetes.io/version: 0.1.0
+  name: objects.zookeeper.ensemble.dev
+spec:
+  policyName: objects.zookeeper.ensemble.dev
   validationActions:
   - Deny
 ---

@@ -76,6 +76,14 @@ pub enum ApplyError {
 }
 
 impl ApplyError {
+    /// Whether an object has failed the API server's validation.
+    pub fn is_invalid_object(&self) -> bool {
+        let Self::Write { source, .. } = self else {
+            return false;
+        };
+        matches!(source.as_ref(), kube::Error::Api(status) if status.code == 422)
+    }
+
     /// Whether the API server refused to create an object because the namespace is being deleted.
     /// Source: Kubernetes' admission plugin NamespaceLifecycle, which names the cause.
     pub fn is_namespace_terminating(&self) -> bool {
@@ -398,7 +406,7 @@ impl Writer {
         }
     }
 
-    async fn record_normal_event(
+    pub(crate) async fn record_normal_event(
         &self,
         resource: &ZooKeeperCluster,
         reason: EventReason,
@@ -543,8 +551,28 @@ impl Writer {
             action: action.to_owned(),
             secondary,
         };
-        if let Err(error) = self.recorder.publish(&event, &resource.object_ref(&())).await {
-            tracing::warn!(error = describe(&error), reason, "cannot record an Event");
+        self.publish(&event, &resource.object_ref(&())).await;
+    }
+
+    /// Records a warning about the resource of another operator.
+    pub(crate) async fn warn_about(&self, object: &ObjectReference, reason: &str, note: String) {
+        let event = Event {
+            type_: EventType::Warning,
+            reason: reason.to_owned(),
+            note: Some(shorten_note(note)),
+            action: "Translate".to_owned(),
+            secondary: None,
+        };
+        self.publish(&event, object).await;
+    }
+
+    async fn publish(&self, event: &Event, object: &ObjectReference) {
+        if let Err(error) = self.recorder.publish(event, object).await {
+            tracing::warn!(
+                error = describe(&error),
+                reason = event.reason,
+                "cannot record an Event"
+            );
         }
     }
 }

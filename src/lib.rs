@@ -6,11 +6,11 @@
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 // The resources and their meaning.
-pub mod crd;
+pub use zabra_api as crd;
+use zabra_api::reasons;
 mod error_text;
 mod hex;
 mod quantity;
-mod reasons;
 pub mod spec;
 
 // Decisions. They are pure, except that `certificates` generates keys.

@@ -25,17 +25,21 @@ fn the_committed_copies_of_the_crds_are_up_to_date() {
 }
 
 #[test]
-fn every_validation_rule_has_a_message_and_only_sizes_have_a_default_in_the_spec() {
+fn every_validation_rule_has_a_message_and_every_field_follows_the_conventions() {
     let schema = schema();
     let mut rules = 0;
     let mut unvisited = vec![&schema];
     while let Some(value) = unvisited.pop() {
-        assert!(
-            value
-                .get("default")
-                .is_none_or(|default| default == "10Gi" || default["observedGeneration"] == -1),
-            "the API server would write this default into the spec: {value}"
-        );
+        assert!(value["type"] != "array" || value["x-kubernetes-list-type"].is_string(), "{value}");
+        if let Some(default) = value.get("default").filter(|default| !default.is_object()) {
+            let description = value["description"]
+                .as_str()
+                .unwrap_or_default()
+                .replace('\n', " ")
+                .replace('`', "");
+            let documented = format!("Defaults to {}", default.to_string().trim_matches('"'));
+            assert!(description.contains(&documented), "{value}");
+        }
         let validations = value.get("x-kubernetes-validations");
         for rule in validations.and_then(Value::as_array).into_iter().flatten() {
             rules += 1;
@@ -125,7 +129,7 @@ fn the_reference_page_is_up_to_date() {
 fn the_programs_define_the_domain_of_the_api_group_once() {
     let domain = zk_admin_api::api_group::DOMAIN;
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut unread = Vec::from(["src", "server", "xtask/src"].map(|dir| root.join(dir)));
+    let mut unread = Vec::from(["api", "src", "server", "xtask/src"].map(|dir| root.join(dir)));
     let mut definitions = Vec::new();
     while let Some(path) = unread.pop() {
         if path.is_dir() && !path.ends_with("tests") && !path.ends_with("fuzz") {

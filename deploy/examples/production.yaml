@@ -41,6 +41,8 @@ spec:
           matchLabels: {kubernetes.io/metadata.name: monitoring}
 
   backup:
+    # After the loss of all volumes, this manifest restores the archive.
+    restorePolicy: IfPresent
     destination:
       url: s3://my-bucket/production
       region: eu-central-1

@@ -1,7 +1,8 @@
-//! Sends commands to the members' archivers.
+//! Sends commands to the members' archivers, and records their backups.
 
-use super::Writer;
-use crate::crd::ZooKeeperCluster;
+use super::{ApplyError, WriteOutcome, Writer, patch_params, write_error, write_outcome};
+use crate::crd::names::ANNOTATION_TAKEN_AT;
+use crate::crd::{ZooKeeperBackup, ZooKeeperCluster};
 use crate::members::tls::OperatorTls;
 use crate::members::zookeeper::EnsembleError;
 use crate::plan::Observed;
@@ -9,8 +10,26 @@ use crate::plan::archive::ArchiveCommand;
 use crate::reasons::EventReason;
 use crate::spec::ClusterMember;
 use kube::ResourceExt;
+use kube::api::{Api, Patch};
+use serde_json::json;
 
 impl Writer {
+    /// Sets the annotation `taken-at`.
+    pub(crate) async fn record_moment(
+        &self,
+        backup: &ZooKeeperBackup,
+        moment: &str,
+    ) -> Result<WriteOutcome, ApplyError> {
+        let (namespace, name) = (backup.namespace().unwrap_or_default(), backup.name_any());
+        let backups: Api<ZooKeeperBackup> = Api::namespaced(self.client.clone(), &namespace);
+        let patch = json!({"metadata": {
+            "resourceVersion": backup.resource_version(), "annotations": {ANNOTATION_TAKEN_AT: moment},
+        }});
+        let written = backups.patch(&name, &patch_params(), &Patch::Merge(patch)).await;
+        write_outcome(written.map(drop))
+            .map_err(write_error(format!("annotate the ZooKeeperBackup {namespace}/{name}")))
+    }
+
     /// Sends the commands in order, until one fails.
     pub(crate) async fn command_archivers(
         &self,

@@ -1,6 +1,8 @@
 //! Reconciles ZooKeeperBackups: snapshots on demand.
 
 use super::{CHECK_INTERVAL, Operator, ReconcileError, SLOW_POLL_INTERVAL};
+use crate::apply::WriteOutcome;
+use crate::crd::names::ANNOTATION_TAKEN_AT;
 use crate::crd::{ZooKeeperBackup, ZooKeeperBackupStatus, ZooKeeperCluster};
 use crate::observe::{Observation, ObserveError, observe, read_cluster};
 use crate::plan::archive::ArchiveCommand;
@@ -13,6 +15,14 @@ use zk_protocol::ids::WallMs;
 
 fn pending(message: impl Into<String>) -> BackupProgress {
     BackupProgress::Pending(message.into())
+}
+
+fn in_other_archive(moment: &str) -> BackupProgress {
+    let message = format!(
+        "it was taken at {moment}, and the cluster's current archive does not have it. Restore it with \
+         restoreFrom.archive and restoreFrom.at"
+    );
+    BackupProgress::Reported(Box::default(), BackupReason::Failed, Some(message))
 }
 
 /// The time until a backup is checked again. None if its state is final.
@@ -40,8 +50,7 @@ impl Operator {
                 if self.other_operators.responsible_namespace(&resource).await.is_some() {
                     return Ok(Some(CHECK_INTERVAL));
                 }
-                // A later resource of the same name is another backup.
-                self.request_backup(&resource, backup.uid().unwrap_or_default()).await?
+                self.request_backup(&resource, backup).await?
             }
             None => pending(format!("there is no ZooKeeperCluster {namespace}/{name}")),
         };
@@ -53,11 +62,12 @@ impl Operator {
     }
 
     /// Requests the backup unless a member reports it. So it is repeated if the archiver changes.
+    /// The archive records the moment of each name, so a repeated request never changes it.
     async fn request_backup(
         &self,
         resource: &ZooKeeperCluster,
-        name: String,
-    ) -> Result<BackupProgress, ObserveError> {
+        backup: &ZooKeeperBackup,
+    ) -> Result<BackupProgress, ReconcileError> {
         if resource.spec.backup.is_none() {
             return Ok(pending("set spec.backup in the ZooKeeperCluster"));
         }
@@ -68,18 +78,44 @@ impl Operator {
             return Ok(pending(format!("the ZooKeeperCluster is invalid: {error}")));
         }
         let Observation { cluster, observed, tls } = observation?;
+
+        // Another archive does not know the name, and would take a new snapshot.
+        let in_archive = format!(" in {}", cluster.destination().unwrap_or_default());
+        let taken_at = backup.annotations().get(ANNOTATION_TAKEN_AT);
+        if let Some(moment) = taken_at.filter(|moment| !moment.ends_with(&in_archive)) {
+            return Ok(in_other_archive(moment));
+        }
+
         let archiver = observed
             .archive_status()
             .and_then(|status| cluster.member_of_pod(status.member.as_ref()?))
             .filter(|member| observed.has_destination(&cluster, &member.pod))
             .filter(|member| observed.archive(member.id).is_some_and(|report| report.active));
+
+        let name = backup.name_any();
+        // An earlier resource of this name may have failed.
+        let was_requested = backup_reason(backup.status.as_ref()) == BackupReason::Running;
         for member in &cluster.members {
             let report = observed.archive(member.id).and_then(|report| report.backup(&name));
             if let Some(report) = report
                 && observed.has_destination(&cluster, &member.pod)
-                && (report.state == BackupState::Completed || archiver.as_ref() == Some(member))
+                && (report.state == BackupState::Completed
+                    || (was_requested && archiver.as_ref() == Some(member)))
             {
-                return Ok(BackupProgress::reported(&cluster, &member.pod, report));
+                let progress = BackupProgress::reported(&cluster, &member.pod, report);
+                return Ok(
+                    match (report.zxid.map(|zxid| format!("{zxid}{in_archive}")), taken_at) {
+                        // The archive was deleted, and has begun again.
+                        (Some(moment), Some(first)) if moment != *first => in_other_archive(first),
+                        (Some(moment), None) => {
+                            match self.writer.record_moment(backup, &moment).await? {
+                                WriteOutcome::Outdated => pending("recording the backup's moment"),
+                                _ => progress,
+                            }
+                        }
+                        _ => progress,
+                    },
+                );
             }
         }
         let Some(member) = archiver else {

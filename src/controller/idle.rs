@@ -3,7 +3,8 @@
 use super::{Operator, lock};
 use crate::crd::ZooKeeperCluster;
 use crate::members::tls::OperatorTls;
-use crate::observe::{Observation, read_secrets};
+use crate::objects::Kind;
+use crate::observe::{Observation, read_metadata, read_secrets};
 use crate::plan::archive::due_snapshot;
 use crate::plan::observed::Secrets;
 use crate::plan::storage::pending_expansions;
@@ -13,6 +14,7 @@ use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use zk_admin_api::disk::DiskReport;
@@ -66,6 +68,10 @@ pub(super) struct IdleCluster {
     operator_tls: OperatorTls,
     /// The passwords, if the spec names Secrets. The operator cannot watch those.
     secrets: Option<(ValidCluster, Secrets)>,
+    /// The operator's own Secrets with their versions. It cannot watch those either, so each check reads one.
+    own_secrets: Vec<(Kind, Option<String>)>,
+    /// The number of checks so far.
+    checks: AtomicUsize,
 }
 
 /// The report without what changes all the time: zxids, numbers of clients and bytes, the order of
@@ -132,6 +138,14 @@ impl Operator {
         {
             return false;
         }
+        let checks = idle.checks.fetch_add(1, Ordering::Relaxed);
+        if let Some((kind, version)) = idle.own_secrets.iter().cycle().nth(checks) {
+            let namespace = resource.namespace().unwrap_or_default();
+            let read = read_metadata(&self.client, &namespace, &key.name, *kind).await;
+            if !matches!(read, Ok(Some(metadata)) if metadata.resource_version == *version) {
+                return false;
+            }
+        }
         for (member, address, before) in &idle.members {
             if let (Some(schedule), Some(archive)) = (&idle.schedule, &before.archive)
                 && due_snapshot(schedule, archive, (self.clock)()).is_some()
@@ -190,7 +204,12 @@ impl Operator {
             lock(&self.idle).remove(&key);
             return;
         }
+        let own_secrets = observed.objects.live.iter().filter(|(kind, _)| kind.has_credentials());
         let idle = IdleCluster {
+            own_secrets: own_secrets
+                .map(|(kind, secret)| (*kind, secret.metadata.resource_version.clone()))
+                .collect(),
+            checks: AtomicUsize::new(0),
             resource_version,
             read_at: Instant::now(),
             members,

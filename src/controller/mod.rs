@@ -235,6 +235,9 @@ impl Operator {
                 let message = error.to_string();
                 let outcome = match error {
                     ReconcileError::Observe(_) => Outcome::Unobserved(&message),
+                    ReconcileError::Apply(ref error) if error.is_invalid_object() => {
+                        Outcome::Refused(&message)
+                    }
                     ReconcileError::Apply(_) => Outcome::Failed(&message),
                 };
                 // The first error is the one that matters.

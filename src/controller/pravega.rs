@@ -3,11 +3,14 @@
 use super::{Operator, ReconcileError};
 use crate::apply::WriteOutcome;
 use crate::objects::{Kind, ObjectVersion};
-use crate::observe::{read_cluster, read_metadata};
+use crate::observe::{read_cluster, read_config_maps, read_is_ephemeral, read_metadata};
 use crate::pravega::{
-    PravegaCluster, Refusal, Surroundings, Translation, needs_adoption, status, translate,
+    PravegaCluster, Refusal, Surroundings, Translation, needs_adoption, serves_pravega, status,
+    translate,
 };
-use kube::ResourceExt;
+use crate::reasons::EventReason;
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::{Resource, ResourceExt};
 use zk_protocol::server_list::Role;
 
 impl Operator {
@@ -36,8 +39,21 @@ impl Operator {
                 .is_none(),
             None => false,
         };
-        let surroundings =
-            Surroundings { adopts, lacks_account, domain: &self.settings.cluster_domain };
+        let config_maps =
+            read_config_maps(&self.client, &namespace, resource.config_maps().collect()).await?;
+        // The spec of an adopted cluster does not have its storage type.
+        let is_ephemeral = match cluster {
+            Some(_) => read_is_ephemeral(&self.client, &namespace, &name).await?,
+            None => None,
+        };
+        let surroundings = Surroundings {
+            adopts,
+            lacks_account,
+            domain: &self.settings.cluster_domain,
+            config_maps: &config_maps,
+            is_ephemeral,
+        };
+
         let outcome = match translate(resource, cluster, surroundings) {
             Ok(Translation { cluster: Some(body), ignored }) => {
                 let seen = cluster.map(|cluster| ObjectVersion::of(&cluster.metadata));
@@ -54,6 +70,46 @@ impl Operator {
         if status != resource.status {
             self.writer.write_status(resource, &status).await?;
         }
+        if let Some((reason, message)) = status.complaint()
+            && status.complaint() != resource.status.complaint()
+        {
+            for object in with_owners(resource) {
+                self.writer
+                    .warn_about(&object, reason, format!("ZookeeperCluster {name}: {message}"))
+                    .await;
+            }
+        }
         Ok(())
     }
+
+    /// Says that the ensemble outlasts pravega's resource of this name, which does not exist any more.
+    pub(super) async fn report_kept_ensemble(&self, namespace: &str, name: &str) {
+        if let Ok(Some(cluster)) = read_cluster(&self.client, namespace, name).await
+            && serves_pravega(&cluster)
+        {
+            let note = "pravega's ZookeeperCluster is deleted, and the ensemble and its volumes stay, also with \
+                        reclaimPolicy Delete. To end it, delete this ZooKeeperCluster or its owner";
+            self.writer
+                .record_normal_event(
+                    &cluster,
+                    EventReason::EnsembleKept,
+                    "Translate",
+                    note.to_owned(),
+                )
+                .await;
+        }
+    }
+}
+
+/// People look at the resource that they have written, such as a SolrCloud.
+fn with_owners(resource: &PravegaCluster) -> Vec<ObjectReference> {
+    let owners = resource.owner_references().iter().cloned().map(|owner| ObjectReference {
+        api_version: Some(owner.api_version),
+        kind: Some(owner.kind),
+        name: Some(owner.name),
+        uid: Some(owner.uid),
+        namespace: resource.namespace(),
+        ..ObjectReference::default()
+    });
+    owners.chain([resource.object_ref(&())]).collect()
 }

@@ -137,6 +137,10 @@ async fn run_pravega_controller(
         )
         .take_until(stop)
         .for_each(|result| async move {
+            // The next periodic pass of a deleted resource ends like this.
+            if let Err(controller::Error::ObjectNotFound(deleted)) = &result {
+                operator.report_kept_ensemble(deleted.namespace.as_deref().unwrap_or_default(), &deleted.name).await;
+            }
             if let Err(controller::Error::QueueError(error)) = result {
                 tracing::warn!(
                     error = describe(&error),

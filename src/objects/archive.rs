@@ -57,15 +57,20 @@ pub(super) fn attach(
         }
         command.push(format!("--restore-at={at}"));
         command.extend(keeps_versions.then(|| "--restore-keep-versions".to_owned()));
-        command.push("--restore-report=/dev/termination-log".to_owned());
         volumes.extend(mount(SOURCE, archive, init));
     }
     if let Some(backup) = &cluster.backup {
         volumes.extend(mount(DESTINATION, &backup.destination, server));
-        if cluster.restore_from.is_some() {
-            // `init` checks that the destination has no newer data.
-            mount(DESTINATION, &backup.destination, init);
-        }
+        // A new ensemble checks whether its archive has data.
+        mount(DESTINATION, &backup.destination, init);
+    }
+
+    let command = init.command.get_or_insert_default();
+    if cluster.restores_if_present() {
+        command.push("--restore-if-present".to_owned());
+    }
+    if cluster.restore_from.is_some() || cluster.backup.is_some() {
+        command.push("--restore-report=/dev/termination-log".to_owned());
     }
     volumes
 }

@@ -111,12 +111,12 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     line("quorumListenOnAllIPs", &true);
     // A single member runs as an ensemble of one, so that members can be added later.
     line("standaloneEnabled", &false);
-    line("reconfigEnabled", &cluster.hold().is_none_or(|hold| hold.reconfig_enabled));
-    if cluster.hold().is_some() {
+    line("reconfigEnabled", &cluster.constraints.reconfig_enabled);
+    if cluster.constraints.may_run_apache {
         // Apache's server cannot check keyed passwords of sessions.
         line("keyedPasswordsDelayMs", &-1);
     }
-    if cluster.inheritance.iter().any(|source| source.skips_acl) {
+    if cluster.constraints.skips_acl {
         line("skipACL", &"yes");
     }
     // Members cannot write to the ConfigMap, so they store a changed membership next to their data.

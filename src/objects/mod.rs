@@ -81,6 +81,8 @@ pub enum Kind {
     HeadlessService,
     /// Routes clients to serving members.
     ClientService,
+    /// The same under the cluster's name.
+    AliasService,
     /// Routes clients to serving observers.
     ObserverService,
     /// Routes clients to the member with this role and ordinal.
@@ -105,7 +107,7 @@ pub enum Kind {
 
 impl Kind {
     /// The objects that every cluster may own once, in the order of writing.
-    pub const SINGLE: [Self; 16] = [
+    pub const SINGLE: [Self; 17] = [
         Self::ServiceAccount,
         Self::SuperuserSecret,
         Self::AuthSecret,
@@ -114,6 +116,7 @@ impl Kind {
         Self::ConfigMap,
         Self::HeadlessService,
         Self::ClientService,
+        Self::AliasService,
         Self::ObserverService,
         Self::BindingSecret,
         Self::DiscoveryConfigMap,
@@ -149,6 +152,7 @@ impl Kind {
             Self::ConfigMap | Self::DiscoveryConfigMap => ("", "ConfigMap", "configmaps"),
             Self::HeadlessService
             | Self::ClientService
+            | Self::AliasService
             | Self::ObserverService
             | Self::MemberService(..) => ("", "Service", "services"),
             Self::PodDisruptionBudget(_) => {
@@ -188,7 +192,9 @@ impl Kind {
             // A name that nobody chooses for a policy for clients.
             Self::NetworkPolicy => format!("{cluster}-members"),
             Self::PodDisruptionBudget(role) | Self::StatefulSet(role) => group_name(cluster, role),
-            Self::ServiceAccount | Self::DiscoveryConfigMap => cluster.to_owned(),
+            Self::ServiceAccount | Self::AliasService | Self::DiscoveryConfigMap => {
+                cluster.to_owned()
+            }
         }
     }
 
@@ -346,6 +352,7 @@ pub(crate) fn desired_objects(
             Kind::ConfigMap => Some(to_json(&config_map::config_map(cluster, context))),
             Kind::HeadlessService => Some(to_json(&services::headless_service(cluster))),
             Kind::ClientService => Some(to_json(&services::client_service(cluster))),
+            Kind::AliasService => services::alias_service(cluster).as_ref().map(to_json),
             Kind::ObserverService => Some(to_json(&services::observer_service(cluster))),
             // Not in `Kind::SINGLE`. They are added below, or separate actions write them.
             Kind::MemberService(..)
@@ -441,8 +448,7 @@ fn protect_from_pruning(labels: &mut Labels, annotations: &mut Labels) {
 
 fn metadata(cluster: &ValidCluster, kind: Kind) -> ObjectMeta {
     let (mut labels, mut annotations) = (labels(cluster), cluster.metadata.annotations.clone());
-    // A person who deletes the resource to cancel an adoption does not mean to stop the ensemble.
-    let is_retained = cluster.hold().is_some()
+    let is_retained = !cluster.constraints.owns_objects
         || (kind.has_credentials() && cluster.when_deleted == Retention::Retain);
     if is_retained {
         let annotations = annotations.get_or_insert_default();

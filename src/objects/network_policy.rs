@@ -53,9 +53,10 @@ pub(super) fn network_policy(
     }
     let mut members = selector(cluster, None);
     let mut operator_ports = vec![i32::from(PORT_ADMIN), PORT_SECURE_CLIENT];
-    if let Some(hold) = cluster.hold() {
-        // Only these labels are on the pods of both servers.
-        members.match_labels = Some(hold.selector.clone());
+    if let Some(labels) = &cluster.constraints.member_selector {
+        members.match_labels = Some(labels.clone());
+    }
+    if cluster.constraints.may_run_apache {
         operator_ports.push(PORT_CLIENT);
     }
     let members = NetworkPolicyPeer { pod_selector: Some(members), ..Default::default() };

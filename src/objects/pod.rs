@@ -3,6 +3,7 @@
 
 use super::merge::strategic_merge;
 use super::{archive, labels, labels_of, selector, selector_labels, to_json};
+use crate::crd::compatibility::FileOwner;
 use crate::crd::names::{
     ANNOTATION_BOOTSTRAP, ANNOTATION_DESTINATION, ANNOTATION_RESTARTED_AT, LABEL_ZONE, PORT_ADMIN,
     PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
@@ -10,7 +11,7 @@ use crate::crd::names::{
 use crate::crd::rules::OBSERVER_ID_OFFSET;
 use crate::crd::spec::{ImagePullPolicy, PodOptions};
 use crate::quantity::parse_bytes;
-use crate::spec::{DATA_VOLUME, EffectiveCluster, FileOwner, MemberGroup, ValidCluster};
+use crate::spec::{DATA_VOLUME, EffectiveCluster, MemberGroup, ValidCluster};
 use k8s_openapi::api::core::v1::{
     Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource,
     ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler, PodAffinityTerm, PodAntiAffinity,
@@ -24,8 +25,6 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
 use zk_protocol::server_list::Role;
 
-/// User and group id of the server, unless Kubernetes assigns them or an adoption keeps others.
-const OWNER: FileOwner = FileOwner { user: 10001, group: 10001, fs_group: 10001 };
 /// OpenShift's annotation for the security context constraints of a pod.
 const ANNOTATION_REQUIRED_CONSTRAINTS: &str = "openshift.io/required-scc";
 const CONFIG_VOLUME: &str = "config";
@@ -65,7 +64,7 @@ pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
             pod_labels.insert(key, value);
         }
     }
-    pod_labels.extend(cluster.inheritance.iter().flat_map(|source| source.labels.clone()));
+    pod_labels.extend(cluster.constraints.pod_labels.clone());
     pod_labels.extend(selector_labels(cluster, Some(role)));
     // Sidecars from overrides come first, and kubectl would choose them.
     let mut annotations =
@@ -105,7 +104,7 @@ pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
 fn spec(cluster: &EffectiveCluster, role: Role) -> PodSpec {
     let group = cluster.group(role);
     let options = &group.pod;
-    let owner = (!cluster.settings.assigns_user_ids).then(|| file_owner(cluster));
+    let owner = (!cluster.settings.assigns_user_ids).then_some(cluster.constraints.file_owner);
     let (mut init, mut server, mut volumes) =
         (init(cluster, role), server(cluster, group), volumes(cluster));
     volumes.extend(archive::attach(cluster, &mut init, &mut server));
@@ -139,10 +138,6 @@ fn spec(cluster: &EffectiveCluster, role: Role) -> PodSpec {
         volumes: Some(volumes),
         ..Default::default()
     }
-}
-
-fn file_owner(cluster: &ValidCluster) -> FileOwner {
-    cluster.inheritance.as_ref().map_or(OWNER, |source| source.owner)
 }
 
 fn volumes(cluster: &ValidCluster) -> Vec<Volume> {
@@ -197,10 +192,10 @@ fn init(cluster: &EffectiveCluster, role: Role) -> Container {
     let group = cluster.group(role);
     let (mut base, mut command) =
         (base_container(cluster, group), command("init", cluster, group, &arguments));
-    command.extend(cluster.hold().map(|hold| format!("--adopt={}", hold.plan_id)));
-    if cluster.hold().is_some_and(|hold| hold.runs_as_root) {
+    command.extend(cluster.constraints.adoption_id.iter().map(|id| format!("--adopt={id}")));
+    if cluster.constraints.changes_file_owner {
         // `fsGroup` has no effect on some kinds of volumes, such as NFS.
-        let FileOwner { user, group, .. } = file_owner(cluster);
+        let FileOwner { user, group, .. } = cluster.constraints.file_owner;
         command.push(format!("--owner={user}:{group}"));
         let context = base.security_context.get_or_insert_default();
         (context.run_as_user, context.run_as_non_root) = (Some(0), Some(false));
@@ -221,7 +216,7 @@ fn command(
     let log = group.log.iter().flat_map(|_| ["-D", "dataLogDir=/data-log"]);
     let words = ["/zabra", name, "/conf/zoo.cfg"].into_iter().chain(log);
     // Only as an option does the limit tell the server what Apache's members accept.
-    let limit = cluster.hold().map(|hold| &hold.max_buffer);
+    let limit = cluster.constraints.apache_max_buffer.as_ref();
     let limit = limit.into_iter().flat_map(|it| ["-D".to_owned(), format!("jute.maxbuffer={it}")]);
     words.chain(arguments.iter().copied()).map(str::to_owned).chain(limit).collect()
 }
@@ -306,7 +301,7 @@ fn base_container(cluster: &EffectiveCluster, group: &MemberGroup) -> Container 
         mount(AUTH_VOLUME, AUTH_DIRECTORY, true),
         mount(CERTIFICATE_VOLUME, CERTIFICATE_DIRECTORY, true),
         VolumeMount {
-            sub_path: cluster.inheritance.as_ref().and_then(|source| source.data_directory.clone()),
+            sub_path: cluster.constraints.data_sub_path.clone(),
             ..mount(DATA_VOLUME, "/data", false)
         },
     ];

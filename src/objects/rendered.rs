@@ -159,6 +159,11 @@ impl RenderedConfig {
         self.request.spec.restore_from.as_ref()
     }
 
+    /// The fields of the spec that the pods were created from.
+    pub(crate) fn spec(&self) -> &ZooKeeperClusterSpec {
+        &self.request.spec
+    }
+
     /// What the pods keep of an adoption's source.
     pub(crate) fn inheritance(&self) -> Option<&Inheritance> {
         self.request.inheritance.as_ref()

@@ -6,7 +6,7 @@ use crate::crd::names::{
     LABEL_POD_NAME, PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM,
 };
 use crate::crd::rules::OBSERVER_ID_OFFSET;
-use crate::crd::spec::IpFamilyPolicy;
+use crate::crd::spec::{ClientService, IpFamilyPolicy};
 use crate::spec::{ClusterMember, ValidCluster};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -60,8 +60,31 @@ pub(super) fn headless_service(cluster: &ValidCluster) -> Service {
 
 /// Routes clients to serving members.
 pub(super) fn client_service(cluster: &ValidCluster) -> Service {
-    let options = cluster.client_service.clone();
-    let mut metadata = metadata(cluster, Kind::ClientService);
+    service_for_clients(
+        cluster,
+        Kind::ClientService,
+        cluster.client_service.clone(),
+        client_ports(cluster),
+    )
+}
+
+/// The same under the cluster's name, if the spec asks for it.
+pub(super) fn alias_service(cluster: &ValidCluster) -> Option<Service> {
+    let alias = cluster.alias_service.clone()?;
+    let mut ports = client_ports(cluster);
+    for plaintext in ports.iter_mut().filter(|port| port.port == PORT_CLIENT) {
+        plaintext.port = alias.port.unwrap_or(PORT_CLIENT);
+    }
+    Some(service_for_clients(cluster, Kind::AliasService, alias.options, ports))
+}
+
+fn service_for_clients(
+    cluster: &ValidCluster,
+    kind: Kind,
+    options: ClientService,
+    ports: Vec<ServicePort>,
+) -> Service {
+    let mut metadata = metadata(cluster, kind);
     for (key, value) in options.annotations.into_iter().flatten() {
         metadata.annotations.get_or_insert_default().insert(key, value);
     }
@@ -72,7 +95,7 @@ pub(super) fn client_service(cluster: &ValidCluster) -> Service {
             ip_family_policy: options.ip_family_policy.map(policy),
             load_balancer_source_ranges: options.load_balancer_source_ranges,
             selector: Some(selector_labels(cluster, None)),
-            ports: Some(client_ports(cluster)),
+            ports: Some(ports),
             ..Default::default()
         }),
         ..Default::default()

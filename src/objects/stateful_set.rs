@@ -65,8 +65,7 @@ pub(super) fn stateful_set(
         ..Default::default()
     };
     let mut set = to_json(&set);
-    if cluster.inheritance.is_some() {
-        // The source's manager still lists a StatefulSet of this name.
+    if cluster.constraints.protects_stateful_set {
         for (key, value) in KEEP_ANNOTATIONS {
             set["metadata"]["annotations"][key] = value.into();
         }

@@ -11,7 +11,7 @@ use crate::plan::own_objects::LiveObject;
 use crate::plan::ownership::foreign_owner;
 use crate::spec::{ValidCluster, is_object_name};
 use futures::future::try_join_all;
-use k8s_openapi::api::apps::v1::StatefulSetSpec;
+use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
@@ -38,7 +38,7 @@ pub(crate) async fn observe_adoption(
         }
     };
     let objects = match &stored {
-        Some(record) if record.inheritance.hold.is_none() => SourceObjects::new(),
+        Some(record) if record.inheritance.way_back.is_none() => SourceObjects::new(),
         record => read_source(client, cluster, record.as_ref().map(|it| &it.stateful_set)).await?,
     };
     let has_begun = stored.is_some();
@@ -112,4 +112,34 @@ async fn read_source(
     }
     objects.extend(live);
     Ok(objects)
+}
+
+/// Reads the existing ones of these ConfigMaps.
+pub(crate) async fn read_config_maps(
+    client: &Client,
+    namespace: &str,
+    names: Vec<&str>,
+) -> Result<SourceObjects, ObserveError> {
+    let mut objects = SourceObjects::new();
+    for name in names {
+        let object = SourceRef(SourceKind::ConfigMap, name.to_owned());
+        let found = super::api(client, namespace, Kind::ConfigMap).get_opt(name).await;
+        if let Some(found) = found.map_err(read_error(format!("{object} in {namespace}")))? {
+            objects.insert(object, live_object(&found));
+        }
+    }
+    Ok(objects)
+}
+
+/// Whether the StatefulSet of this name has no claim templates. None if there is none.
+pub(crate) async fn read_is_ephemeral(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<bool>, ObserveError> {
+    let set = Api::<StatefulSet>::namespaced(client.clone(), namespace).get_opt(name).await;
+    let set = set.map_err(read_error(format!("StatefulSet {namespace}/{name}")))?;
+    Ok(set
+        .and_then(|set| set.spec)
+        .map(|spec| spec.volume_claim_templates.unwrap_or_default().is_empty()))
 }

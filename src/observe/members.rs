@@ -115,7 +115,8 @@ pub(super) async fn read_reports(
         pod => pod.and_then(|pod| pod.ip.as_deref()).ok_or(ReportError::NoAddress),
     };
     let (of_source, own): (Vec<_>, Vec<_>) = asked.into_values().partition(|member| {
-        cluster.hold().is_some() && pods.get(&member.pod).is_some_and(PodView::runs_apache)
+        cluster.constraints.may_run_apache
+            && pods.get(&member.pod).is_some_and(PodView::runs_apache)
     });
     let (own, of_source) = futures::join!(
         join_all(own.iter().map(|member| async move {

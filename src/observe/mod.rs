@@ -16,6 +16,7 @@ mod shared_nodes;
 mod shared_users;
 mod zones;
 
+pub(crate) use adoption::{read_config_maps, read_is_ephemeral};
 pub use guarded::Guarded;
 pub use members::{HttpMemberReader, MemberReader};
 pub(crate) use own_objects::live_object;
@@ -32,7 +33,7 @@ use crate::members::tls::OperatorTls;
 use crate::members::zookeeper::EnsembleAdmin;
 use crate::objects::{Kind, claim_name, member_of_claim};
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
-use crate::plan::bootstrap::has_formed;
+use crate::plan::bootstrap::{has_formed, may_bootstrap};
 use crate::plan::observed::{CertManager, ClaimView, Observed, PodView, ReportError};
 use crate::plan::own_objects::{LiveObject, OwnObjects};
 use crate::plan::ownership::{
@@ -53,7 +54,7 @@ use kube::core::Selector;
 use kube::{Client, ResourceExt};
 use members::read_reports;
 use own_objects::{last_change, split_by_owner};
-use request::{Request, read_request};
+use request::{Request, read_request, resolve_backup};
 use secrets::read_secrets_of_former_users;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +63,8 @@ use std::sync::Arc;
 use zk_admin_api::member::MemberReport;
 
 /// The Services besides those of single members. One request lists them all.
-const SERVICES: [Kind; 3] = [Kind::HeadlessService, Kind::ClientService, Kind::ObserverService];
+const SERVICES: [Kind; 4] =
+    [Kind::HeadlessService, Kind::ClientService, Kind::AliasService, Kind::ObserverService];
 
 /// The current time. Tests use a simulated clock.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
@@ -154,6 +156,10 @@ pub(crate) async fn observe(
     let all = others.into_iter().flatten().chain(services).chain(certificate).chain(sets);
     let (objects, foreign) = split_by_owner(cluster, all)?;
 
+    if let Some(rendered) = &objects.config.rendered {
+        requested.check_may_follow(rendered.spec(), rendered.inheritance())?;
+    }
+
     let mut tls = operator_tls(&objects, clock());
     let reports = read_reports(cluster, members, &pods, &tls).await;
     tls.accept_reported(reports.values().flatten());
@@ -196,7 +202,13 @@ pub(crate) async fn observe(
     if observed.cluster_id.is_none() && has_formed(cluster, &observed) {
         observed.cluster_id = Some(cluster.cluster_id.clone());
     }
-    Ok(Observation { cluster: requested, observed, tls })
+    // The backup of an ensemble that has data may be deleted.
+    let cluster = if may_bootstrap(&requested, &observed) {
+        resolve_backup(client, requested).await?
+    } else {
+        requested
+    };
+    Ok(Observation { cluster, observed, tls })
 }
 
 fn operator_tls(objects: &OwnObjects, now: Timestamp) -> OperatorTls {
@@ -332,7 +344,7 @@ async fn read_pods(
     set_uids: &[String],
     leaderless_since: Timestamp,
 ) -> Result<BTreeMap<String, PodView>, ObserveError> {
-    let pods: Vec<Pod> = if cluster.hold().is_some() {
+    let pods: Vec<Pod> = if cluster.constraints.may_run_apache {
         // Those of an adoption's source may lack the label.
         let names: Vec<String> = cluster.members.iter().map(|it| it.pod.clone()).collect();
         get_existing(client, cluster, &names, "Pod").await?
@@ -346,7 +358,7 @@ async fn read_pods(
             let mut owners = pod.owner_references().iter();
             let controller = owners.find(|owner| owner.controller == Some(true));
             // An adoption must not overlook a pod while it replaces the StatefulSet.
-            cluster.hold().is_some()
+            cluster.constraints.may_run_apache
                 || controller.is_none_or(|controller| set_uids.contains(&controller.uid))
         })
         .map(|pod| (pod.name_any(), pods::view(pod, leaderless_since)))
@@ -469,6 +481,7 @@ async fn read_services(
     let wanted: Vec<String> = SERVICES
         .into_iter()
         .filter(|kind| *kind != Kind::ObserverService || cluster.observers.count > 0)
+        .filter(|kind| *kind != Kind::AliasService || cluster.alias_service.is_some())
         .chain(cluster.members.iter().map(Kind::service_of))
         .map(|kind| kind.name(&cluster.name))
         .filter(|name| !services.iter().any(|service| service.name_any() == *name))

@@ -244,7 +244,7 @@ fn server_state(pod: &Pod, status: &PodStatus) -> ContainerView {
 fn restore_state(pod: &Pod) -> Option<RestoreView> {
     let containers = pod.spec.as_ref()?.init_containers.as_ref()?;
     let mut arguments = containers.iter().flat_map(|c| c.command.iter().flatten());
-    arguments.find(|argument| argument.starts_with("--restore-from="))?;
+    arguments.find(|argument| argument.starts_with("--restore-report="))?;
     let init = pod
         .status
         .iter()
@@ -262,7 +262,8 @@ fn restore_state(pod: &Pod) -> Option<RestoreView> {
             serde_json::from_str(message).ok(),
         ),
         _ if end.reason.as_deref() == Some("OOMKilled") => RestoreView::OutOfMemory,
-        (1, Some(error)) => RestoreView::Failed(error.to_owned()),
+        // The codes of the server's own errors. After a signal, the last line explains nothing.
+        (1..=6, Some(error)) => RestoreView::Failed(error.to_owned()),
         (code, _) => RestoreView::Failed(format!(
             "the container {INIT_CONTAINER} ended with exit code {code}; read its log"
         )),

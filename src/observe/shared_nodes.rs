@@ -23,7 +23,8 @@ pub(super) fn are_due(
         || reported_problem(status).is_some()
         || has_former_tenant(cluster, objects);
     // Apache's server does not isolate tenants.
-    let may_run_apache = cluster.hold().is_some() || pods.values().any(PodView::runs_apache);
+    let may_run_apache =
+        cluster.constraints.may_run_apache || pods.values().any(PodView::runs_apache);
     may_have_tenants && !may_run_apache && !cluster.paused
 }
 

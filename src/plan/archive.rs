@@ -8,7 +8,7 @@ use super::observed::timestamp;
 use super::quorum::Ensemble;
 use crate::spec::{ClusterMember, Schedule, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use zk_admin_api::archive::{ArchiveReport, BackupState};
+use zk_admin_api::archive::{ArchiveReport, BackupState, SCHEDULED_BACKUP_PREFIX};
 
 /// The condition that says whether the archive is up to date.
 pub(crate) const CONDITION: &str = "ContinuousArchiving";
@@ -195,7 +195,7 @@ pub(crate) fn due_snapshot(
     // Without new transactions, a completed backup leaves the newest snapshot as it is.
     let state = |name: &String| report.backup(name).map(|backup| backup.state);
     (1..=ATTEMPTS)
-        .map(|attempt| format!("scheduled-{}-{attempt}", due.as_second()))
+        .map(|attempt| format!("{SCHEDULED_BACKUP_PREFIX}{}-{attempt}", due.as_second()))
         .find(|name| state(name) != Some(BackupState::Failed))
         .filter(|name| state(name).is_none())
 }

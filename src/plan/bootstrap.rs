@@ -2,7 +2,7 @@
 //! not resolve does not prove that there is no ensemble.
 
 use super::membership::{self, Roster};
-use super::observed::{ContainerView, Observed, ReportError};
+use super::observed::{ContainerView, Observed, ReportError, RestoreView};
 use super::quorum::{Ensemble, majority};
 use super::recovery::Recovery;
 use crate::objects::EmptyDiskVoters;
@@ -15,7 +15,7 @@ use zk_protocol::server_list::Role;
 /// reach the members, their readiness probe is proof, too: it passes only while they serve.
 pub(crate) fn has_formed(cluster: &ValidCluster, observed: &Observed) -> bool {
     observed.objects.config.had_quorum
-        || cluster.hold().is_some()
+        || cluster.constraints.may_run_apache
         || observed.objects.stateful_sets.values().any(|set| {
             observed.pods.iter().any(|(name, pod)| {
                 let is_ready = pod.container == ContainerView::Running { ready: true };
@@ -38,13 +38,18 @@ fn reports_serving(cluster: &ValidCluster, observed: &Observed, pod: &str) -> bo
 /// hold data that a majority of empty disks would outvote. An annotation skips the second check,
 /// except for a restore: members with old volumes could form a quorum beside the restored member.
 pub(crate) fn may_bootstrap(cluster: &RequestedCluster, observed: &Observed) -> bool {
-    let ignores_volumes = cluster.bootstrap_allowed && cluster.restore_from.is_none();
+    let ignores_volumes = cluster.bootstrap_allowed && !may_restore(cluster);
     observed.cluster_id.is_none() && (ignores_volumes || older_claims(cluster, observed).is_empty())
 }
 
-/// Whether the first member has yet to restore an archive and serve its data.
+/// Whether the spec lets a new ensemble start with the data of an archive.
+pub(crate) fn may_restore(cluster: &RequestedCluster) -> bool {
+    cluster.spec.restore_from.is_some() || cluster.restores_if_present()
+}
+
+/// Whether the first member may have to restore an archive, and has yet to serve.
 pub(crate) fn is_restoring(cluster: &RequestedCluster, observed: &Observed) -> bool {
-    cluster.restore_from.is_some() && may_bootstrap(cluster, observed)
+    may_restore(cluster) && may_bootstrap(cluster, observed)
 }
 
 /// Whether a restored archive's volume is removed from the pods: further members may be unable to
@@ -94,7 +99,11 @@ pub(crate) fn rebootstrap(
     }
     let may_run = |id: &&ServerId| {
         cluster.member_with_id(**id).is_some_and(|member| match observed.pods.get(&member.pod) {
-            Some(pod) => pod.terminating || !matches!(pod.container, ContainerView::Stuck { .. }),
+            Some(pod) => {
+                let is_stuck = matches!(pod.container, ContainerView::Stuck { .. })
+                    || matches!(pod.restore, Some(RestoreView::Failed(_)));
+                pod.terminating || !is_stuck
+            }
             // An earlier pod may have served while no operator ran.
             None => observed.has_bound_claim(&member.pod),
         })
@@ -111,7 +120,7 @@ pub(crate) fn rebootstrap(
     // Pods that the spec has stopped may have had one.
     let is_stopping = set.replicas == Some(0) && set.is_rebootstrapping;
     // With an archive to restore, `init` gives no empty disk a vote.
-    let may_elect = !is_stopping && !is_restoring(cluster, observed);
+    let may_elect = !is_stopping && cluster.restore_from.is_none();
     if (may_elect && able.len() >= majority(voters.len())) || able.into_iter().any(has_data) {
         return None;
     }

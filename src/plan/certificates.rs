@@ -317,6 +317,7 @@ pub(super) fn client_hosts(
     hosts.extend(members.iter().map(|member| cluster.service_host(member)));
     let has_observers = members.iter().any(|member| member.role == Role::Observer);
     let services = has_observers.then_some(Kind::ObserverService).into_iter();
+    let services = services.chain(cluster.alias_service.is_some().then_some(Kind::AliasService));
     for service in services.chain([Kind::ClientService]).map(|kind| kind.name(&cluster.name)) {
         hosts.extend([
             format!("{service}.{namespace}"),

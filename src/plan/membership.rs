@@ -144,6 +144,10 @@ impl Roster {
                 }
             }
         }
+        // A new claim can be bound to an old volume, whose data needs the other members.
+        if lists_no_quorum && voters.len() > 1 && is_restoring(cluster, observed) {
+            written.extend(cluster.members.iter().map(|member| (member.id, member.role)));
+        }
         Self::from_roles(cluster, &written, |role| observed.objects.pod_count(role).unwrap_or(0))
     }
 

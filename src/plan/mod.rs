@@ -48,6 +48,7 @@ pub(crate) use users::CredentialChange;
 pub use writes::Write;
 
 use crate::certificates::MEMBER_NAME;
+use crate::crd::adoption::AdoptionStatus;
 use crate::crd::spec::{Retention, ServiceType};
 use crate::objects::{
     BuildContext, DesiredObject, Kind, RenderedConfig, desired_objects, expand_placeholders,
@@ -57,7 +58,7 @@ use crate::spec::{
     ClusterMember, EffectiveCluster, Keytab, ROLES, RequestedCluster, ServerId, ValidCluster,
     parse_restore,
 };
-use adoption::{Adoption, AdoptionState, SourcePatch};
+use adoption::{Adoption, SourcePatch};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
@@ -211,7 +212,7 @@ pub(crate) struct Plan {
     /// The address of each member for clients outside Kubernetes.
     pub client_addresses: BTreeMap<ServerId, String>,
     /// The state of `spec.adopt`.
-    pub adoption: Option<AdoptionState>,
+    pub adoption: Option<AdoptionStatus>,
 }
 
 impl Plan {
@@ -295,7 +296,7 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
         effective,
     };
     let adoption = Adoption::new(requested, observed);
-    plan.adoption = adoption.map(|adoption| adoption.state(&plan));
+    plan.adoption = adoption.map(|adoption| adoption.status(&plan));
     let next = decide(requested, observed, &mut plan);
     plan.restarting = match &next {
         Action::Restart(restart) => Some(restart.id),

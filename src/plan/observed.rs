@@ -320,7 +320,7 @@ pub(crate) struct PodView {
     pub usage: Usage,
     /// The pod's PriorityClass, by which a quota may select it.
     pub priority_class: Option<String>,
-    /// The state of `init`, if its arguments name an archive.
+    /// The state of `init`, if it reads an archive for a new ensemble.
     pub restore: Option<RestoreView>,
     /// The archive that the pod is configured to write.
     pub destination: Option<String>,

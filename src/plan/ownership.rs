@@ -69,9 +69,12 @@ pub(crate) fn foreign_owner_of_kind(
     kind: Kind,
     meta: &ObjectMeta,
 ) -> Option<ForeignOwner> {
-    foreign_owner(cluster, meta).filter(|owner| match cluster.hold() {
-        Some(_) => kind != Kind::StatefulSet(Role::Participant),
-        None => *owner != ForeignOwner::Unknown || !is_inherited(cluster, kind),
+    foreign_owner(cluster, meta).filter(|owner| {
+        if cluster.constraints.owns_objects {
+            *owner != ForeignOwner::Unknown || !is_inherited(cluster, kind)
+        } else {
+            kind != Kind::StatefulSet(Role::Participant)
+        }
     })
 }
 
@@ -80,10 +83,11 @@ fn is_inherited(cluster: &ValidCluster, kind: Kind) -> bool {
     let has_same_purpose = match kind {
         Kind::HeadlessService | Kind::ClientService | Kind::PodDisruptionBudget(_) => true,
         Kind::ServiceAccount => cluster.uses_own_service_account(),
+        Kind::AliasService => cluster.alias_service.is_some(),
         _ => false,
     };
-    let object = || format!("{} {}", kind.resource().kind, kind.name(&cluster.name));
-    has_same_purpose && cluster.inheritance.iter().any(|it| it.objects.contains(&object()))
+    let object = format!("{} {}", kind.resource().kind, kind.name(&cluster.name));
+    has_same_purpose && cluster.constraints.inherited_objects.contains(&object)
 }
 
 /// The foreign owner of a volume claim. None if the claim has the cluster's label, which the
@@ -117,7 +121,7 @@ fn is_deleted_cluster(cluster: &ValidCluster, owner: &OwnerReference) -> bool {
 /// The foreign objects that keep the operator from writing the cluster's objects.
 pub(crate) fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<ForeignObject> {
     let is_needed = |kind: Kind, holder: &ForeignOwner| match kind {
-        _ if cluster.hold().is_some() && is_inherited(cluster, kind) => false,
+        _ if !cluster.constraints.owns_objects && is_inherited(cluster, kind) => false,
         // An application may have a ConfigMap with this name. The cluster works without its own.
         Kind::DiscoveryConfigMap => *holder == ForeignOwner::DeletedCluster,
         Kind::NetworkPolicy => cluster.network_policy.is_some(),
@@ -126,6 +130,7 @@ pub(crate) fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<Foreig
         // A person may provide the password in a Secret of this name.
         Kind::SuperuserSecret => false,
         Kind::ServiceAccount => cluster.uses_own_service_account(),
+        Kind::AliasService => cluster.alias_service.is_some(),
         Kind::MemberService(role, ordinal) => ordinal < cluster.group(role).count,
         Kind::ObserverService
         | Kind::PodDisruptionBudget(Role::Observer)
@@ -140,7 +145,7 @@ pub(crate) fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<Foreig
         },
     );
     // An adoption labels them.
-    let claims = observed.foreign_claims.iter().filter(|_| cluster.hold().is_none());
+    let claims = observed.foreign_claims.iter().filter(|_| cluster.constraints.owns_objects);
     let claims = claims.map(|(name, holder)| ForeignObject {
         kind: CLAIM_KIND.to_owned(),
         name: name.clone(),

@@ -67,7 +67,7 @@ impl Ensemble {
         let voters: BTreeSet<ServerId> =
             leader_report.voters.iter().copied().filter_map(ServerId::from_report).collect();
         // An adoption changes no membership, though pravega's pods do while they join.
-        let is_adopting = cluster.hold().is_some();
+        let is_adopting = cluster.constraints.may_run_apache;
         let voters = if voters.is_empty() || is_adopting { expected() } else { voters };
         let mut serving: BTreeSet<ServerId> = reports()
             .filter(|(id, report)| follows(*id, report, leader, leader_report))

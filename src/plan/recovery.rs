@@ -1,13 +1,17 @@
-//! Recovers a quorum whose disks are lost, after a person has consented to exactly this loss.
+//! Recovers a quorum whose disks are lost, after a person has consented to exactly this loss. The choice
+//! of no volumes is the consent to start empty after the loss of all pods.
 
 use super::addresses::reported_membership;
 use super::bootstrap::may_bootstrap;
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
-use crate::spec::{ClusterMember, RequestedCluster, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, RequestedCluster, ServerId};
 use k8s_openapi::jiff::Timestamp;
 use zk_admin_api::member::{MemberReport, MemberState};
+
+/// The consent of a recovery in which no member has data.
+const NO_VOLUMES: &str = "storage.type=Ephemeral";
 
 /// What is lost if the ensemble continues without a majority of its disks.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -129,6 +133,11 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
+    /// Whether the ensemble continues without any data.
+    pub(crate) fn starts_empty(&self) -> bool {
+        self.consent == NO_VOLUMES
+    }
+
     /// The text in the ConfigMap: `consent` and `since` on a line each.
     pub(crate) fn text(&self) -> String {
         format!("{}\n{}\n", self.consent, self.since)
@@ -151,7 +160,7 @@ impl Recovery {
 /// Only as many empty disks may vote as a majority needs beside the voters with data. So every
 /// quorum has a voter with data, and the leader has the newest data of all voters that run.
 pub(crate) fn recovery(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     loss: Option<&Loss>,
@@ -166,9 +175,42 @@ pub(crate) fn recovery(
             ..last.clone()
         });
     }
+    if has_all_data_ended(cluster, observed, ensemble) {
+        let voting = ensemble.voters.iter().copied().collect();
+        return Some(Recovery { consent: NO_VOLUMES.to_owned(), since: observed.now, voting });
+    }
     let Some(loss) = loss.filter(|loss| cluster.recovery_consent.as_ref() == Some(&loss.consent()))
     else {
         return last;
     };
     Some(Recovery { consent: loss.consent(), since: observed.now, voting: loss.voting.clone() })
+}
+
+/// Whether an archive may have data that the ensemble should start with.
+pub(crate) fn has_archive(cluster: &RequestedCluster) -> bool {
+    cluster.backup.is_some() || cluster.spec.restore_from.is_some()
+}
+
+/// Whether an ensemble without volumes has provably lost all its data.
+///
+/// A StatefulSet replaces a pod only once the old one has ended, or a person has declared that. So a
+/// member that answers with an empty disk is proof. One that does not answer proves nothing.
+fn has_all_data_ended(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    ensemble: &Ensemble,
+) -> bool {
+    let is_empty = |id: ServerId| {
+        observed.report(id).is_some_and(|report| {
+            report.state == MemberState::Looking && report.has_no_vote() && report.fault.is_none()
+        })
+    };
+    let with_pods = observed.pods.keys().filter_map(|pod| cluster.member_of_pod(pod));
+    let mut members = with_pods.map(|member| member.id).chain(ensemble.voters.iter().copied());
+
+    cluster.is_ephemeral()
+        && !has_archive(cluster)
+        && observed.cluster_id.is_some()
+        && !ensemble.voters.is_empty()
+        && members.all(is_empty)
 }

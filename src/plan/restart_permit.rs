@@ -19,7 +19,7 @@ use zk_protocol::server_list::Role;
 /// Source: Kubernetes' `PodReasonUnschedulable`.
 const UNSCHEDULABLE: &str = "Unschedulable";
 
-const REPLACED: &str = "it differs from the spec, and storage.updatePolicy is Replace";
+const REPLACED: &str = "it differs from the spec, and storage.mismatchPolicy is Replace";
 
 /// Proof that one pod may be deleted, as long as it has not changed since it was observed.
 #[derive(Clone, Debug, PartialEq)]
@@ -184,8 +184,8 @@ impl<'a> RestartContext<'a> {
             && !is_empty;
         if !self.cluster.is_ephemeral()
             || !may_have_data
- // A person has consented to this loss.
- || reason == RestartReason::Recovery
+            // A person has consented to this loss.
+            || reason == RestartReason::Recovery
             || self.ensemble.has_quorum_without(member.id)
         {
             return Ok(());

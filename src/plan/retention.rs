@@ -114,7 +114,7 @@ pub(super) fn changes(
     };
     // The source of an adoption may get its claims back.
     members_claims(cluster, observed)
-        .filter(|_| cluster.hold().is_none())
+        .filter(|_| cluster.constraints.owns_objects)
         .filter_map(change)
         .collect()
 }

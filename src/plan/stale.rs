@@ -112,7 +112,11 @@ fn restarts_for_recovery(
     let still_has_no_vote = observed
         .report(member.id)
         .is_some_and(|report| report.state == MemberState::Looking && report.has_no_vote());
+    let has_vote = observed
+        .report(member.id)
+        .is_some_and(|report| report.state == MemberState::Looking && !report.has_no_vote());
     ensemble.leader.is_none()
+        && !has_vote
         && recovery.voting.contains(&member.id)
         && (pod.created < recovery.since || (still_has_no_vote && is_idle_long(observed, pod)))
 }

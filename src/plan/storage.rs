@@ -6,7 +6,7 @@ use super::quorum::Ensemble;
 use super::retention::{ClaimAction, ClaimChange};
 use super::rollout::IDLE_GRACE;
 use crate::crd::names::{ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH};
-use crate::crd::spec::VolumeUpdatePolicy;
+use crate::crd::spec::VolumeMismatchPolicy;
 use crate::objects::{claim_name, claim_templates, member_of_claim, request_text};
 use crate::quantity::parse_quantity;
 use crate::spec::{ClusterMember, ValidCluster, ValidVolume};
@@ -130,7 +130,7 @@ pub(crate) fn may_replace(
     role: Role,
 ) -> bool {
     let voters = ensemble.voters.len().min(cluster.voters.count.into());
-    cluster.volume_updates == VolumeUpdatePolicy::Replace
+    cluster.volume_mismatch == VolumeMismatchPolicy::Replace
         // Before the first quorum, an empty disk could vote.
         && observed.cluster_id.is_some()
         && (role == Role::Observer || voters >= VOTERS_TO_REPLACE_MIN)

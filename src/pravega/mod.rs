@@ -13,6 +13,7 @@ pub(crate) use status::status;
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{LABEL_CLUSTER, LABEL_SERVES};
 use crate::objects::{to_json, with_applied_hash};
+use crate::plan::adoption::{SourceKind, SourceObjects, SourceRef};
 use crate::plan::drift::differs;
 use crate::spec::is_object_name;
 use k8s_openapi::NamespaceResourceScope;
@@ -36,6 +37,15 @@ pub(crate) struct PravegaCluster {
 }
 
 impl PravegaCluster {
+    /// The names of the ConfigMaps without which the pods would not start.
+    pub(crate) fn config_maps(&self) -> impl Iterator<Item = &str> {
+        let volumes = self.spec["volumes"].as_array().into_iter().flatten();
+        volumes
+            .filter(|volume| volume["configMap"]["optional"] != true)
+            .filter_map(|volume| volume["configMap"]["name"].as_str())
+            .filter(|name| is_object_name(name))
+    }
+
     /// The pods' ServiceAccount, unless it is that of the ZooKeeperCluster.
     pub(crate) fn service_account(&self) -> Option<&str> {
         self.spec["pod"]["serviceAccountName"]
@@ -53,6 +63,10 @@ pub(crate) struct Surroundings<'a> {
     pub lacks_account: bool,
     /// The DNS domain of the Kubernetes cluster.
     pub domain: &'a str,
+    /// The ConfigMaps of the resource's volumes.
+    pub config_maps: &'a SourceObjects,
+    /// Whether the existing ensemble keeps its data in the pods. None without its StatefulSet.
+    pub is_ephemeral: Option<bool>,
 }
 
 impl k8s_openapi::Resource for PravegaCluster {
@@ -90,6 +104,8 @@ pub(crate) enum Refusal {
          cleanUpZookeeperPVC there: Kubernetes then deletes the pods that this resource still owns"
     )]
     BeingDeleted,
+    #[error("the ConfigMap {0} of spec.volumes does not exist, and may have settings: create it")]
+    ConfigMapMissing(String),
     /// Has the API server's error.
     #[error("{0}")]
     WriteFailed(String),
@@ -100,7 +116,7 @@ pub(crate) enum Refusal {
 pub(crate) struct Translation {
     /// The ZooKeeperCluster to write. None if it is up to date.
     pub cluster: Option<Value>,
-    /// The paths of the fields that have no effect.
+    /// The fields and settings that have no effect.
     pub ignored: Vec<String>,
 }
 
@@ -124,6 +140,13 @@ pub(crate) fn translate(
     if !cluster.is_none_or(serves_pravega) {
         return Err(Refusal::NameTaken);
     }
+    let exists = |name: &str| {
+        surroundings.config_maps.contains_key(&SourceRef(SourceKind::ConfigMap, name.to_owned()))
+    };
+    if let Some(missing) = resource.config_maps().find(|name| !exists(name)) {
+        return Err(Refusal::ConfigMapMissing(missing.to_owned()));
+    }
+
     let name = resource.name_any();
     let (spec, ignored) = spec::translate(&resource.spec, &name, surroundings);
     let body = with_applied_hash(json!({
@@ -140,7 +163,7 @@ pub(crate) fn translate(
     Ok(Translation { cluster: is_outdated.then_some(body), ignored })
 }
 
-fn serves_pravega(cluster: &ZooKeeperCluster) -> bool {
+pub(crate) fn serves_pravega(cluster: &ZooKeeperCluster) -> bool {
     cluster.labels().get(LABEL_SERVES).is_some_and(|value| value == PRAVEGA)
 }
 

@@ -3,7 +3,10 @@
 
 use super::Surroundings;
 use crate::crd::names::{PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM};
+use crate::plan::adoption::{Server, SourceObjects};
 use crate::spec::{accepts_setting, is_operator_key};
+use k8s_openapi::api::core::v1::{Container, PodSpec};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 /// Fields that are copied, with their paths in a ZooKeeperCluster's spec.
@@ -49,22 +52,35 @@ const RENAMED_CONFIG_KEYS: [(&str, &str); 2] = [
 const FOUR_LETTER_WORDS: &str = "conf,cons,crst,envi,mntr,ruok,srvr,stat";
 
 /// Ignored objects that are named instead of their fields.
-const NAMED_AS_A_WHOLE: [&str; 3] = ["spec.image", "spec.probes", "spec.pod.securityContext"];
+const NAMED_AS_A_WHOLE: [&str; 2] = ["spec.image", "spec.pod.securityContext"];
 
-/// Returns the spec of the ZooKeeperCluster `name`, and the paths of the ignored fields.
+/// The beginnings of keys that every zoo.cfg of pravega's has. The operator's values serve the same purpose.
+const REPLACED_KEYS: [&str; 7] = [
+    "admin.serverPort",
+    "dataDir",
+    "dynamicConfigFile",
+    "metricsProvider.",
+    "quorumListenOnAllIPs",
+    "reconfigEnabled",
+    "standaloneEnabled",
+];
+
+/// Returns the spec of the ZooKeeperCluster `name`, and what it ignores although that changes behaviour.
 pub(super) fn translate(
     given: &Value,
     name: &str,
-    Surroundings { adopts, lacks_account, domain }: Surroundings<'_>,
+    Surroundings { adopts, lacks_account, domain, config_maps, is_ephemeral }: Surroundings<'_>,
 ) -> (Value, Vec<String>) {
     let mut rest = UnusedFields(given.clone());
+    let mut config = config(&mut rest);
+    let ignored_settings = add_pod_settings(&mut rest, config_maps, &mut config);
     let mut spec = json!({
         "replicas": 3,
         // People's affinities, NetworkPolicies and monitors select these labels of pravega's.
         "metadata": {"labels": {"app": name, "release": name}},
         "pod": {"labels": {"kind": "ZookeeperMember"}},
-        "config": config(&mut rest),
-        "storage": storage(&mut rest, adopts),
+        "config": config,
+        "storage": storage(&mut rest, adopts, is_ephemeral),
     });
     if adopts {
         spec["adopt"] = json!({"statefulSetRef": {"name": name}});
@@ -83,9 +99,62 @@ pub(super) fn translate(
             spec[to]["labels"][key] = value;
         }
     }
+    // pravega's selectors rely on it, so its operator overwrites any other value.
+    spec["pod"]["labels"]["app"] = json!(name);
+    // The members do not run as root.
+    if let Some(context) = rest
+        .take_if("pod/securityContext", |context| !is_unset(context) && context["runAsUser"] != 0)
+    {
+        spec["pod"]["overrides"] = json!({"spec": {"securityContext": context}});
+    }
+
+    // These describe how Apache's server runs. Another image than pravega's may have additions.
+    rest.take("probes");
+    rest.take_if("image", |image| {
+        image["repository"].as_str().is_none_or(|name| name.ends_with("pravega/zookeeper"))
+    });
     rest.take_if("kubernetesClusterDomain", |given| given == domain);
     rest.take_if("ports", |ports| ports.as_array().is_some_and(|it| it.iter().all(is_own_port)));
-    (spec, paths(&rest.0, "spec"))
+    (spec, [paths(&rest.0, "spec"), ignored_settings].concat())
+}
+
+/// Adds the settings in `pod.env` and in a mounted zoo.cfg, as an adoption reads them. Returns the others.
+fn add_pod_settings(
+    rest: &mut UnusedFields,
+    config_maps: &SourceObjects,
+    config: &mut Map<String, Value>,
+) -> Vec<String> {
+    let given = &rest.0;
+    let container = Container::deserialize(
+        json!({"env": given["pod"]["env"], "volumeMounts": given["volumeMounts"]}),
+    );
+    let (Ok(container), Ok(pod)) =
+        (container, PodSpec::deserialize(json!({"volumes": given["volumes"]})))
+    else {
+        return Vec::new();
+    };
+    let settings =
+        Server { pod: &pod, container: &container, objects: config_maps }.pravega_settings();
+
+    // The other variables concern only a JVM or a shell.
+    rest.take("pod/env");
+    if settings.has_mounted_file {
+        config.clear();
+        for list in ["volumes", "volumeMounts"] {
+            rest.take_if(list, |items| items.as_array().is_some_and(|items| items.len() == 1));
+        }
+    }
+
+    let mut ignored = settings.unreadable;
+    for (key, value) in settings.values {
+        if accepts_setting(&key, &value) {
+            // zoo.cfg overwrites the JVM's options.
+            config.entry(key).or_insert(value.into());
+        } else if !REPLACED_KEYS.iter().any(|replaced| key.starts_with(replaced)) {
+            ignored.push(format!("the setting {key}"));
+        }
+    }
+    ignored
 }
 
 fn is_own_port(port: &Value) -> bool {
@@ -117,9 +186,16 @@ fn config(rest: &mut UnusedFields) -> Map<String, Value> {
     config
 }
 
-fn storage(rest: &mut UnusedFields, adopts: bool) -> Value {
+/// A change of the immutable type is ignored. Otherwise Kubernetes would refuse all other changes with it.
+fn storage(rest: &mut UnusedFields, adopts: bool, is_ephemeral: Option<bool>) -> Value {
     let type_ = rest.take("storageType").unwrap_or_default();
-    if type_.as_str().is_some_and(|type_| type_.eq_ignore_ascii_case("ephemeral")) {
+    let wants_ephemeral =
+        type_.as_str().is_some_and(|type_| type_.eq_ignore_ascii_case("ephemeral"));
+    let is_ephemeral = is_ephemeral.unwrap_or(wants_ephemeral);
+    if is_ephemeral != wants_ephemeral {
+        rest.0["storageType"] = json!("changed");
+    }
+    if is_ephemeral {
         // The field is immutable, and a person's manifest for an adoption lacks it.
         return if adopts { json!({}) } else { json!({"type": "Ephemeral"}) };
     }

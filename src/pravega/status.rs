@@ -51,7 +51,7 @@ pub(crate) fn status(
 ) -> PravegaStatus {
     let mut new = old.clone();
     if let Some(status) = cluster.and_then(status_to_repeat) {
-        new.repeat(status, now);
+        new.repeat(status, outcome.as_ref().err(), now);
     }
     let follows = "the ZooKeeperCluster of this name follows this resource";
     let (status, reason, message) = match outcome {
@@ -61,6 +61,9 @@ pub(crate) fn status(
         }
         Err(refusal @ Refusal::NameTaken) => ("False", "NameTaken", refusal.to_string()),
         Err(refusal @ Refusal::BeingDeleted) => ("False", "BeingDeleted", refusal.to_string()),
+        Err(refusal @ Refusal::ConfigMapMissing(_)) => {
+            ("False", "ConfigMapMissing", refusal.to_string())
+        }
         Err(refusal @ Refusal::WriteFailed(_)) => ("False", "WriteFailed", refusal.to_string()),
     };
     new.set_condition("Accepted", status, reason, &message, now);
@@ -76,7 +79,18 @@ fn status_to_repeat(cluster: &ZooKeeperCluster) -> Option<&ZooKeeperClusterStatu
 }
 
 impl PravegaStatus {
-    fn repeat(&mut self, status: &ZooKeeperClusterStatus, now: Timestamp) {
+    /// The reason and the message of `Accepted`, unless the whole spec is in effect.
+    pub(crate) fn complaint(&self) -> Option<(&str, &str)> {
+        let accepted = self.conditions.iter().find(|condition| condition.type_ == "Accepted")?;
+        (accepted.reason != "AllFieldsUsed").then_some((&accepted.reason, &accepted.message))
+    }
+
+    fn repeat(
+        &mut self,
+        status: &ZooKeeperClusterStatus,
+        refusal: Option<&Refusal>,
+        now: Timestamp,
+    ) {
         let serves = |member: &MemberStatus| {
             matches!(
                 member.mode,
@@ -95,7 +109,11 @@ impl PravegaStatus {
         "N/A".clone_into(&mut self.external_client_endpoint);
         self.current_version = status.version.clone().unwrap_or_default();
         for (type_, own_type) in CONDITIONS {
-            if let Some(own) = status.conditions.iter().flatten().find(|it| it.type_ == own_type) {
+            if let ("Error", Some(refusal)) = (type_, refusal) {
+                self.set_condition(type_, "True", "NotAccepted", &refusal.to_string(), now);
+            } else if let Some(own) =
+                status.conditions.iter().flatten().find(|it| it.type_ == own_type)
+            {
                 self.set_condition(type_, &own.status, &own.reason, &own.message, now);
             }
         }

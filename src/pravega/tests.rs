@@ -1,9 +1,17 @@
 use super::*;
+use crate::observe::live_object;
+use crate::plan::adoption::{SourceKind, SourceRef};
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::from_value;
 
-const NEW: Surroundings<'_> =
-    Surroundings { adopts: false, lacks_account: false, domain: "cluster.local" };
+const NEW: Surroundings<'_> = Surroundings {
+    adopts: false,
+    lacks_account: false,
+    domain: "cluster.local",
+    config_maps: &SourceObjects::new(),
+    is_ephemeral: None,
+};
 
 fn resource(spec: &Value) -> PravegaCluster {
     let owner = json!({"apiVersion": "solr.apache.org/v1beta1", "kind": "SolrCloud", "name": "a", "uid": "cloud"});
@@ -29,13 +37,13 @@ fn set_adoption(cluster: &mut ZooKeeperCluster, phase: &str, moved: i32) {
 }
 
 #[test]
-fn of_the_solr_operators_resource_only_the_image_and_the_probes_are_ignored() {
+fn of_the_solr_operators_resource_nothing_is_reported() {
     let text = include_str!("../../tests/e2e/solr-zookeeper.yaml");
     let resource = serde_norway::from_str(text).unwrap();
     let cluster = written(&resource, None, false).unwrap();
     assert_eq!(json!(cluster.spec.config)["autopurge.purgeInterval"], 1);
     let second = translate(&resource, Some(&cluster), NEW).unwrap();
-    assert_eq!(second.ignored, ["spec.image", "spec.probes"]);
+    assert_eq!(second.ignored, [""; 0]);
     assert_eq!(second.cluster, None);
 }
 
@@ -141,4 +149,46 @@ fn the_status_of_pravegas_operator_stays_until_a_member_has_moved() {
         assert_eq!(json!(new)["readyReplicas"], ready);
         assert_eq!(status(&new, Some(&cluster), &Ok(Vec::new()), Timestamp::MAX), new);
     }
+}
+
+#[test]
+fn options_of_the_jvm_and_a_mounted_zoo_cfg_become_settings() {
+    let flags = "-Xmx1g -Djute.maxbuffer=8000000 -Dzookeeper.skipACL=yes -Dzookeeper.snapCount=4M";
+    let env = json!([{"name": "SERVER_JVMFLAGS", "value": flags}, {"name": "ZK_SERVER_HEAP", "value": "1"}]);
+    let given = json!({
+        "config": {"maxClientCnxns": 60},
+        "pod": {"env": env, "labels": {"app": "other"}, "securityContext": {"runAsUser": 7}},
+        "volumes": [{"name": "own", "configMap": {"name": "own"}}],
+        "volumeMounts": [{"name": "own", "mountPath": "/conf/zoo.cfg", "subPath": "zoo.cfg"}],
+    });
+    let file: ConfigMap =
+        from_value(json!({"data": {"zoo.cfg": "dataDir=/data\nmaxClientCnxns=2000"}})).unwrap();
+    let config_maps =
+        &[(SourceRef(SourceKind::ConfigMap, "own".to_owned()), live_object(&file))].into();
+
+    let (spec, ignored) = spec::translate(&given, "demo", Surroundings { config_maps, ..NEW });
+    assert_eq!(spec["config"], json!({"jute.maxbuffer": "8000000", "maxClientCnxns": "2000"}));
+    assert_eq!(ignored, ["the setting skipACL", "the setting snapCount"]);
+    assert_eq!(spec["pod"]["labels"]["app"], "demo");
+    assert_eq!(spec["pod"]["overrides"]["spec"]["securityContext"]["runAsUser"], 7);
+
+    assert!(matches!(translate(&resource(&given), None, NEW), Err(Refusal::ConfigMapMissing(_))));
+}
+
+#[test]
+fn another_storage_type_is_reported_and_does_not_block_other_changes() {
+    let ephemeral = Surroundings { is_ephemeral: Some(true), ..NEW };
+    let (spec, ignored) = spec::translate(&json!({"replicas": 5}), "demo", ephemeral);
+    assert_eq!(json!([spec["replicas"], spec["storage"]]), json!([5, {"type": "Ephemeral"}]));
+    assert_eq!(ignored, ["spec.storageType"]);
+}
+
+#[test]
+fn a_refused_write_sets_pravegas_own_condition_error() {
+    let mut cluster = written(&resource(&Value::Null), None, false).unwrap();
+    cluster.status = Some(Default::default());
+    let refused = Err(Refusal::WriteFailed("no".to_owned()));
+    let new = status(&Default::default(), Some(&cluster), &refused, Timestamp::UNIX_EPOCH);
+    let error = &json!(new)["conditions"][0];
+    assert_eq!([&error["type"], &error["status"]], ["Error", "True"]);
 }

@@ -1,11 +1,12 @@
 //! What an adopted cluster keeps of its source.
 
-use super::groups::{OFFICIAL_LOG_VOLUME, with_defaults};
-use super::{InvalidSpec, OperatorSettings, RequestedCluster, ValidCluster, config, invalid};
-use crate::crd::adoption::AccessLists;
-use crate::crd::spec::{Retention, StorageType, VolumeUpdatePolicy};
+use super::groups::with_defaults;
+use super::{InvalidSpec, OperatorSettings, RequestedCluster, config, invalid};
+use crate::crd::rules::NUMERIC_KEYS;
+use crate::crd::spec::{ClientService, Retention, StorageType, VolumeMismatchPolicy};
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterSpec};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use zk_admin_api::member::PeerTlsMode;
 
@@ -15,55 +16,28 @@ use zk_admin_api::member::PeerTlsMode;
 pub struct Inheritance {
     /// The values of the fields that the spec does not set.
     pub defaults: Box<ZooKeeperClusterSpec>,
-    /// The path of `dataDir` on the data volume. None: its top.
-    pub data_directory: Option<String>,
-    /// Whether the log volume is called `datalog`.
-    pub has_official_log_volume: bool,
-    /// The owner of the files.
-    pub owner: FileOwner,
-    /// The pods' labels, by which the source's Services and other people's policies select them.
-    pub labels: BTreeMap<String, String>,
-    /// Whether access lists are not checked.
-    pub skips_acl: bool,
     /// The source's objects, such as `Service demo-headless`.
     pub objects: BTreeSet<String>,
     /// What keeps the way back open. None: the adoption is finished.
-    pub hold: Option<Hold>,
-}
-
-/// The ids in a pod's security context.
-#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct FileOwner {
-    /// `runAsUser`.
-    pub user: i64,
-    /// `runAsGroup`.
-    pub group: i64,
-    /// `fsGroup`.
-    pub fs_group: i64,
+    pub way_back: Option<WayBack>,
 }
 
 /// The settings that members need as long as Apache's server may run beside or after them.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Hold {
+pub struct WayBack {
     /// The id of the plan.
     pub plan_id: String,
     /// The selector of the source's StatefulSet.
     pub selector: BTreeMap<String, String>,
     /// The source's `reconfigEnabled`.
     pub reconfig_enabled: bool,
+    /// Whether the source has `skipACL=yes`.
+    pub skips_acl: bool,
     /// The source's `jute.maxbuffer`.
     pub max_buffer: String,
     /// Whether files may belong to root.
     pub runs_as_root: bool,
-}
-
-impl ValidCluster {
-    /// The settings of an adoption that is not finished.
-    pub(crate) fn hold(&self) -> Option<&Hold> {
-        self.inheritance.as_ref()?.hold.as_ref()
-    }
 }
 
 impl RequestedCluster {
@@ -71,32 +45,49 @@ impl RequestedCluster {
     pub(crate) fn parse_adopted(
         resource: &ZooKeeperCluster,
         settings: &OperatorSettings,
-        mut inheritance: Inheritance,
+        inheritance: Inheritance,
     ) -> Result<Self, InvalidSpec> {
         let mut resource = resource.clone();
         fill_defaults(&mut resource.spec, *inheritance.defaults.clone());
         let mut cluster = Self::parse(&resource, settings)?;
         let valid = &mut cluster.valid;
-        if inheritance.has_official_log_volume {
-            valid.voters.log_name = OFFICIAL_LOG_VOLUME;
-        }
-        if inheritance.hold.is_some() {
+        valid.constraints.inherited_objects.clone_from(&inheritance.objects);
+        if let Some(way_back) = &inheritance.way_back {
+            valid.constraints.keep_open(way_back);
             cluster.peer_tls = PeerTlsMode::Off;
             valid.when_deleted = Retention::Retain;
-            valid.volume_updates = VolumeUpdatePolicy::Keep;
-        } else {
-            let mut choices = resource.spec.adopt.iter().chain(&inheritance.defaults.adopt);
-            let choice = choices.find_map(|adopt| adopt.access_lists);
-            inheritance.skips_acl &= choice == Some(AccessLists::Ignore);
-            if inheritance.skips_acl && !valid.user_namespaces.is_empty() {
-                return Err(invalid(
-                    "set adopt.accessLists to Enforce, or remove auth.userNamespaces: a shared \
-                     ensemble has to check access lists",
-                ));
-            }
+            valid.volume_mismatch = VolumeMismatchPolicy::Keep;
         }
         valid.inheritance = Some(inheritance);
         Ok(cluster)
+    }
+
+    /// Checks what the API server cannot while `adopt` is removed or added. The pods were created from the
+    /// spec `running`, which has the defaults that they have `inherited`.
+    pub(crate) fn check_may_follow(
+        &self,
+        running: &ZooKeeperClusterSpec,
+        inherited: Option<&Inheritance>,
+    ) -> Result<(), InvalidSpec> {
+        if self.spec.adopt.is_none() && inherited.is_some_and(|source| source.way_back.is_some()) {
+            return Err(invalid(
+                "the adoption is not finished: add adopt again, and wait for the phase Finished",
+            ));
+        }
+
+        let layout = |spec: &ZooKeeperClusterSpec| {
+            let type_ = spec.storage.as_ref().and_then(|storage| storage.type_);
+            let volumes = spec.compatibility.as_ref().and_then(|kept| kept.volumes.as_ref());
+            json!({"storage.type": type_.unwrap_or(StorageType::Persistent), "compatibility.volumes": volumes})
+        };
+        if layout(&self.spec) != layout(running) {
+            return Err(invalid(format!(
+                "the members' files need {}. These fields can change only together with adopt: add adopt \
+                 again with the goal Finish if it is missing, and then replace it by these values",
+                layout(running)
+            )));
+        }
+        Ok(())
     }
 }
 
@@ -107,10 +98,24 @@ fn fill_defaults(spec: &mut ZooKeeperClusterSpec, defaults: ZooKeeperClusterSpec
     spec.pod =
         Some(with_defaults(spec.pod.take().unwrap_or_default(), defaults.pod.unwrap_or_default()));
     spec.image_pull_secrets = spec.image_pull_secrets.take().or(defaults.image_pull_secrets);
-    if let Some(type_) = defaults.services.and_then(|services| services.client?.type_) {
-        let client = spec.services.get_or_insert_default().client.get_or_insert_default();
-        client.type_.get_or_insert(type_);
+
+    spec.compatibility = defaults.compatibility;
+    // The record has a choice only if the source has ignored access lists, and only once it is finished.
+    if let Some(recorded) = spec.compatibility.as_mut().and_then(|kept| kept.access_lists.as_mut())
+    {
+        *recorded = spec.adopt.as_ref().and_then(|adopt| adopt.access_lists).unwrap_or(*recorded);
     }
+
+    let services = defaults.services.unwrap_or_default();
+    if let Some(source) = services.client {
+        fill_service(spec.services.get_or_insert_default().client.get_or_insert_default(), source);
+    }
+    if let Some(source) = services.alias {
+        let own = spec.services.get_or_insert_default().alias.get_or_insert_default();
+        own.port = own.port.or(source.port);
+        fill_service(&mut own.options, source.options);
+    }
+
     let (own, source) =
         (spec.storage.get_or_insert_default(), defaults.storage.unwrap_or_default());
     own.type_ = own.type_.or(source.type_);
@@ -124,8 +129,22 @@ fn fill_defaults(spec: &mut ZooKeeperClusterSpec, defaults: ZooKeeperClusterSpec
     }
 }
 
+fn fill_service(own: &mut ClientService, source: ClientService) {
+    own.type_ = own.type_.or(source.type_);
+    own.ip_family_policy = own.ip_family_policy.or(source.ip_family_policy);
+    own.annotations = own.annotations.take().or(source.annotations);
+    own.load_balancer_source_ranges =
+        own.load_balancer_source_ranges.take().or(source.load_balancer_source_ranges);
+}
+
 /// Whether `spec.config` may have this setting.
 pub(crate) fn accepts_setting(key: &str, value: &str) -> bool {
+    // The API server checks this for a person's spec.
+    let is_number = value.parse::<i64>().is_ok()
+        || value.strip_prefix("0x").is_some_and(|digits| u64::from_str_radix(digits, 16).is_ok());
+    if NUMERIC_KEYS.contains(&key) && !is_number {
+        return false;
+    }
     let setting = Some([(key.to_owned(), value.into())].into());
     config(&ZooKeeperClusterSpec { config: setting, ..Default::default() }).is_ok()
 }

@@ -1,9 +1,9 @@
 //! Checks `spec.backup` and `spec.restoreFrom`, whose values become part of zoo.cfg and of arguments.
 
 use super::{InvalidSpec, Schedule, ValidCluster, invalid, is_object_name, uses_member_tls};
-use crate::crd::backup::{ArchiveLocation, RestoredVersions};
+use crate::crd::backup::{ArchiveLocation, RestorePolicy, RestoredVersions};
 use crate::crd::rules::{
-    ARCHIVE_OR_BACKUP, ARCHIVE_URL, BACKUP_NEEDS_TLS, DESTINATION_IS_SOURCE, MOMENT,
+    ARCHIVE_OR_BACKUP, ARCHIVE_URL, BACKUP_NEEDS_TLS, DESTINATION_IS_SOURCE, MOMENT, SCHEDULE,
     URL_OR_VOLUME_CLAIM,
 };
 use crate::crd::spec::ZooKeeperClusterSpec;
@@ -20,6 +20,8 @@ pub struct ValidBackup {
     pub retain_days: i32,
     /// Snapshots that are kept, however old they are.
     pub retain_count: i32,
+    /// What a new ensemble does if the destination has data.
+    pub restore_policy: RestorePolicy,
 }
 
 /// `spec.restoreFrom` with all defaults filled in.
@@ -34,6 +36,11 @@ pub struct ValidRestore {
 }
 
 impl ValidCluster {
+    /// Whether a new ensemble restores its own archive, if that has data.
+    pub(crate) fn restores_if_present(&self) -> bool {
+        self.backup.as_ref().is_some_and(|backup| backup.restore_policy == RestorePolicy::IfPresent)
+    }
+
     /// Names the archive of `spec.backup` by all fields whose change begins another archive.
     pub fn destination(&self) -> Option<String> {
         let location = &self.backup.as_ref()?.destination;
@@ -67,21 +74,18 @@ pub(super) fn parse_backup(
         return Err(invalid(DESTINATION_IS_SOURCE));
     }
     let schedule = Schedule::parse(backup.schedule.as_deref().unwrap_or("0 3 * * *"));
-    let schedule = schedule.map_err(|error| {
-        invalid(format!(
-            "write backup.schedule as minute, hour, day, month and weekday, such as \"0 3 * * *\": {error}"
-        ))
-    })?;
+    let schedule = schedule.map_err(|error| invalid(format!("{SCHEDULE}: {error}")))?;
     let retention = backup.retention.clone().unwrap_or_default();
     Ok(Some(ValidBackup {
         destination: backup.destination.clone(),
         schedule,
         retain_days: retention.days.unwrap_or(7),
         retain_count: retention.count.unwrap_or(3),
+        restore_policy: backup.restore_policy.unwrap_or_default(),
     }))
 }
 
-/// None for a `backupRef`: the controller replaces it by its archive before it plans.
+/// None for a `backupRef`: `observe` replaces it by its archive.
 pub(crate) fn parse_restore(
     spec: &ZooKeeperClusterSpec,
 ) -> Result<Option<ValidRestore>, InvalidSpec> {

@@ -14,7 +14,7 @@ pub const ROLES: [Role; 2] = [Role::Participant, Role::Observer];
 /// The volume for snapshots, mounted at /data.
 pub(crate) const DATA_VOLUME: &str = "data";
 /// The volume for the transaction log, mounted at /data-log.
-const LOG_VOLUME: &str = "data-log";
+pub(super) const LOG_VOLUME: &str = "data-log";
 /// Its name in a cluster that was adopted from the official image. Claims cannot be renamed.
 pub(crate) const OFFICIAL_LOG_VOLUME: &str = "datalog";
 /// The names that a member's volumes can have.

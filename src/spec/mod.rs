@@ -8,6 +8,7 @@
 
 mod adoption;
 mod backup;
+mod constraints;
 mod effective;
 mod groups;
 mod kerberos;
@@ -16,9 +17,10 @@ mod schedule;
 mod sharing;
 
 pub(crate) use adoption::accepts_setting;
-pub use adoption::{FileOwner, Hold, Inheritance};
+pub use adoption::{Inheritance, WayBack};
 pub use backup::{ValidBackup, ValidRestore};
 pub(crate) use backup::{parse_restore, parse_zxid};
+pub use constraints::Constraints;
 pub use effective::EffectiveCluster;
 pub(crate) use groups::{
     DATA_VOLUME, OFFICIAL_LOG_VOLUME, VOLUMES, group_name, is_log_volume, role_label,
@@ -26,7 +28,7 @@ pub(crate) use groups::{
 pub use groups::{MemberGroup, ROLES, ValidVolume};
 pub(crate) use kerberos::Keytab;
 pub use kerberos::ValidKerberos;
-pub(crate) use overrides::is_operator_key;
+pub(crate) use overrides::{is_operator_key, is_tracking_key};
 pub use schedule::Schedule;
 pub(crate) use sharing::parse_quota;
 
@@ -45,9 +47,9 @@ use crate::crd::rules::{
     TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX, name_too_long_for_observers,
 };
 use crate::crd::spec::{
-    Auth, ClientService, ClientTls, ImagePullPolicy, MemberServices, MemberTlsMode,
+    AliasService, Auth, ClientService, ClientTls, ImagePullPolicy, MemberServices, MemberTlsMode,
     NetworkPolicyMode, NetworkPolicyOptions, Overrides, Plaintext, Retention, Tls, UpdatePolicy,
-    VolumeUpdatePolicy, ZooKeeperClusterSpec,
+    VolumeMismatchPolicy, ZooKeeperClusterSpec,
 };
 use crate::hex::hexadecimal;
 use k8s_openapi::api::core::v1::LocalObjectReference;
@@ -230,7 +232,7 @@ pub struct ValidCluster {
     /// Settings for zoo.cfg: the spec's, and defaults for the others.
     pub config: BTreeMap<String, String>,
     /// Whether volumes that differ from the spec are replaced.
-    pub volume_updates: VolumeUpdatePolicy,
+    pub volume_mismatch: VolumeMismatchPolicy,
     /// What happens to the volumes of a removed member.
     pub when_scaled: Retention,
     /// What happens to the volumes and the credentials when the resource is deleted.
@@ -243,6 +245,8 @@ pub struct ValidCluster {
     pub overrides: Overrides,
     /// Options of the client service.
     pub client_service: ClientService,
+    /// Options of the Service with the cluster's name. None: there is none.
+    pub alias_service: Option<AliasService>,
     /// Options of the members' own services. None: they are for clients in Kubernetes only.
     pub member_services: Option<MemberServices>,
     /// Where the superuser's password is. None: the operator generates the password.
@@ -285,6 +289,8 @@ pub struct ValidCluster {
     pub cluster_id: String,
     /// What the cluster keeps of the source of `spec.adopt`. Only `parse_adopted` sets it.
     pub inheritance: Option<Inheritance>,
+    /// What `spec.adopt` or `spec.compatibility` requires of the objects.
+    pub constraints: Constraints,
     /// The operator's settings.
     pub settings: OperatorSettings,
 }
@@ -345,7 +351,9 @@ impl ValidCluster {
             invalid("the resource has no UID: it was never stored by an API server")
         })?;
         let spec = &cluster.spec;
-        let (first_server_id, voters, observers) = groups::parse(spec)?;
+        let constraints = Constraints::parse(spec)?;
+        let (first_server_id, mut voters, observers) = groups::parse(spec)?;
+        voters.log_name = constraints.log_volume;
         if observers.count > 0 && name.len() > NAME_WITH_OBSERVERS_LENGTH_MAX {
             return Err(invalid(name_too_long_for_observers()));
         }
@@ -368,10 +376,11 @@ impl ValidCluster {
             image_pull_policy: spec.image_pull_policy.unwrap_or(ImagePullPolicy::IfNotPresent),
             image_pull_secrets: spec.image_pull_secrets.clone().unwrap_or_default(),
             config: config(spec)?,
-            volume_updates: storage.update_policy.unwrap_or_default(),
+            volume_mismatch: storage.mismatch_policy.unwrap_or_default(),
             when_scaled: retention.when_scaled.unwrap_or_default(),
             when_deleted: match voters.data {
                 Some(_) => retention.when_deleted.unwrap_or_default(),
+                None if spec.backup.is_some() => Retention::Retain,
                 // Credentials are of no use without the data.
                 None => Retention::Delete,
             },
@@ -382,6 +391,7 @@ impl ValidCluster {
             metadata,
             overrides,
             client_service: services.client.unwrap_or_default(),
+            alias_service: services.alias,
             member_services: member_services(services.members, &settings.cluster_domain)?,
             superuser_secret: auth.superuser.and_then(|superuser| superuser.password_secret_ref),
             users,
@@ -405,6 +415,7 @@ impl ValidCluster {
             allowed_version: annotation(ANNOTATION_ALLOW_VERSION),
             cluster_id: cluster_id(&namespace, &name),
             inheritance: None,
+            constraints,
             settings: settings.clone(),
             name,
             namespace,

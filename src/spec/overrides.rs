@@ -28,14 +28,15 @@ const TRACKING_KEYS: [&str; 8] = [
     "meta.helm.sh/",
 ];
 
+pub(crate) fn is_tracking_key(key: &str) -> bool {
+    TRACKING_KEYS.iter().any(|tracking| key.starts_with(tracking))
+}
+
 /// The part of `spec.metadata` that generated objects get. A chart's usual labels describe the chart's own
 /// objects, so they are no error.
 pub(super) fn parse_common_metadata(mut metadata: Metadata) -> Result<Metadata, InvalidSpec> {
     for map in metadata.labels.iter_mut().chain(&mut metadata.annotations) {
-        map.retain(|key, _| {
-            !SELECTED_LABELS.contains(&key.as_str())
-                && !TRACKING_KEYS.iter().any(|tracking| key.starts_with(tracking))
-        });
+        map.retain(|key, _| !SELECTED_LABELS.contains(&key.as_str()) && !is_tracking_key(key));
     }
     check_metadata("metadata", &metadata)?;
     Ok(metadata)

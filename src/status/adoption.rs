@@ -7,17 +7,17 @@ use crate::reasons::{Explanation, Reason};
 
 /// Why the adoption cannot reach its goal.
 pub(super) fn problem(plan: &Plan) -> Option<Explanation> {
-    let obstacles = &plan.adoption.as_ref()?.obstacles;
-    (!obstacles.is_empty()).then(|| {
-        let (name, obstacles) = (&plan.effective.name, obstacles.join("; "));
-        Reason::AdoptionRefused.with(format!("the adoption of {name} cannot go on: {obstacles}"))
-    })
+    let obstacles = plan.adoption.as_ref()?.obstacles.as_ref()?;
+    let messages =
+        Vec::from_iter(obstacles.iter().map(|obstacle| obstacle.message.as_str())).join("; ");
+    let name = &plan.effective.name;
+    Some(Reason::AdoptionRefused.with(format!("the adoption of {name} cannot go on: {messages}")))
 }
 
 /// What a person has to do next.
 pub(super) fn advice(plan: &Plan) -> Explanation {
     let (namespace, name) = (&plan.effective.namespace, &plan.effective.name);
-    let status = plan.adoption.as_ref().map(|it| &it.status);
+    let status = plan.adoption.as_ref();
     let waiting = status.filter(|it| it.phase == AdoptionPhase::AwaitingApproval);
     problem(plan).unwrap_or_else(|| match waiting.and_then(|it| it.plan_id.as_ref()) {
         Some(id) => Reason::AwaitingApproval.with(format!(

@@ -160,9 +160,7 @@ impl BackupProgress {
 pub(crate) fn backup_reason(status: Option<&ZooKeeperBackupStatus>) -> BackupReason {
     let mut conditions = status.into_iter().flat_map(|status| status.conditions.iter().flatten());
     let ready = conditions.find(|condition| condition.type_ == "Ready");
-    let begun = [BackupReason::Running, BackupReason::Completed, BackupReason::Failed];
-    let reason = begun.into_iter().find(|it| ready.is_some_and(|ready| ready.reason == it.name()));
-    reason.unwrap_or(BackupReason::Pending)
+    ready.and_then(|ready| BackupReason::parse(&ready.reason)).unwrap_or(BackupReason::Pending)
 }
 
 /// The new status of a ZooKeeperBackup.
@@ -177,7 +175,12 @@ pub(crate) fn backup_status(
         }
         BackupProgress::Reported(status, reason, error) => (*status, reason, error),
     };
+    let is_repeated = status.is_older_than(&resource.metadata);
     let message = message.unwrap_or_else(|| match reason {
+        BackupReason::Completed if is_repeated => {
+            "the archive has an earlier backup of this name, so no new snapshot was taken"
+                .to_owned()
+        }
         BackupReason::Completed => "the snapshot is in the archive".to_owned(),
         _ => "a member archives a snapshot".to_owned(),
     });

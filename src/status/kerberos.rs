@@ -18,6 +18,7 @@ pub(super) fn principals(observed: &Observed, plan: &Plan) -> Option<Vec<String>
         format!("{}.{}.svc.{}", kind.name(&cluster.name), cluster.namespace, cluster.domain)
     };
     let mut hosts = BTreeSet::from([service(Kind::ClientService)]);
+    hosts.extend(cluster.alias_service.is_some().then(|| service(Kind::AliasService)));
     for member in cluster.members.iter().chain(&plan.roster.members) {
         hosts.extend([cluster.service_host(member), cluster.host(member)]);
         hosts.extend((member.role == Role::Observer).then(|| service(Kind::ObserverService)));

@@ -50,6 +50,8 @@ pub(crate) enum Outcome<'a> {
     Unobserved(&'a str),
     /// A write failed, with this message.
     Failed(&'a str),
+    /// The API server has found an object invalid, with this message. A retry is unlikely to help.
+    Refused(&'a str),
     /// The next step was decided.
     Planned(&'a RequestedCluster, &'a Observed, &'a Plan),
     /// The next step was decided after a failure. The failure is still reported, because the step
@@ -77,7 +79,10 @@ impl<'a> Outcome<'a> {
         match self {
             Outcome::Invalid(_) | Outcome::Incomplete(_) => Some(Reason::InvalidSpec),
             Outcome::Unobserved(_) => Some(Reason::ReconcileFailed),
-            Outcome::Failed(_) | Outcome::Planned(..) | Outcome::Retried(..) => None,
+            Outcome::Failed(_)
+            | Outcome::Refused(_)
+            | Outcome::Planned(..)
+            | Outcome::Retried(..) => None,
         }
     }
 }
@@ -96,7 +101,8 @@ pub(crate) fn status(
         Outcome::Invalid(_)
         | Outcome::Incomplete(_)
         | Outcome::Unobserved(_)
-        | Outcome::Failed(_) => previous.cloned().unwrap_or_default(),
+        | Outcome::Failed(_)
+        | Outcome::Refused(_) => previous.cloned().unwrap_or_default(),
     };
     // The cluster id is never removed.
     status.cluster_id = previous.and_then(|status| status.cluster_id.clone()).or(status.cluster_id);
@@ -121,7 +127,7 @@ pub(crate) fn status(
                 condition_state("Degraded", true, Reason::InvalidSpec.with(&sentence)),
             ]
         }
-        Outcome::Unobserved(sentence) | Outcome::Failed(sentence) => {
+        Outcome::Unobserved(sentence) | Outcome::Failed(sentence) | Outcome::Refused(sentence) => {
             vec![
                 // The members may serve all the same.
                 condition_state("Ready", None, Reason::ReconcileFailed.with(*sentence)),
@@ -129,13 +135,10 @@ pub(crate) fn status(
             ]
         }
     };
-    if let Outcome::Invalid(error) = outcome {
-        states.push(condition_state(
-            stalled::CONDITION,
-            true,
-            Reason::InvalidSpec.with(error.to_string()),
-        ));
-    }
+    states.extend(
+        stalled::by_spec(outcome, previous)
+            .map(|cause| condition_state(stalled::CONDITION, true, cause)),
+    );
     if let Some(reason) = outcome.unobserved_reason() {
         let message =
             "the operator neither checks nor replaces the archiver: see the condition Degraded";
@@ -152,7 +155,10 @@ pub(crate) fn status(
         Outcome::Unobserved(_) | Outcome::Failed(_) | Outcome::Retried(..) => {
             previous.and_then(|status| status.observed_generation)
         }
-        Outcome::Invalid(_) | Outcome::Incomplete(_) | Outcome::Planned(..) => generation,
+        Outcome::Invalid(_)
+        | Outcome::Incomplete(_)
+        | Outcome::Refused(_)
+        | Outcome::Planned(..) => generation,
     };
     let is_stalled = states.iter().any(|state| state.type_ == stalled::CONDITION);
     let mut conditions = merge_conditions(previous, states, generation, now);
@@ -281,7 +287,7 @@ fn observed_fields(
         disk_full_at: disks::full_at(observed, plan),
         backup: cluster.backup.is_some().then(|| archive::archive_status(cluster, observed, plan)),
         restored_from: archive::restored_from(cluster, observed),
-        adoption: plan.adoption.as_ref().map(|adoption| adoption.status.clone()),
+        adoption: plan.adoption.clone(),
         update: plan.update.as_ref().map(|update| update_status(cluster, plan, update)),
         warnings: Some(warnings::warnings(cluster, observed, plan)).filter(|all| !all.is_empty()),
         blocked_by: (!plan.blocked_by.is_empty()).then(|| {
@@ -453,8 +459,9 @@ fn evaluate_conditions(
     let progress = match &plan.action {
         Action::Wait(Waiting::Members(pods)) if is_restoring(cluster, observed) => {
             let pods = pods.join(", ");
-            Reason::Restoring
-                .with(format!("{pods} restores the archive; then the other members join"))
+            Reason::Restoring.with(format!(
+                "{pods} reads the archive and restores its data; then the other members join"
+            ))
         }
         _ => progress(plan),
     };

@@ -1,19 +1,19 @@
 //! Problems that need a person, and what to do about them.
 
-use super::{adoption, archive, disks, kerberos, last_known};
+use super::{adoption, disks, kerberos, last_known};
 use crate::crd::names::{
     ANNOTATION_ADOPT, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, LABEL_CLUSTER, PORT_ADMIN,
     PORT_SECURE_CLIENT,
 };
-use crate::crd::spec::VolumeUpdatePolicy;
+use crate::crd::spec::VolumeMismatchPolicy;
 use crate::objects::Kind;
 use crate::plan::addresses::{domain_of, renamed_members, reported_membership};
-use crate::plan::bootstrap::{is_restoring, may_bootstrap, older_claims};
+use crate::plan::bootstrap::{is_restoring, may_bootstrap, may_restore, older_claims};
 use crate::plan::client_certificate::UnavailableCertificate;
 use crate::plan::observed::{ContainerView, Observed, ReportError, RestoreView};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner};
 use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
-use crate::plan::recovery::Loss;
+use crate::plan::recovery::{Loss, has_archive};
 use crate::plan::storage::VOTERS_TO_REPLACE_MIN;
 use crate::plan::{Plan, Stage, is_ready};
 use crate::reasons::{Explanation, Predicate, Reason};
@@ -48,7 +48,6 @@ pub(super) fn worst_problem(
         .or_else(|| member_cannot_run(cluster, observed, plan))
         .or_else(|| member_fault(cluster, observed))
         .or_else(|| disks::problem(observed, plan))
-        .or_else(|| restore_skipped(cluster, observed))
         .or_else(|| older_volumes(cluster, observed, plan))
         .or_else(|| members_unreachable(cluster, observed, plan))
         .or_else(|| start_failed(observed, plan))
@@ -170,6 +169,12 @@ fn quorum_lost(
     }
     let found = describe_voters_not_serving(cluster, observed, plan).join("; ");
     if let Some(recovery) = plan.recovery.as_ref().filter(|r| !r.voting.is_empty()) {
+        if recovery.starts_empty() {
+            let message = format!(
+                "the data has ended with the pods, and the voters restart to begin empty. {found}"
+            );
+            return Some(Reason::QuorumLost.with(message));
+        }
         let pod = |id: &ServerId| Some(cluster.member_with_id(*id)?.pod);
         let pods: Vec<String> = recovery.voting.iter().filter_map(pod).collect();
         return Some(Reason::QuorumLost.with(format!(
@@ -194,6 +199,19 @@ fn quorum_lost(
             }
             0 => {
                 "Bring back as many voters as a majority lacks. Nothing is lost, and nothing is written until then"
+            }
+            all if all == voters && cluster.is_ephemeral() => {
+                if has_archive(cluster) {
+                    "The data has ended with the pods, but an archive may have it. Delete the resource, and create it \
+                     again with spec.backup.restorePolicy IfPresent, or with spec.restoreFrom"
+                } else {
+                    "The data has ended with the voters' pods. The ensemble starts empty once all other pods answer \
+                     without data, too: copy what you need from them, and delete them"
+                }
+            }
+            _ if cluster.is_ephemeral() => {
+                "The voters that do not answer may still have the data. Bring them back, or delete their pods to \
+                 give it up"
             }
             all if all == voters => {
                 "No voter has data, and an ensemble that had data does not start empty by itself. Bring back \
@@ -244,17 +262,20 @@ fn describe_loss(cluster: &RequestedCluster, observed: &Observed, loss: &Loss) -
     });
     let found: Vec<String> = emptied.chain(absent).chain(observers).collect();
     let remedy = match loss.absent.as_slice() {
-        [] => "Bring back their volumes, and nothing is lost".to_owned(),
+        [] if cluster.is_ephemeral() => {
+            "Their data has ended with their pods. To continue,".to_owned()
+        }
+        [] => "Bring back their volumes, and nothing is lost. If that is impossible,".to_owned(),
         absent => {
             let pods: Vec<&str> = absent.iter().map(|member| member.pod.as_str()).collect();
             format!(
-                "Bring back {}, which may have acknowledged writes that no other member has",
+                "Bring back {}, which may have acknowledged writes that no other member has. If that is impossible,",
                 pods.join(", ")
             )
         }
     };
     format!(
-        "too few voters have data, so the ensemble does not serve: {}. {remedy}. If that is impossible, \
+        "too few voters have data, so the ensemble does not serve: {}. {remedy} \
          accept the loss of what only these members had: \
          kubectl annotate --overwrite --namespace {} zk {} {ANNOTATION_RECOVER}={}",
         found.join("; "),
@@ -272,46 +293,20 @@ fn is_undisturbed_and_unready(observed: &Observed) -> bool {
     observed.false_since("Ready").is_some_and(is_long_ago) && changed.is_none_or(is_long_ago)
 }
 
+/// A new ensemble does not start, because of the archive that it is to restore or to write.
 fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Explanation> {
-    let pod = &cluster.members.first()?.pod;
-    let wanted = &cluster.restore_from.as_ref()?.at;
-    // `init` checks this, too, but not after the archive's volume is released.
-    if let Some(restored) = archive::restored_from(cluster, observed).filter(|it| it.at != *wanted)
-    {
-        let message = format!(
-            "spec.restoreFrom changed after {pod} had {restored}. To keep that data, remove \
-             spec.restoreFrom. Otherwise delete the cluster with its volumes, and create it again"
-        );
-        return Some(Reason::RestoreFailed.with(message));
+    // A single member without a volume is a new ensemble in each pod.
+    if !may_bootstrap(cluster, observed) && !cluster.is_ephemeral() {
+        return None;
     }
-    let view = observed
-        .pods
-        .get(pod)
-        .filter(|view| !view.terminating && is_restoring(cluster, observed))?;
+    let pod = &cluster.members.first()?.pod;
+    let view = observed.pods.get(pod).filter(|view| !view.terminating)?;
     let error = match view.restore.as_ref()? {
-        RestoreView::Failed(error) => format!("{error}. Check spec.restoreFrom and its Secrets"),
-        RestoreView::OutOfMemory => "it ran out of memory. Increase its memory limit".to_owned(),
+        RestoreView::Failed(error) => error,
+        RestoreView::OutOfMemory => "it ran out of memory. Increase its memory limit",
         _ => return None,
     };
-    Some(Reason::RestoreFailed.with(format!("{pod} cannot restore the archive: {error}")))
-}
-
-/// The ensemble may serve, but not the data that the spec asks for.
-fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<Explanation> {
-    cluster.restore_from.as_ref()?;
-    let mut claims = older_claims(cluster, observed);
-    if archive::restored_from(cluster, observed).is_some() {
-        // A backup tool has copied a restored cluster. Any other volume reports an earlier restore.
-        claims.retain(|name| !observed.claims.get(name).is_some_and(|it| it.has_data_source));
-    }
-    let claims = claims.join(", ");
-    (!claims.is_empty()).then(|| {
-        Reason::RestoreSkipped.with(format!(
-            "nothing is restored, because volumes of an earlier cluster exist ({claims}). To keep \
-                 their data, remove spec.restoreFrom once a quorum serves. To restore, create a \
-                 cluster with another name"
-        ))
-    })
+    Some(Reason::RestoreFailed.with(format!("{pod} cannot start with the archive: {error}")))
 }
 
 /// Kubernetes does not create a missing pod, or would not after a restart.
@@ -552,11 +547,15 @@ fn older_volumes(
         if let Some(loss) = &plan.loss {
             return Reason::PreexistingVolumes.with(format!("volumes of an earlier cluster exist, but {}", describe_loss(cluster, observed, loss)));
         }
+        let if_empty = if may_restore(cluster) {
+            "Do so, too, if the volumes are empty: an archive is restored only into new ones".to_owned()
+        } else {
+            format!("If the volumes are empty, annotate the resource with {ANNOTATION_BOOTSTRAP}=true")
+        };
         Reason::PreexistingVolumes.with(format!(
                 "volumes of an earlier cluster exist ({claims}). So members with empty disks may not vote, \
                  and those with data are no majority. Bring back the missing volumes. If nobody needs the \
-                 data, delete the resource and all its claims, and create it again. If the volumes are empty, \
-                 annotate the resource with {ANNOTATION_BOOTSTRAP}=true"
+                 data, delete the resource and all its claims, and create it again. {if_empty}"
             ),
         )
     })
@@ -734,7 +733,7 @@ fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
         return Some(Reason::UnsupportedVersionChange.with(unsupported.to_string()));
     }
     if let Some(kept) = plan.kept_claims().next()
-        && plan.effective.volume_updates == VolumeUpdatePolicy::Replace
+        && plan.effective.volume_mismatch == VolumeMismatchPolicy::Replace
         && usize::from(plan.effective.voters.count) < VOTERS_TO_REPLACE_MIN
         && plan.ensemble.has_quorum()
     {
@@ -744,7 +743,8 @@ fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
         )));
     }
     if let Some(fixed) = plan.not_expandable() {
-        let message = format!("{fixed}, set the size back, or set storage.updatePolicy to Replace");
+        let message =
+            format!("{fixed}, set the size back, or set storage.mismatchPolicy to Replace");
         return Some(Reason::VolumeNotExpandable.with(message));
     }
     secret_missing(plan).or_else(|| certificate_missing(plan))

@@ -3,7 +3,8 @@
 //! They may then roll a release back. So a problem that can end by itself, such as a Secret that another
 //! controller is about to create, stalls a cluster only once it has lasted.
 
-use super::adoption;
+use super::{Outcome, adoption};
+use crate::crd::ZooKeeperClusterStatus;
 use crate::plan::{Action, Observed, Plan, Waiting};
 use crate::reasons::{Explanation, Reason};
 use k8s_openapi::jiff::SignedDuration;
@@ -14,10 +15,9 @@ pub(super) const CONDITION: &str = "Stalled";
 const PATIENCE: SignedDuration = SignedDuration::from_mins(3);
 
 /// The problems that only a person's decision ends.
-const NEEDS_DECISION: [Reason; 6] = [
+const NEEDS_DECISION: [Reason; 5] = [
     Reason::AdoptionRefused,
     Reason::RestartWouldLoseData,
-    Reason::RestoreSkipped,
     Reason::TooFewVoters,
     Reason::UnsupportedVersionChange,
     Reason::VolumeNotExpandable,
@@ -38,6 +38,28 @@ pub(super) fn cause(
             Some(problem.clone())
         }
         _ if plan.action == Action::Wait(Waiting::Person) => Some(adoption::advice(plan)),
+        _ => None,
+    }
+}
+
+/// Why the spec cannot be carried out.
+pub(super) fn by_spec(
+    outcome: &Outcome<'_>,
+    previous: Option<&ZooKeeperClusterStatus>,
+) -> Option<Explanation> {
+    match outcome {
+        Outcome::Invalid(error) => Some(Reason::InvalidSpec.with(error.to_string())),
+        Outcome::Refused(message) => Some(Reason::ReconcileFailed.with(*message)),
+        // A refusal stays until the retry's result is known.
+        Outcome::Retried(..) => {
+            let last = previous?
+                .conditions
+                .iter()
+                .flatten()
+                .find(|condition| condition.type_ == CONDITION)?;
+            (last.reason == Reason::ReconcileFailed.name())
+                .then(|| Reason::ReconcileFailed.with(&last.message))
+        }
         _ => None,
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{archive, certificates, disks, kerberos, stored_time};
 use crate::certificates::{CertificateUse, Renewal};
-use crate::crd::spec::VolumeUpdatePolicy;
+use crate::crd::spec::VolumeMismatchPolicy;
 use crate::crd::status::Warning;
 use crate::objects::{Kind, known_users};
 use crate::plan::bootstrap::older_claims;
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How long the failure of a server is reported.
 const FAILURE_REPORTED: SignedDuration = SignedDuration::from_hours(1);
-/// How long replaced credentials are reported.
+/// How long replaced credentials and an empty start are reported.
 const REPLACEMENT_REPORTED: SignedDuration = SignedDuration::from_hours(24);
 
 fn warning(reason: WarningReason, message: String, until: Option<Timestamp>) -> Warning {
@@ -47,10 +47,12 @@ pub(super) fn warnings(
     );
     add(WarningReason::VolumesDiffer, &mut kept_volumes(cluster, plan).into_iter());
     add(WarningReason::ArchiveGrowing, &mut archive::warning(observed, plan).into_iter());
+    add(WarningReason::RestoreSkipped, &mut restore_skipped(cluster, observed).into_iter());
     for (reason, message) in setting_warnings(cluster, observed, plan) {
         all.push(warning(reason, message, None));
     }
     all.extend(plan.roster.members.iter().filter_map(|member| recent_failure(observed, member)));
+    all.extend(empty_start(plan));
     all.extend(replaced_credentials(cluster, observed, plan));
     all.retain(|warning| warning.until.as_ref().is_none_or(|until| observed.now < until.0));
     all
@@ -86,11 +88,51 @@ fn failure_domain(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) 
     })
 }
 
-fn kept_volumes(cluster: &RequestedCluster, plan: &Plan) -> Option<String> {
-    let kept =
-        plan.kept_claims().next().filter(|_| cluster.volume_updates == VolumeUpdatePolicy::Keep)?;
+/// The ensemble has other data than `spec.restoreFrom` names.
+fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<String> {
+    let wanted = cluster.spec.restore_from.as_ref()?;
+    let claims = older_claims(cluster, observed);
+    let cause = if !claims.is_empty() {
+        format!("volumes of an earlier cluster exist ({})", claims.join(", "))
+    } else if let Some(restored) = archive::restored_from(cluster, observed) {
+        let url = wanted.archive.as_ref()?.url.as_ref();
+        let is_as_wanted = wanted.at.as_deref().unwrap_or("latest") == restored.at
+            && url.is_none_or(|url| *url == restored.url);
+        if is_as_wanted || restored.is_rebuild == Some(true) {
+            return None;
+        }
+        format!("the ensemble has already {restored}")
+    } else if observed.cluster_id.is_some() {
+        "the ensemble exists already".to_owned()
+    } else {
+        return None;
+    };
     Some(format!(
-        "{kept}: set the spec back, or set storage.updatePolicy to Replace to give one member at a \
+        "spec.restoreFrom has no effect, because {cause}. To keep the current data, remove the field. To \
+         restore, create a cluster with another name"
+    ))
+}
+
+fn empty_start(plan: &Plan) -> Option<Warning> {
+    let since = plan.recovery.as_ref().filter(|recovery| recovery.starts_empty())?.since;
+    let message = format!(
+        "all data had ended with the pods at {since:.0}, so the ensemble starts empty: restart its clients, \
+         and let them write their data again. To prevent this, create a cluster with volumes"
+    );
+    Some(warning(
+        WarningReason::StartedEmpty,
+        message,
+        since.checked_add(REPLACEMENT_REPORTED).ok(),
+    ))
+}
+
+fn kept_volumes(cluster: &RequestedCluster, plan: &Plan) -> Option<String> {
+    let kept = plan
+        .kept_claims()
+        .next()
+        .filter(|_| cluster.volume_mismatch == VolumeMismatchPolicy::Keep)?;
+    Some(format!(
+        "{kept}: set the spec back, or set storage.mismatchPolicy to Replace to give one member at a \
          time new volumes"
     ))
 }
@@ -118,8 +160,8 @@ fn setting_warnings(
                 .to_owned();
         if cluster.members.len() == 1 && cluster.restore_from.is_some() {
             message += ". Each new pod of a single member restores the archive again: keep the archive \
-                        and the Secrets of spec.restoreFrom. With spec.backup, each new pod also needs a \
-                        new destination";
+                        and the Secrets of spec.restoreFrom. With spec.backup, set its restorePolicy to \
+                        IfPresent";
         }
         all.push((WarningReason::EphemeralStorage, message));
     }
@@ -138,6 +180,10 @@ fn setting_warnings(
         let message =
             format!("the data needs {setting}. Set it in spec.config, spec.auth or spec.tls");
         all.push((WarningReason::SettingMissing, message));
+    }
+    let unknown = observed.reports.values().flatten().flat_map(|report| &report.settings.unknown);
+    for sentence in BTreeSet::from_iter(unknown) {
+        all.push((WarningReason::SettingUnknown, format!("in spec.config, {sentence}")));
     }
     if let Some(problem) = &plan.shared_nodes.problem {
         all.push((WarningReason::SharedNodesUnverified, problem.clone()));
@@ -178,7 +224,8 @@ fn replaced_credentials(
 ) -> Vec<Warning> {
     let had_clients = observed.cluster_id.is_some() || !older_claims(cluster, observed).is_empty();
     // An adopted ensemble is older than its credentials.
-    let is_first = cluster.hold().is_some() && !observed.objects.contains(Kind::BindingSecret);
+    let is_first =
+        cluster.constraints.may_run_apache && !observed.objects.contains(Kind::BindingSecret);
     let lost = match &plan.action {
         _ if !had_clients || is_first => Vec::new(),
         Action::GenerateSuperuserPassword => vec![Kind::SuperuserSecret.name(&cluster.name)],

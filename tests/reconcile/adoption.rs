@@ -225,6 +225,49 @@ async fn each_source_moves_in_on_its_own_volumes_and_finishes_as_an_ordinary_clu
 }
 
 #[tokio::test]
+async fn a_finished_adoption_leaves_a_plain_spec_for_the_same_ensemble_here_and_elsewhere() {
+    for (source, service) in [(BITNAMI, "demo"), (PRAVEGA, "demo-client"), (PINOT, "demo")] {
+        let mut cluster = planned(source).await;
+        cluster.set_adopt("accessLists", "Ignore");
+        cluster.approve();
+        cluster.reach("Hold", Holding).await;
+        assert_eq!(cluster.adoption().plain_spec, None);
+        let unfinished = cluster.fork();
+        cluster.reach("Finish", Finished).await;
+        cluster.settle_ready().await;
+        let plain = cluster.adoption().plain_spec.unwrap();
+        assert_eq!(plain["adopt"], Value::Null);
+
+        let mut moved = plain.clone();
+        moved["compatibility"]["volumes"]["dataSubPath"] = json!("elsewhere");
+        let mut ephemeral = cluster.object(CLUSTER)["spec"].take();
+        ephemeral["storage"] = json!({"type": "Ephemeral"});
+        for (wrong, spec) in
+            [(cluster.fork(), ephemeral), (unfinished, plain.clone()), (cluster.fork(), moved)]
+        {
+            wrong.set_spec(spec);
+            wrong.run(1).await;
+            assert!(wrong.assert_degraded("InvalidSpec").contains("add adopt again"));
+        }
+
+        let writes = cluster.state().writes.len();
+        cluster.set_spec(plain.clone());
+        cluster.state().remove_objects("secrets/demo-adoption");
+        cluster.settle_ready().await;
+        cluster.assert_only_status_written_since(writes);
+
+        let elsewhere = TestCluster::ready(plain).await;
+        assert_eq!(elsewhere.object(STATEFUL_SET)["spec"], cluster.object(STATEFUL_SET)["spec"]);
+        assert_eq!(elsewhere.config_file("zoo.cfg").contains("skipACL"), source == PRAVEGA);
+        for cluster in [cluster, elsewhere] {
+            let service = cluster.object(&path("services", service));
+            assert_eq!(service["metadata"]["ownerReferences"][0]["kind"], "ZooKeeperCluster");
+            assert_eq!(service["spec"]["ports"][0]["port"], 2181);
+        }
+    }
+}
+
+#[tokio::test]
 async fn each_of_apaches_pods_leaves_the_clients_service_ten_seconds_before_it_stops() {
     for (source, service) in [(BITNAMI, "demo"), (PRAVEGA, "demo-client"), (PINOT, "demo")] {
         let cluster = planned(source).await;
@@ -571,6 +614,7 @@ async fn the_plan_names_what_cannot_be_taken_over() {
         let message = cluster.assert_degraded("AdoptionRefused");
         assert!(message.contains(obstacle), "{message}");
         assert_eq!(cluster.adoption().plan_id, None);
+        assert_eq!(cluster.adoption().obstacles.unwrap()[0].reason, "SourceUnsupported");
     }
 }
 

@@ -171,7 +171,7 @@ async fn a_paused_cluster_gets_no_other_archiver() {
 }
 
 #[tokio::test]
-async fn a_growing_archive_causes_no_requests_but_its_problems_reach_the_status() {
+async fn a_growing_archive_leaves_a_cluster_idle_but_its_problems_reach_the_status() {
     let mut cluster = archived(3, 0).await;
     let (reads, writes) = {
         let state = cluster.state();
@@ -181,7 +181,7 @@ async fn a_growing_archive_causes_no_requests_but_its_problems_reach_the_status(
     report(&cluster, 1, "restorable", span.clone());
     report(&cluster, 1, "lagSeconds", json!(4.5));
     cluster.run(1).await;
-    assert_eq!(cluster.state().reads, reads);
+    assert_eq!(cluster.state().reads, reads + 1, "an idle check reads one Secret");
     cluster.replace_operator();
     cluster.run(1).await;
     assert_eq!(cluster.state().writes.len(), writes);
@@ -375,6 +375,11 @@ async fn a_failed_backup_is_stalled_so_that_tools_stop_waiting() {
         [&status["conditions"][1]["type"], &status["conditions"][1]["status"]],
         ["Stalled", "True"]
     );
+
+    create_backup(&cluster, "demo");
+    for _ in 0..2 {
+        assert_eq!(ready(&reconcile_backup(&cluster).await)[1], "Running");
+    }
 }
 
 #[tokio::test]
@@ -395,12 +400,46 @@ async fn a_restore_from_a_backup_waits_for_its_completion_and_outlasts_its_delet
     let pod = cluster.object(&crate::reconcile::fake_api::pod_path(0)).to_string();
     assert!(pod.contains("--restore-from=s3://b/old") && pod.contains("--restore-at=0x9"), "{pod}");
     assert!(pod.contains("--restore-keep-versions"), "{pod}");
-    // A schedule may use the name again.
+    // Another archive may use the name again.
     cluster.edit_object(BACKUP, |backup| backup["status"]["zxid"] = json!("0xa"));
     cluster.touch();
     cluster.settle_ready().await;
     cluster.state().objects.remove(BACKUP);
-    cluster.touch();
+    cluster.edit(|resource| resource["status"] = Value::Null);
     cluster.settle_ready().await;
     cluster.assert_restarts(0);
+}
+
+#[tokio::test]
+async fn a_backup_that_is_created_again_without_its_status_keeps_its_moment() {
+    let cluster = archived(1, 0).await;
+    create_backup(&cluster, "demo");
+    reconcile_backup(&cluster).await;
+    edit_backups(&cluster, 1, |all| {
+        all[0] = json!({"name": all[0]["name"], "state": "completed", "zxid": "0x9", "started": "2026-01-01T00:02:00Z"});
+    });
+
+    cluster.state().objects.remove(BACKUP);
+    create_backup(&cluster, "demo");
+    cluster.edit_object(BACKUP, |backup| {
+        backup["metadata"]["creationTimestamp"] = json!("2026-01-01T00:09:00Z");
+    });
+    let status = reconcile_backup(&cluster).await;
+    assert_eq!(status["zxid"], "0x9");
+    assert!(ready(&status)[2].to_string().contains("no new snapshot"));
+
+    // The restored cluster has another archive, or its old one was deleted.
+    cluster.edit_object(BACKUP, |backup| backup["status"] = Value::Null);
+    let mut moved = cluster.fork();
+    moved.edit(|resource| {
+        resource["spec"]["backup"]["destination"]["url"] = json!("s3://bucket/new")
+    });
+    report(&moved, 1, "backups", json!([]));
+    moved.settle_ready().await;
+    edit_backups(&cluster, 1, |all| all[0]["zxid"] = json!("0xa"));
+    for cluster in [moved, cluster] {
+        let status = reconcile_backup(&cluster).await;
+        assert_eq!(ready(&status)[1], "Failed");
+        assert!(ready(&status)[2].to_string().contains("0x9 in s3://bucket/demo"));
+    }
 }

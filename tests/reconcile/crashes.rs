@@ -69,7 +69,7 @@ impl Phase {
             Self::GrowVolumes => cluster.set("storage", json!({"data": {"size": "2Gi"}})),
             Self::MoveVolumes => {
                 let storage =
-                    json!({"data": {"size": "1Gi"}, "log": {}, "updatePolicy": "Replace"});
+                    json!({"data": {"size": "1Gi"}, "log": {}, "mismatchPolicy": "Replace"});
                 cluster.set("storage", storage);
             }
             Self::Upgrade => install_release(cluster, "0.2.0"),

@@ -1,6 +1,6 @@
 //! Lost disks: too few are left for a quorum, and only a person may give up their data.
 
-use crate::reconcile::fake_api::{CREATED, STATEFUL_SET, pod_path};
+use crate::reconcile::fake_api::{CREATED, STATEFUL_SET, path, pod_path};
 use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::json;
 
@@ -150,4 +150,46 @@ async fn members_that_only_a_forged_report_names_get_no_pods() {
         cluster.run(3).await;
         assert_eq!(cluster.object(STATEFUL_SET)["spec"]["replicas"], 3, "{voters}");
     }
+}
+
+/// An ensemble without volumes whose three voters have new pods.
+async fn without_data(mut spec: serde_json::Value) -> TestCluster {
+    spec["storage"] = json!({"type": "Ephemeral"});
+    let cluster = TestCluster::ready(spec).await;
+    cluster.state().lose_quorum(&[1, 2, 3]);
+    cluster
+}
+
+#[tokio::test]
+async fn an_ensemble_without_volumes_starts_empty_once_all_members_answer_without_data() {
+    let mut cluster = without_data(size(3, 0)).await;
+    cluster.state().unreachable = [3].into();
+    cluster.run(5).await;
+    assert_eq!(cluster.empty_disk_voters(), "false");
+    assert!(!cluster.assert_degraded("QuorumLost").contains("volume"));
+
+    cluster.state().unreachable.clear();
+    cluster.settle_ready().await;
+    assert_eq!(cluster.empty_disk_voters(), "false");
+    assert!(cluster.warning("StartedEmpty").is_some());
+}
+
+#[tokio::test]
+async fn an_ensemble_without_volumes_does_not_start_empty_while_an_observer_or_an_archive_has_data()
+{
+    let archived = json!({"replicas": 3, "backup": {"destination": {"url": "s3://bucket/demo"}}});
+    for (spec, advice) in [(size(3, 1), "all other pods"), (archived, "IfPresent")] {
+        let cluster = without_data(spec).await;
+        cluster.run(5).await;
+        assert_eq!(cluster.empty_disk_voters(), "false");
+        assert!(cluster.assert_degraded("QuorumLost").contains(advice));
+    }
+}
+
+#[tokio::test]
+async fn an_archived_ensemble_without_volumes_keeps_its_credentials_for_a_rebuild() {
+    let cluster =
+        without_data(json!({"replicas": 3, "backup": {"destination": {"url": "s3://a/b"}}})).await;
+    let metadata = &cluster.object(&path("secrets", "demo-superuser"))["metadata"];
+    assert!(metadata.is_object() && metadata["ownerReferences"].is_null(), "{metadata}");
 }

@@ -115,3 +115,23 @@ async fn a_cluster_that_waits_for_its_backup_is_not_stalled() {
     assert!(cluster.assert_degraded("InvalidSpec").contains("wait for it"));
     assert_eq!(cluster.stalled(), None);
 }
+
+#[tokio::test]
+async fn an_object_that_kubernetes_finds_invalid_stalls_the_cluster_until_the_spec_is_corrected() {
+    let mut cluster = TestCluster::ready(json!({"replicas": 1})).await;
+    cluster.set(
+        "overrides",
+        json!({"clientService": {"spec": {"loadBalancerSourceRanges": ["::/0"]}}}),
+    );
+    let mut writes = Vec::new();
+    for _ in 0..2 {
+        cluster.reconcile().await.expect_err("the Service is refused");
+        assert_eq!(cluster.stalled().as_deref(), Some("ReconcileFailed"));
+        writes.push(cluster.state().writes.len());
+    }
+    assert_eq!(writes[0], writes[1]);
+
+    cluster.set("overrides", json!({}));
+    cluster.settle_ready().await;
+    assert_eq!(cluster.stalled(), None);
+}

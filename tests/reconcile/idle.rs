@@ -3,7 +3,7 @@
 use crate::reconcile::test_cluster::{TestCluster, size};
 
 #[tokio::test]
-async fn an_idle_cluster_is_neither_read_nor_written_until_something_changes() {
+async fn a_check_of_an_idle_cluster_reads_one_secret_and_writes_nothing() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     let usage = |cluster: &TestCluster| {
         let state = cluster.state();
@@ -12,7 +12,7 @@ async fn an_idle_cluster_is_neither_read_nor_written_until_something_changes() {
     let (reads, writes, queries) = usage(&cluster);
     cluster.run(5).await;
     // Only the leader is queried, which reports on its followers.
-    assert_eq!(usage(&cluster), (reads, writes, queries + 5));
+    assert_eq!(usage(&cluster), (reads + 5, writes, queries + 5));
     // The leader reports a follower that is out of sync.
     cluster.state().ensemble.lagging = [1].into();
     cluster.run(1).await;
@@ -23,7 +23,7 @@ async fn an_idle_cluster_is_neither_read_nor_written_until_something_changes() {
     // A member reports another leader.
     cluster.state().ensemble.leader = Some(1);
     cluster.run(1).await;
-    assert!(cluster.state().reads > reads);
+    assert!(cluster.state().reads > reads + 1);
     assert_eq!(cluster.status().leader.as_deref(), Some("demo-0"));
 }
 
@@ -38,11 +38,21 @@ async fn the_operators_own_write_of_the_status_does_not_make_it_read_all_objects
     cluster.run(1).await;
     assert_ne!(version(), version_before);
     let reads_after = reads();
-    assert!(reads_after > reads_before);
+    assert!(reads_after > reads_before + 1);
     cluster.run(2).await;
-    assert_eq!(reads(), reads_after);
+    assert_eq!(reads(), reads_after + 2);
     // A person's change is not mistaken for the operator's write.
     cluster.annotate("test", "yes");
     cluster.run(1).await;
-    assert!(reads() > reads_after);
+    assert!(reads() > reads_after + 3);
+}
+
+#[tokio::test]
+async fn pruned_secrets_are_noticed_at_the_next_check_and_a_single_one_within_four() {
+    for (removed, checks) in [("/secrets/", 1), ("/secrets/demo-authorities", 4)] {
+        let cluster = TestCluster::ready(size(3, 0)).await;
+        cluster.state().remove_objects(removed);
+        cluster.run(checks).await;
+        assert!(cluster.warning("CredentialsReplaced").is_some(), "{removed}");
+    }
 }

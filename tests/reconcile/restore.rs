@@ -1,4 +1,4 @@
-//! `spec.restoreFrom`.
+//! `spec.restoreFrom` and `spec.backup.restorePolicy`.
 
 use crate::reconcile::fake_api::{claim_path, pod_path};
 use crate::reconcile::test_cluster::{TestCluster, size};
@@ -93,7 +93,7 @@ async fn a_gauge_distinguishes_a_restore_from_a_lost_quorum() {
 }
 
 #[tokio::test]
-async fn the_result_of_a_restore_outlives_its_pod_and_has_to_match_the_spec() {
+async fn the_result_of_a_restore_outlives_its_pod_and_a_spec_that_differs_gets_a_warning() {
     let mut cluster = restoring(json!({"archive": {"volumeClaimRef": {"name": "old-archive"}}}));
     cluster.run(3).await;
     let result = json!({"url": "file:///restore", "at": "latest", "zxid": "0x1a",
@@ -127,12 +127,12 @@ async fn the_result_of_a_restore_outlives_its_pod_and_has_to_match_the_spec() {
         claim["metadata"]["creationTimestamp"] = json!("2025-01-01T00:00:00Z");
     });
     cluster.touch();
-    cluster.run(2).await;
-    cluster.assert_degraded("RestoreSkipped");
+    cluster.settle_ready().await;
+    assert!(cluster.warning("RestoreSkipped").unwrap().contains("data-demo-0"));
 
     corrected.edit(|resource| resource["spec"]["restoreFrom"]["at"] = json!("0x10"));
-    corrected.run(14).await;
-    assert!(corrected.assert_degraded("RestoreFailed").contains("at latest"));
+    corrected.settle_ready().await;
+    assert!(corrected.warning("RestoreSkipped").unwrap().contains("at latest"));
     corrected.set_spec(size(3, 1));
     corrected.settle_ready().await;
 }
@@ -148,11 +148,11 @@ async fn a_single_ephemeral_member_gets_a_warning_that_each_pod_restores_again()
 async fn a_failed_restore_shows_its_error_and_can_be_corrected() {
     let mut cluster = with_init(
         json!({"waiting": {"reason": "CrashLoopBackOff"}}),
-        json!({"terminated": {"exitCode": 1, "message": "reading\nthere is no archive\n"}}),
+        json!({"terminated": {"exitCode": 4, "message": "reading\nthere is no archive\n"}}),
     )
     .await;
     let message = cluster.assert_degraded("RestoreFailed");
-    assert!(message.contains("the archive: there is no archive."), "{message}");
+    assert!(message.contains("the archive: there is no archive"), "{message}");
     assert_eq!(cluster.pod_count(), 1);
     cluster.state().failing_pods.clear();
     cluster.set("restoreFrom", source("s3://bucket/old"));
@@ -174,15 +174,20 @@ async fn the_volume_of_a_restored_archive_is_released_before_other_members_start
     assert!(!mounts(0));
 }
 
-async fn with_older_claim(source: Value) -> TestCluster {
-    let cluster = restoring(source);
+async fn add_older_claim(cluster: &TestCluster) {
     let claim = json!({"metadata": {"name": "data-demo-1", "creationTimestamp": "2025-01-01T00:00:00Z",
         "labels": {"zookeeper.ensemble.dev/cluster": "demo"}}});
     cluster.state().insert(&claim_path(1), claim);
     cluster.state().ensemble.empty_disks = (1..=4).collect();
     cluster.annotate("bootstrap", "true");
     cluster.run(4).await;
-    cluster.assert_degraded("RestoreSkipped");
+}
+
+async fn with_older_claim(source: Value) -> TestCluster {
+    let cluster = restoring(source);
+    add_older_claim(&cluster).await;
+    cluster.assert_degraded("PreexistingVolumes");
+    assert!(cluster.warning("RestoreSkipped").is_some());
     cluster
 }
 
@@ -193,6 +198,7 @@ async fn a_restore_never_replaces_existing_data() {
     formed.run(1).await;
     assert_eq!((formed.pod_count(), formed.empty_disk_voters().as_str()), (3, "false"));
     formed.settle_ready().await;
+    assert!(formed.warning("RestoreSkipped").is_some());
 
     for source in
         [source("s3://bucket/old"), json!({"archive": {"volumeClaimRef": {"name": "old"}}})]
@@ -210,4 +216,57 @@ async fn a_skipped_restore_begins_when_the_older_claim_is_deleted() {
     cluster.state().objects.remove(&claim_path(1));
     cluster.settle_ready().await;
     assert_eq!(cluster.state().ensemble.history[0].len(), 1);
+}
+
+fn archived(policy: &str) -> Value {
+    let destination = json!({"url": "s3://bucket/demo", "credentialsSecretRef": {"name": "s3"}});
+    json!({"replicas": 3, "backup": {"destination": destination, "restorePolicy": policy}})
+}
+
+#[tokio::test]
+async fn an_ensemble_waits_beside_its_used_archive_until_the_spec_asks_for_a_restore() {
+    let mut cluster = TestCluster::new(archived("Never"));
+    cluster.state().failing_pods = [0, 1, 2].into();
+    cluster.run(3).await;
+    let init =
+        |cluster: &TestCluster| cluster.object(&pod_path(0))["spec"]["initContainers"].to_string();
+    assert!(init(&cluster).contains("/archive-credentials"));
+    assert!(!init(&cluster).contains("--restore-if-present"));
+    for ordinal in 0..3 {
+        cluster.edit_object(&pod_path(ordinal), |pod| {
+            pod["status"]["containerStatuses"] = json!([]);
+            pod["status"]["initContainerStatuses"] = json!([{"name": "init",
+                "state": {"terminated": {"exitCode": 1, "message": "its archive has data"}}}]);
+        });
+    }
+    cluster.run(2).await;
+    assert!(cluster.assert_degraded("RestoreFailed").contains("its archive has data"));
+
+    cluster.state().failing_pods.clear();
+    cluster.set_spec(archived("IfPresent"));
+    cluster.settle_ready().await;
+    assert!(init(&cluster).contains("--restore-if-present"));
+    let history = cluster.state().ensemble.history.clone();
+    assert!(history.iter().map(|roles| roles.len()).eq(1..=3), "{history:?}");
+    assert!(cluster.is_true("ContinuousArchiving"));
+}
+
+#[tokio::test]
+async fn old_volumes_under_new_claims_get_their_members_instead_of_a_restore() {
+    let old = TestCluster::ready(archived("IfPresent")).await;
+    let mut new = TestCluster::new(archived("IfPresent"));
+    for path in (0..3).map(claim_path) {
+        new.state().insert(&path, old.object(&path));
+    }
+    new.state().ensemble = old.state().ensemble.clone();
+    new.settle_ready().await;
+    assert_eq!(new.state().ensemble.history, old.state().ensemble.history);
+}
+
+#[tokio::test]
+async fn a_rebuild_beside_older_claims_asks_for_their_deletion_despite_the_annotation() {
+    let cluster = TestCluster::new(archived("IfPresent"));
+    add_older_claim(&cluster).await;
+    assert!(cluster.assert_degraded("PreexistingVolumes").contains("only into new ones"));
+    assert_eq!(cluster.empty_disk_voters(), "false");
 }

@@ -97,3 +97,9 @@ async fn a_setting_that_the_data_needs_is_a_warning() {
     cluster.assert_ready();
     assert!(cluster.warning("SettingMissing").unwrap().contains("needs enforceQuota=true"));
 }
+
+#[tokio::test]
+async fn a_key_that_the_members_do_not_know_causes_one_warning() {
+    let cluster = TestCluster::ready(json!({"replicas": 3, "config": {"maxClientCnxn": 9}})).await;
+    assert_eq!(cluster.events("SettingUnknown"), ["in spec.config, maxClientCnxn is unknown"]);
+}

@@ -1,24 +1,25 @@
 //! The operator with pods and elections that take time. Generated histories contain faults, stale
-//! reads, crashes between two writes, membership changes and a second operator.
+//! reads, crashes between two writes, membership changes, a second operator, and restores of Kubernetes.
 //!
 //! Safety, which the fake API and [`reconcile`] check:
 //! - No restart whose preconditions hold loses the quorum, and the leader restarts last.
 //! - No membership change loses the quorum or changes two votes.
 //! - No pod is deleted for good while its member is in the ensemble.
 //! - No claim is deleted unless its member was removed, or a majority of the voters keeps its data.
+//! - Once empty disks have lost their vote, they do not get it back.
 //!
 //! Liveness: once faults stop and the spec can be satisfied, exactly the spec's members serve, each
 //! with its role and the newest template.
 
 use crate::reconcile::fake_api::{
-    OBSERVER_SET, OBSERVERS, STATEFUL_SET, State, claim_path, pod_path,
+    CONFIG_MAP, OBSERVER_SET, OBSERVERS, STATEFUL_SET, State, claim_path, pod_path,
 };
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use zabra_operator::crd::names::ANNOTATION_RESTART_POD;
+use zabra_operator::crd::names::{ANNOTATION_ADOPT, ANNOTATION_RESTART_POD};
 use zk_protocol::server_list::Role;
 
 #[derive(Clone, Debug)]
@@ -40,6 +41,8 @@ enum Event {
     Scale(u8, u8),
     /// The spec gets smaller volumes, which replace the current ones.
     ShrinkVolumes,
+    /// All objects are created again, with new UIDs and without status.
+    RecreateObjects,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -79,6 +82,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         1 => (1_u8..20).prop_map(Event::StallController),
         2 => (0_u8..8, 0_u8..3).prop_map(|(voters, observers)| Event::Scale(voters, observers)),
         1 => Just(Event::ShrinkVolumes),
+        1 => Just(Event::RecreateObjects),
     ];
     prop::collection::vec(event, 1..120)
 }
@@ -118,6 +122,7 @@ async fn reconcile(cluster: &mut TestCluster, earlier: Option<Arc<State>>, write
         None => cluster.resource(),
     };
     let before = cluster.state().ensemble.voters();
+    let had_quorum = cluster.object(CONFIG_MAP)["data"]["formed"].is_string();
     cluster.state().stale_reads = earlier;
     cluster.state().writes_left = writes;
     cluster.replace_operator();
@@ -126,6 +131,7 @@ async fn reconcile(cluster: &mut TestCluster, earlier: Option<Arc<State>>, write
     cluster.state().stale_reads = None;
     cluster.state().writes_left = None;
 
+    assert!(!had_quorum || cluster.empty_disk_voters() == "false");
     let ensemble = cluster.state().ensemble.clone();
     for (id, role) in &ensemble.roles {
         let set = cluster.object(if *role == Role::Observer { OBSERVER_SET } else { STATEFUL_SET });
@@ -200,10 +206,15 @@ async fn run_history(cluster: &mut TestCluster, events: &[Event]) {
             Event::ChangeTemplate { works } => change_template(cluster, works),
             Event::StallController(ticks) => cluster.state().delays().controller_stall = ticks,
             Event::Scale(voters, observers) => scale(cluster, voters, observers),
+            Event::RecreateObjects => {
+                recreate_objects(cluster);
+                // No operator of the old Kubernetes writes to the new one.
+                states.clear();
+            }
             Event::ShrinkVolumes => cluster.edit(|resource| {
                 let size = 10_000 - resource["metadata"]["generation"].as_i64().expect("a number");
                 resource["spec"]["storage"]["data"] = json!({"size": format!("{size}Mi")});
-                resource["spec"]["storage"]["updatePolicy"] = json!("Replace");
+                resource["spec"]["storage"]["mismatchPolicy"] = json!("Replace");
             }),
         }
     }
@@ -215,6 +226,30 @@ async fn run_history(cluster: &mut TestCluster, events: &[Event]) {
     cluster.state().ensemble.empty_disks.clear();
     change_template(cluster, true);
     settle(cluster).await;
+}
+
+/// Restores all objects but the pods as Velero does, and hands them to the new resource as its status asks.
+fn recreate_objects(cluster: &TestCluster) {
+    let mut state = cluster.state();
+    let mut objects = std::mem::take(&mut state.objects);
+    objects.retain(|path, object| {
+        !path.contains("/pods/") && object["metadata"]["deletionTimestamp"].is_null()
+    });
+    state.delays = Some(Default::default());
+    state.faults += 1;
+
+    for (path, mut object) in objects {
+        object["status"] = Value::Null;
+        object["metadata"]["ownerReferences"] = Value::Null;
+        if path.contains("claims/") {
+            // Volumes come first, and Kubernetes binds them at once.
+            object["metadata"]["creationTimestamp"] = json!("2025-12-31T23:59:00Z");
+            object["status"] = json!({"phase": "Bound"});
+        } else if path != CLUSTER {
+            object["metadata"]["annotations"][ANNOTATION_ADOPT] = json!("demo");
+        }
+        state.insert(&path, object);
+    }
 }
 
 fn affect_pod(cluster: &TestCluster, event: PodEvent, number: u8) {
@@ -237,7 +272,7 @@ fn affect_pod(cluster: &TestCluster, event: PodEvent, number: u8) {
             // The operator does not recover from a majority of lost disks without a person.
             let voters = state.ensemble.voters();
             // It may not have seen this loss when it replaces another disk.
-            let is_moving = state.objects[CLUSTER]["spec"]["storage"]["updatePolicy"].is_string();
+            let is_moving = state.objects[CLUSTER]["spec"]["storage"]["mismatchPolicy"].is_string();
             if voters.len() > 1
                 && !is_moving
                 && !voters.iter().any(|id| state.ensemble.empty_disks.contains(id))

@@ -216,7 +216,7 @@ async fn a_deleted_claim_is_reported_and_its_pod_restarts_only_if_the_others_are
 }
 
 fn of_class(class: &str, policy: &str) -> Value {
-    json!({"data": {"size": "1Gi", "storageClassName": class}, "updatePolicy": policy})
+    json!({"data": {"size": "1Gi", "storageClassName": class}, "mismatchPolicy": policy})
 }
 
 fn add_class(cluster: &TestCluster, name: &str) {
@@ -328,7 +328,7 @@ async fn a_log_volume_is_added_by_a_restart_and_removed_only_with_new_volumes() 
     for (storage, restarts, has_log, keeps_data) in [
         (json!({"log": {"size": "1Gi"}}), 3, true, true),
         (json!({}), 3, true, true),
-        (json!({"updatePolicy": "Replace"}), 6, false, false),
+        (json!({"mismatchPolicy": "Replace"}), 6, false, false),
     ] {
         cluster.set("storage", storage);
         cluster.settle_ready().await;
@@ -359,7 +359,7 @@ async fn a_refused_object_leaves_the_pods_their_stateful_set() {
 #[tokio::test]
 async fn a_member_keeps_its_log_volume_while_the_others_are_no_quorum() {
     let mut cluster = TestCluster::ready(json!({"replicas": 3, "storage": {"log": {}}})).await;
-    cluster.set("storage", json!({"updatePolicy": "Replace"}));
+    cluster.set("storage", json!({"mismatchPolicy": "Replace"}));
     while cluster.object(STATEFUL_SET)["spec"]["volumeClaimTemplates"][1].is_object()
         || cluster.object(STATEFUL_SET).is_null()
     {

@@ -1,4 +1,4 @@
-//! `cargo xtask crds`: the CustomResourceDefinitions as YAML, from the operator's types.
+//! `cargo xtask crds`: the CustomResourceDefinitions as YAML, from the types in `api`.
 
 use anyhow::{Result, bail};
 use fs_err as fs;

@@ -1,4 +1,4 @@
-# Printed by `zabra-operator crd` from the types in src/crd; do not edit.
+# Printed by `zabra-operator crd` from the types in api/src; do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -49,7 +49,9 @@ spec:
         description: A snapshot on demand in the archive of an ensemble.
         properties:
           spec:
-            description: Request to archive a snapshot now.
+            description: |-
+              Request to archive a snapshot now. The archive records the name, so a later resource of the same
+              name stands for the same moment.
             properties:
               clusterRef:
                 description: A ZooKeeperCluster with `spec.backup`, in the same namespace. Immutable.
@@ -76,13 +78,11 @@ spec:
             properties:
               archive:
                 description: The archive that contains the backup.
-                nullable: true
                 properties:
                   credentialsSecretRef:
                     description: |-
                       Secret in the same namespace with keys such as `AWS_ACCESS_KEY_ID`, and `ca.crt` for a private
                       authority. New content restarts no member. Defaults to the identity of the pod.
-                    nullable: true
                     properties:
                       name:
                         description: Name of the object.
@@ -97,13 +97,11 @@ spec:
                     description: |-
                       Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
                       cannot be restored. Defaults to no encryption.
-                    nullable: true
                     properties:
                       key:
                         description: Key of the entry.
                         maxLength: 253
                         minLength: 1
-                        nullable: true
                         type: string
                       name:
                         description: Name of the Secret.
@@ -118,18 +116,15 @@ spec:
                     description: Address of the storage service, such as `https://minio.storage:9000`. Defaults to the cloud's.
                     maxLength: 512
                     minLength: 1
-                    nullable: true
                     type: string
                   region:
                     description: Region of an S3 bucket.
                     maxLength: 63
                     minLength: 1
-                    nullable: true
                     type: string
                   url:
                     description: 'Bucket and path: `s3://bucket/path`, `gs://bucket/path` or `az://container/path`.'
                     maxLength: 512
-                    nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: write url as s3://bucket/path, gs://bucket/path or az://container/path, with letters, digits, '.', '_' and '-'
@@ -138,7 +133,6 @@ spec:
                     description: |-
                       PersistentVolumeClaim in the same namespace that contains the archive. All members mount a
                       destination, so it needs the access mode ReadWriteMany.
-                    nullable: true
                     properties:
                       name:
                         description: Name of the object.
@@ -156,7 +150,6 @@ spec:
               completionTime:
                 description: Time at which the backup was completed.
                 format: date-time
-                nullable: true
                 type: string
               conditions:
                 description: |-
@@ -198,36 +191,29 @@ spec:
                 x-kubernetes-list-type: map
               member:
                 description: Pod of the member that takes the snapshot.
-                nullable: true
                 type: string
               observedGeneration:
                 description: Generation of the resource that this status describes.
                 format: int64
-                nullable: true
                 type: integer
               restorableFrom:
                 description: Earliest time that the archive could restore when the backup was completed.
                 format: date-time
-                nullable: true
                 type: string
               restorableTo:
                 description: Latest time that the backup covers.
                 format: date-time
-                nullable: true
                 type: string
               sizeBytes:
                 description: Size of the snapshot in the archive.
                 format: int64
-                nullable: true
                 type: integer
               startTime:
                 description: Time at which the member began the backup.
                 format: date-time
-                nullable: true
                 type: string
               zxid:
                 description: 'Last transaction in the backup: the value for `restoreFrom.at`.'
-                nullable: true
                 type: string
             type: object
         required:

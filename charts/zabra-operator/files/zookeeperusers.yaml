@@ -1,4 +1,4 @@
-# Printed by `zabra-operator crd` from the types in src/crd; do not edit.
+# Printed by `zabra-operator crd` from the types in api/src; do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -81,7 +81,6 @@ spec:
                       enum:
                       - Read
                       - ReadWrite
-                      nullable: true
                       type: string
                     path:
                       description: The node as this user's clients see it, such as `/public`. `/` grants all nodes.
@@ -102,6 +101,7 @@ spec:
                 maxItems: 16
                 nullable: true
                 type: array
+                x-kubernetes-list-type: atomic
               metadata:
                 description: Labels and annotations of the user's Secret.
                 nullable: true
@@ -166,7 +166,6 @@ spec:
             properties:
               binding:
                 description: Secret with everything that a client needs to connect.
-                nullable: true
                 properties:
                   name:
                     description: Name of the Secret.
@@ -213,13 +212,11 @@ spec:
               observedGeneration:
                 description: Generation of the resource that this status describes.
                 format: int64
-                nullable: true
                 type: integer
               path:
                 description: |-
                   Node below which the user's nodes are. It is part of the connect strings, so that clients
                   see it as `/`.
-                nullable: true
                 type: string
             type: object
         required:

@@ -105,8 +105,9 @@ annotations: {{- toYaml . | nindent 2 }}
 - apiGroups: [zookeeper.ensemble.dev]
   resources: [zookeeperclusters, zookeeperbackups]
   verbs: [get, list, watch]
+# A completed backup also gets an annotation, which outlasts its status.
 - apiGroups: [zookeeper.ensemble.dev]
-  resources: [zookeeperclusters/status, zookeeperbackups/status]
+  resources: [zookeeperclusters/status, zookeeperbackups, zookeeperbackups/status]
   verbs: [patch]
 # The admission plugin OwnerReferencesPermissionEnforcement, which OpenShift enables, requires two permissions for
 # setting an owner: to update the owner's finalizers, and to delete the object. So the operator needs the verb delete
@@ -140,7 +141,7 @@ annotations: {{- toYaml . | nindent 2 }}
 - apiGroups: [zookeeper.pravega.io]
   resources: [zookeeperclusters/finalizers]
   verbs: [update]
-# The operator deletes claims as `storage.retention` and `storage.updatePolicy` say, and those that were never bound.
+# The operator deletes claims as `storage.retention` and `storage.mismatchPolicy` say, and those that were never bound.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, create, patch, delete]

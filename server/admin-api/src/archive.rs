@@ -8,6 +8,9 @@ use zk_protocol::moment::Position;
 /// The lag above which an archive is not up to date.
 pub const LAG_SECONDS_MAX: f64 = 60.0;
 
+/// The archive keeps no record of backups whose names begin like this. No ZooKeeperBackup has such a name.
+pub const SCHEDULED_BACKUP_PREFIX: &str = "scheduled_";
+
 /// A member's archiver. A standby reports only `active`, `can_continue`, `error` and `backups`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -85,7 +88,7 @@ pub struct BackupReport {
     pub name: String,
     /// Its progress.
     pub state: BackupState,
-    /// When it was requested.
+    /// When it was requested. A completed backup has the time of the request that took its snapshot.
     pub started: WallMs,
     /// Why it failed.
     pub error: Option<String>,

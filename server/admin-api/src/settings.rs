@@ -56,4 +56,7 @@ pub struct SettingsReport {
     /// The settings that its data needs and that it lacks, each with the consequence.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
+    /// A sentence for each key that it does not know.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<String>,
 }

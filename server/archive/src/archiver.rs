@@ -170,7 +170,7 @@ impl Archiver {
         Ok(())
     }
 
-    /// Requests a snapshot, unless this name was requested before.
+    /// Requests a snapshot, unless a backup of this name runs or was ever completed.
     pub fn request_backup(&self, name: &str) -> std::result::Result<(), BackupRefused> {
         self.status.lock().add_backup(name)?;
         self.wake.notify_all();

@@ -10,6 +10,8 @@
 //! | `status`, `archiver` | the state of a member's [`Archiver`] |
 //! | `local_log`, `shipping` | proves that the archive has the member's history, and ships the log. A new history begins with a snapshot, which is deleted if another archiver was first |
 //! | `upkeep` | uploads snapshots, verifies, and deletes expired objects |
+//! | `backups` | the moments of named backups |
+//! | `takeover` | lets a rebuilt ensemble continue the archive of a lost one |
 //! | `threads` | runs `shipping` and `upkeep` |
 //!
 //! ```
@@ -31,6 +33,7 @@
 //! ```
 
 mod archiver;
+mod backups;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod catalog;
 mod discovery;
@@ -45,17 +48,20 @@ mod read;
 mod shipping;
 mod status;
 mod store;
+mod takeover;
 mod threads;
 mod upkeep;
 mod verify;
 
 pub use archiver::{ArchivedMember, Archiver, Committed};
+pub use backups::BackupRecord;
 pub use catalog::{Catalog, Object};
 pub use error::{ArchiveError, BackupRefused, StorageFault};
 pub use import::import;
 pub use origin::Origin;
 pub use read::{Archive, Secret};
 pub use store::Location;
+pub use takeover::Activity;
 pub use verify::Scope;
 
 use error::Result;

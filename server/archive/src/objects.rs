@@ -32,6 +32,17 @@ struct Manifest {
     history: String,
     /// Tells a wrong key from damage. `None` without encryption.
     key_check: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    takeover: Option<Takeover>,
+}
+
+/// Names the rebuilt ensemble that continues a history. No other ensemble may write to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Takeover {
+    /// The ensemble's first zxid. Its predecessors have only lower ones.
+    pub(crate) start: Zxid,
+    /// Random. It distinguishes two ensembles that were rebuilt from the same transaction.
+    pub(crate) token: u32,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -77,8 +88,8 @@ impl Connection {
         });
         let invalid =
             || ArchiveError::damaged(MANIFEST, "delete it, and the archiver writes it again");
-        let Manifest { history, key_check, .. } = manifest.ok_or_else(invalid)?;
-        let objects = self.objects(history);
+        let Manifest { history, key_check, takeover, .. } = manifest.ok_or_else(invalid)?;
+        let objects = Objects { takeover, ..self.objects(history) };
         if key_check != objects.key_check() {
             return Err(objects.key_error(key_check.is_some()));
         }
@@ -92,7 +103,16 @@ impl Connection {
     }
 
     pub(crate) fn objects(&self, history: String) -> Objects {
-        Objects { store: self.store.clone(), key: self.key.clone(), history }
+        Objects { store: self.store.clone(), key: self.key.clone(), history, takeover: None }
+    }
+
+    /// The objects that [`Objects::id`] has named.
+    pub(crate) fn objects_with_id(&self, id: &str) -> Objects {
+        let (history, takeover) = id.split_once(' ').unwrap_or((id, ""));
+        Objects {
+            takeover: serde_json::from_str(takeover).ok(),
+            ..self.objects(history.to_owned())
+        }
     }
 }
 
@@ -102,9 +122,19 @@ pub(crate) struct Objects {
     pub(crate) store: Store,
     pub(crate) history: String,
     pub(crate) key: Option<Vec<u8>>,
+    /// The last one, according to the manifest.
+    pub(crate) takeover: Option<Takeover>,
 }
 
 impl Objects {
+    /// What a member stores once it has proved that the history is its own. A takeover changes it.
+    pub(crate) fn id(&self) -> String {
+        match self.takeover {
+            Some(takeover) => format!("{} {}", self.history, serde_json::json!(takeover)),
+            None => self.history.clone(),
+        }
+    }
+
     pub(crate) fn path(&self, name: &str) -> String {
         format!("{}/{name}", self.history)
     }
@@ -114,9 +144,13 @@ impl Objects {
         Sha256::new_with_prefix(self.key.as_deref().unwrap_or_default())
     }
 
+    /// Sixteen hexadecimal digits that depend on the text and the key.
+    pub(crate) fn hash(&self, text: &str) -> String {
+        format!("{:016x}", checksum(self.hasher().chain_update(text)))
+    }
+
     fn key_check(&self) -> Option<String> {
-        let sum = checksum(self.hasher().chain_update(&self.history));
-        self.key.is_some().then(|| format!("{sum:016x}"))
+        self.key.is_some().then(|| self.hash(&self.history))
     }
 
     pub(crate) fn key_error(&self, is_encrypted: bool) -> ArchiveError {
@@ -156,8 +190,12 @@ impl Objects {
     }
 
     pub(crate) fn put_manifest(&self) -> Result<()> {
-        let manifest =
-            Manifest { format: FORMAT, history: self.history.clone(), key_check: self.key_check() };
+        let manifest = Manifest {
+            format: FORMAT,
+            history: self.history.clone(),
+            key_check: self.key_check(),
+            takeover: self.takeover,
+        };
         self.store.put(MANIFEST, |out| {
             serde_json::to_writer(out, &manifest).map_err(ArchiveError::local)?;
             Ok(false)

@@ -134,9 +134,7 @@ impl Shipper<'_> {
         let previous = self.proved.take().filter(|it| it.serving_since == serving_since);
         self.snapshot.take_if(|it| it.serving_since != serving_since);
         let (objects, mut tail) = match (found, previous, self.tail.take()) {
-            (Some(objects), Some(previous), tail)
-                if objects.history == previous.objects.history =>
-            {
+            (Some(objects), Some(previous), tail) if objects.id() == previous.objects.id() => {
                 (objects, tail.unwrap_or_else(|| Tail::after(previous.last, &self.epoch_ends)))
             }
             (found, ..) => {
@@ -253,11 +251,10 @@ impl Shipper<'_> {
 
     /// Writes a lost manifest again, if this member's history still has objects.
     fn recover_manifest(&self, connection: &Connection) -> Result<Option<Objects>> {
-        let Some(history) = files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?
-        else {
+        let Some(id) = self.read_proof()? else {
             return Ok(None);
         };
-        let objects = connection.objects(history);
+        let objects = connection.objects_with_id(&id);
         // Reading an object checks the key.
         match objects.list_since(now())?.head() {
             Some(head) if head.kind == Kind::Segment => drop(objects.read_segment(&head)?),
@@ -283,7 +280,7 @@ impl Shipper<'_> {
         if found.is_some() {
             return Ok(found);
         }
-        let own = files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?;
+        let own = self.read_proof()?.map(|id| connection.objects_with_id(&id).history);
         connection.discover(own.as_deref()).map_err(|error| match error {
             ArchiveError::Changed { .. } => {
                 self.foreign("it has several histories and no manifest")
@@ -334,8 +331,11 @@ impl Shipper<'_> {
     /// Fails unless the archive has this member's history. Returns whether the log continues it.
     fn prove(&mut self, objects: &Objects, head: &Object) -> Result<bool> {
         let (archiver, zxid) = (self.archiver, head.last);
-        // Another archiver can be ahead of this member for a moment.
         let mut committed = archiver.committed()?;
+        if objects.takeover.is_some_and(|takeover| committed.position.zxid < takeover.start) {
+            return Err(self.foreign("an ensemble that was rebuilt from it continues it"));
+        }
+        // Another archiver can be ahead of this member for a moment.
         if committed.durable < zxid {
             std::thread::sleep(archiver.interval());
             committed = archiver.committed()?;
@@ -381,14 +381,17 @@ impl Shipper<'_> {
         ArchiveError::Foreign { url, problem }
     }
 
+    fn read_proof(&self) -> Result<Option<String>> {
+        Ok(files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?)
+    }
+
     fn is_proved(&self, objects: &Objects) -> Result<bool> {
-        let proved = files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?;
-        Ok(proved.as_ref() == Some(&objects.history))
+        Ok(self.read_proof()? == Some(objects.id()))
     }
 
     fn store_proof(&self, objects: &Objects) -> Result<()> {
         let path = self.archiver.snapshots.join(ARCHIVE_ID_FILE);
-        Ok(files::replace(&path, objects.history.as_bytes())?)
+        Ok(files::replace(&path, objects.id().as_bytes())?)
     }
 
     /// Uploads journal files that have grown, newest first, and only a few in each round.

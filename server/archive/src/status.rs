@@ -1,5 +1,6 @@
 //! What an archiver reports in `/member` and as metrics.
 
+use crate::backups::BackupRecord;
 use crate::catalog::{Catalog, Object};
 use crate::{ArchiveError, BackupRefused, Result};
 use std::time::{Duration, Instant};
@@ -49,10 +50,9 @@ struct Backup {
     outcome: Option<Result<Completed>>,
 }
 
-struct Completed {
-    range: Range,
-    bytes: u64,
-    duration: Duration,
+pub(crate) struct Completed {
+    pub(crate) record: BackupRecord,
+    pub(crate) range: Range,
 }
 
 #[derive(Default)]
@@ -109,6 +109,9 @@ impl Status {
         if !self.is_active {
             return Err(BackupRefused::Standby);
         }
+        // A failed backup has no moment, so its name can be used again.
+        self.backups
+            .retain(|backup| backup.name != name || !matches!(backup.outcome, Some(Err(_))));
         if self.backups.iter().any(|backup| backup.name == name) {
             return Ok(());
         }
@@ -125,22 +128,34 @@ impl Status {
         Ok(())
     }
 
-    pub(crate) fn has_running_backup(&self) -> bool {
-        self.backups.iter().any(|backup| backup.outcome.is_none())
+    pub(crate) fn running_backups(&self) -> Vec<String> {
+        let running = self.backups.iter().filter(|backup| backup.outcome.is_none());
+        running.map(|backup| backup.name.clone()).collect()
     }
 
-    pub(crate) fn complete_backups(&mut self, requested_until: Instant, snapshot: &Object) {
+    /// The results of the running backups that a snapshot completes.
+    pub(crate) fn completed_by(&self, snapshot: &Object, taken: Instant) -> Vec<Completed> {
         let to = snapshot.end();
-        let mut starts = self.summary.iter().flat_map(|it| &it.ranges).map(|range| range.from);
-        let from = starts.rfind(|from| from.zxid <= to.zxid).unwrap_or(to);
-        for backup in &mut self.backups {
-            if backup.requested <= requested_until {
-                backup.outcome.get_or_insert(Ok(Completed {
-                    range: Range { from, to },
-                    bytes: snapshot.bytes,
-                    duration: backup.requested.elapsed(),
-                }));
-            }
+        let ranges = self.summary.iter().flat_map(|summary| &summary.ranges);
+        let from = ranges.map(|range| range.from).rfind(|from| from.zxid <= to.zxid).unwrap_or(to);
+
+        let complete = |backup: &Backup| Completed {
+            record: BackupRecord {
+                name: backup.name.clone(),
+                at: to,
+                started: backup.started,
+                duration_seconds: backup.requested.elapsed().as_secs_f64(),
+                bytes: snapshot.bytes,
+            },
+            range: Range { from, to },
+        };
+        let running = self.backups.iter().filter(|backup| backup.outcome.is_none());
+        running.filter(|backup| backup.requested <= taken).map(complete).collect()
+    }
+
+    pub(crate) fn finish_backup(&mut self, name: &str, outcome: Result<Completed>) {
+        if let Some(backup) = self.backups.iter_mut().find(|backup| backup.name == name) {
+            backup.outcome.get_or_insert(outcome);
         }
     }
 
@@ -166,11 +181,11 @@ impl Status {
             BackupReport {
                 name: backup.name.clone(),
                 state,
-                started: backup.started,
+                started: done.map_or(backup.started, |done| done.record.started),
                 error,
                 zxid: done.map(|done| done.range.to.zxid),
-                size_bytes: done.map(|done| done.bytes),
-                duration_seconds: done.map(|done| done.duration.as_secs_f64()),
+                size_bytes: done.map(|done| done.record.bytes),
+                duration_seconds: done.map(|done| done.record.duration_seconds),
                 range: done.map(|done| period(&done.range)),
             }
         });
@@ -232,9 +247,12 @@ mod tests {
         status.add_backup("long").unwrap();
         status.backups[0].requested -= BACKUP_RETRY_TIME * 2;
         status.set_error(Task::Log, Some(&error));
-        assert!(status.has_running_backup());
+        assert_eq!(status.running_backups(), ["long"]);
         status.errors[Task::Log as usize] = Some((error.clone(), WallMs(0)));
         status.set_error(Task::Log, Some(&error));
-        assert!(!status.has_running_backup());
+        assert!(status.running_backups().is_empty());
+
+        status.add_backup("long").unwrap();
+        assert_eq!(status.running_backups(), ["long"]);
     }
 }

@@ -3,13 +3,14 @@
 use crate::archiver::{Archiver, LocalSnapshot};
 use crate::catalog::{Catalog, DAMAGED_SUFFIX, DAY_MS, Object};
 use crate::inventory::Inventory;
-use crate::objects::Objects;
-use crate::status::Task;
+use crate::objects::{Connection, Objects};
+use crate::status::{Completed, Task};
 use crate::{Archive, ArchiveError, Result, Scope};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 use tracing::{info, warn};
+use zk_admin_api::archive::SCHEDULED_BACKUP_PREFIX;
 use zk_os::now;
 use zk_protocol::ids::WallMs;
 
@@ -35,7 +36,7 @@ fn upload_snapshot_if_due(archiver: &Archiver, pending: &mut Option<LocalSnapsho
         *pending = None;
         return Ok(());
     };
-    let is_requested = archiver.status.lock().has_running_backup();
+    let is_requested = finish_recorded_backups(archiver, &shipped.objects)?;
     if pending.is_none() && (is_requested || archiver.catalog.lock().1.needs_snapshot(now())) {
         *pending = Some(archiver.take_snapshot()?);
         archiver.wake.notify_all();
@@ -46,10 +47,46 @@ fn upload_snapshot_if_due(archiver: &Archiver, pending: &mut Option<LocalSnapsho
         local.at.time = archiver.catalog.lock().1.snapshot_time(local.at);
         let snapshot = local.upload(&shipped.objects)?;
         archiver.update_catalog(&shipped.objects, |catalog| catalog.insert(snapshot));
-        archiver.status.lock().complete_backups(local.started, &snapshot);
+
+        // A request may have arrived since the first look, or another member may have completed it.
+        finish_recorded_backups(archiver, &shipped.objects)?;
+        let completed = archiver.status.lock().completed_by(&snapshot, local.started);
+        for backup in completed {
+            let name = backup.record.name.clone();
+            if !name.starts_with(SCHEDULED_BACKUP_PREFIX) {
+                shipped.objects.put_backup(&backup.record)?;
+            }
+            archiver.status.lock().finish_backup(&name, Ok(backup));
+        }
         *pending = None;
     }
     Ok(())
+}
+
+/// Answers the requests whose names the archive knows. Returns whether others need a snapshot.
+fn finish_recorded_backups(archiver: &Archiver, objects: &Objects) -> Result<bool> {
+    let names = archiver.status.lock().running_backups();
+    let mut needs_snapshot = false;
+    for name in names {
+        let outcome = match objects.get_backup(&name) {
+            Ok(None) => {
+                needs_snapshot = true;
+                continue;
+            }
+            // A new archiver's catalog lacks the older ranges.
+            Ok(Some(record)) => match record.range_in(&objects.list_all()?.ranges()) {
+                Some(range) => Ok(Completed { record, range }),
+                None => Err(ArchiveError::Lost {
+                    name: format!("backup {name} at {}", record.at),
+                    problem: "is expired or lost; a new backup needs another name",
+                }),
+            },
+            Err(error @ ArchiveError::Damaged { .. }) => Err(error),
+            Err(error) => return Err(error),
+        };
+        archiver.status.lock().finish_backup(&name, outcome);
+    }
+    Ok(needs_snapshot)
 }
 
 pub(crate) fn run_verification(archiver: &Archiver) {
@@ -213,6 +250,13 @@ fn expire(
     Archive { objects, catalog, inventory, missing, .. }: &Archive,
     expired: &[Object],
 ) -> Result<()> {
+    // A verification takes long, and this member's manifest would undo a takeover.
+    let current = Connection::new(archiver.location(), None)?.open()?;
+    if current.is_some_and(|current| current.id() != objects.id()) {
+        let url = archiver.location().url.clone();
+        return Err(ArchiveError::Foreign { url, problem: "another ensemble has taken it over" });
+    }
+
     let base = new_base(catalog, expired);
     let mut journals = objects.list_journals()?;
     for (name, known) in inventory.iter().flat_map(|inventory| &inventory.journals) {

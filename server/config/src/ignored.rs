@@ -53,21 +53,28 @@ fn similar_key(key: &str, known: &[KeyInfo]) -> Option<&'static str> {
 }
 
 /// Warns about the keys that no section has read. Fails for those that are marked `!` in
-/// `ignored_keys.txt` and have another value than the accepted ones.
-pub(crate) fn check(settings: &mut RawSettings, known_keys: &[KeyInfo]) -> Result<(), ConfigError> {
-    let mut warnings = Vec::new();
+/// `ignored_keys.txt` and have another value than the accepted ones. Returns a sentence for each key that
+/// Apache's server does not know either.
+pub(crate) fn check(
+    settings: &mut RawSettings,
+    known_keys: &[KeyInfo],
+) -> Result<Vec<String>, ConfigError> {
+    let (mut warnings, mut unknown) = (Vec::new(), Vec::new());
     for (key, setting) in settings.unknown() {
         let problem = match all().find(|ignored| is_among(key, ignored.name)) {
             Some(ignored) if ignored.accepts(&setting.value) => continue,
             Some(ignored) if ignored.is_refused => return Err(setting.wrong(ignored.reason)),
             Some(ignored) => format!("has no effect: {}", ignored.reason),
-            None => match similar_key(key, known_keys) {
-                Some(name) => format!("is unknown and ignored; did you mean {name}?"),
-                None => "is unknown and ignored".to_owned(),
-            },
+            None => {
+                let guess =
+                    similar_key(key, known_keys).map(|name| format!("; did you mean {name}?"));
+                let problem = format!("is unknown and ignored{}", guess.unwrap_or_default());
+                unknown.push(format!("{key} {problem}"));
+                problem
+            }
         };
         warnings.push(format!("{}: {}: {problem}", setting.place, setting.key));
     }
     settings.warnings.append(&mut warnings);
-    Ok(())
+    Ok(unknown)
 }

@@ -66,6 +66,7 @@ impl ServerConfig {
             audit: AuditConfig::read(settings)?,
             properties,
             warnings: whole.warnings,
+            unknown_keys: whole.unknown_keys,
             ..self.clone()
         };
         Ok(Reloaded { config, restart_keys })

@@ -295,6 +295,10 @@ fn unknown_repeated_and_ineffective_keys_cause_warnings() {
             "DIR/zoo.cfg:4: nio.numWorkerThreads: has no effect: Zabra has no thread pools to size",
         ]
     );
+    assert_eq!(
+        config.unknown_keys,
+        ["clientport is unknown and ignored; did you mean clientPort?"]
+    );
     assert_eq!(config.storage.snap_count, Some(6));
 }
 

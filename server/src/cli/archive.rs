@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use zk_archive::{Archive, Location, Origin, Scope};
+use zk_archive::{Archive, BackupRecord, Location, Origin, Scope};
 use zk_config::ServerConfig;
 use zk_os::Progress;
 use zk_protocol::moment::{Moment, Range};
@@ -101,11 +101,12 @@ impl Expectation {
 struct Opened {
     source: Box<dyn Source>,
     origin: Option<Origin>,
+    backups: Vec<BackupRecord>,
 }
 
 impl From<Archive> for Opened {
     fn from(archive: Archive) -> Self {
-        Opened { origin: archive.origin().cloned(), source: Box::new(archive) }
+        Opened { origin: archive.origin().cloned(), source: Box::new(archive), backups: Vec::new() }
     }
 }
 
@@ -165,7 +166,7 @@ impl Input {
             )),
             (false, logs) => {
                 let source = Box::new(open_data_dir(Path::new(&self.from), logs, warnings)?);
-                Ok(Opened { source, origin: None })
+                Ok(Opened { source, origin: None, backups: Vec::new() })
             }
             (true, None) => {
                 let archive = Archive::open(&self.access.at(self.from))?;
@@ -173,7 +174,8 @@ impl Input {
                 if let Some(doubt) = self.expectation.check(&archive)? {
                     warnings.add(doubt);
                 }
-                Ok(archive.into())
+                let backups = if scope == Scope::All { archive.backups()? } else { Vec::new() };
+                Ok(Opened { backups, ..archive.into() })
             }
             (true, Some(_)) => Err(PrintError::Usage(
                 "--from-log-dir is for a data directory, not for an archive".to_owned(),
@@ -286,7 +288,7 @@ impl ArchiveCommand {
 }
 
 fn write_content(
-    Opened { source, origin }: &Opened,
+    Opened { source, origin, backups }: &Opened,
     warnings: &Warnings,
     output: Output,
     out: &mut dyn Write,
@@ -302,12 +304,15 @@ fn write_content(
     if output == Output::Json {
         let describe = |it: &timeline::Snapshot| json!({"name": it.name, "at": it.position(), "bytes": it.bytes});
         let snapshots: Vec<_> = snapshots.iter().map(describe).collect();
-        let line = json!({"origin": origin, "restorable": ranges, "gaps": gaps, "snapshots": snapshots, "warnings": warnings.0});
+        let line = json!({"origin": origin, "restorable": ranges, "gaps": gaps, "snapshots": snapshots, "backups": backups, "warnings": warnings.0});
         writeln!(out, "{line}")?;
     } else {
         write_origin(origin.as_ref(), &ranges, out)?;
         for snapshot in snapshots {
             writeln!(out, "snapshot    {}, {}", snapshot.position(), format_bytes(snapshot.bytes))?;
+        }
+        for backup in backups {
+            writeln!(out, "backup      {}, {}", backup.at, printable(&backup.name))?;
         }
         write_ranges(&ranges, &gaps, out)?;
     }
@@ -426,7 +431,7 @@ impl Restore {
     fn run(self, warnings: &Warnings, out: &mut dyn Write) -> Result<Verdict, PrintError> {
         let defaults = ServerConfig::without_file(&[])
             .map_err(|error| PrintError::Usage(error.to_string()))?;
-        let Opened { source, origin } = self.input.open(Scope::Newest, warnings)?;
+        let Opened { source, origin, .. } = self.input.open(Scope::Newest, warnings)?;
         let logs = self.data_log_dir.as_ref().unwrap_or(&self.data_dir);
         let target = Directories::open(&self.data_dir, logs, true)?;
         let settings = RestoreSettings {

@@ -1,29 +1,19 @@
 //! `zabra init`: prepares a member's data directories. Pods run it as an init container.
 
-use super::archive::{describe_changes, warn};
-use super::disk::{archive_exit, restore_exit};
+use super::first_data::{FirstDataError, RestoreOptions};
 use super::owner::{Owner, OwnerError};
 use super::{Exit, fail, key_value};
 use clap::Args;
-use serde_json::{Value, json};
-use std::cell::RefCell;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
-use zk_archive::{Archive, ArchiveError, Location, Scope};
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_protocol::ids::ServerId;
-use zk_protocol::moment::{InvalidMoment, format_time};
-use zk_storage::timeline::{RestoreError, RestoreSettings, Restored, restore};
 use zk_storage::{
     Directories, StorageError, accept_any_loss, adopt, check_no_nested_data, is_empty_disk,
-    move_log, read_restore_record, remove_initialize_marker, remove_restore_record,
-    write_cluster_id, write_initialize_marker, write_myid, write_restore_record,
+    move_log, remove_initialize_marker, remove_restore_record, write_cluster_id,
+    write_initialize_marker, write_myid,
 };
-
-/// Kubernetes truncates a termination message after 4096 bytes.
-const WARNINGS_MAX: usize = 4;
-const WARNING_BYTES_MAX: usize = 400;
 
 #[derive(Args)]
 pub(super) struct Init {
@@ -60,6 +50,7 @@ pub(super) struct Init {
     #[arg(long, value_name = "UID:GID")]
     owner: Option<Owner>,
     /// Allow the member to vote with an empty disk. Use this only while the ensemble is created.
+    /// With archive.url, the command fails if that archive has data or can't be read.
     #[arg(long, value_name = "true|false", default_value_t = false, action = clap::ArgAction::Set)]
     bootstrap: bool,
     /// Read the value of --bootstrap from this file. A missing file means false. The file can also
@@ -67,31 +58,8 @@ pub(super) struct Init {
     /// with what their disks still have, even if empty or damaged.
     #[arg(long, value_name = "FILE", conflicts_with = "bootstrap")]
     bootstrap_file: Option<PathBuf>,
-    /// Fill an empty disk from this archive while --bootstrap is true. The member must be the only
-    /// one in zoo.cfg; add the others afterwards.
-    #[arg(long, value_name = "URL", requires = "restore_at")]
-    restore_from: Option<String>,
-    /// The moment to restore: a time, a zxid or `latest`.
-    #[arg(long, value_name = "MOMENT", requires = "restore_from")]
-    restore_at: Option<String>,
-    /// As --endpoint of `archive restore`.
-    #[arg(long, value_name = "URL", requires = "restore_from")]
-    restore_endpoint: Option<String>,
-    /// As --region of `archive restore`.
-    #[arg(long, value_name = "REGION", requires = "restore_from")]
-    restore_region: Option<String>,
-    /// As --credentials-dir of `archive restore`.
-    #[arg(long, value_name = "DIR", requires = "restore_from")]
-    restore_credentials_dir: Option<PathBuf>,
-    /// As --encryption-key-file of `archive restore`.
-    #[arg(long, value_name = "FILE", requires = "restore_from")]
-    restore_encryption_key_file: Option<PathBuf>,
-    /// As --keep-versions of `archive restore`.
-    #[arg(long, requires = "restore_from")]
-    restore_keep_versions: bool,
-    /// If this disk was restored, write the result and its first warnings to this file, as JSON.
-    #[arg(long, value_name = "FILE", requires = "restore_from")]
-    restore_report: Option<PathBuf>,
+    #[command(flatten)]
+    restore: RestoreOptions,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -106,26 +74,8 @@ enum InitError {
         "the transaction log stays in dataDir: {0}, enlarge the volume, or remove dataLogDir. On Kubernetes, remove spec.storage.log, and then delete this pod and its claim data-log-POD"
     )]
     LogTooLarge(StorageError),
-    #[error("can't restore: {0}")]
-    Archive(#[from] ArchiveError),
-    #[error("can't restore: {0}")]
-    Restore(#[from] RestoreError),
-    #[error("can't restore: the moment is invalid: {0}")]
-    Moment(InvalidMoment),
-    #[error(
-        "can't restore: zoo.cfg lists other members than server.{0}; restore one member, then add the others"
-    )]
-    NotAlone(ServerId),
-    #[error(
-        "this disk was already restored with other settings ({0}); to keep its data, set them back or remove them; to restore again, delete the ensemble with its disks"
-    )]
-    AlreadyRestored(String),
-    #[error("can't restore: this disk has the data of an earlier ensemble; use an empty one")]
-    NotEmpty,
-    #[error(
-        "can't restore: this ensemble would archive to {0}, whose data may be newer; restore from there if you need that data, and archive to an unused URL"
-    )]
-    UsedDestination(String),
+    #[error(transparent)]
+    FirstData(#[from] FirstDataError),
     #[error(
         "the host name `{0}` does not end in a hyphen and a number, such as demo-2; set the server id with --id"
     )]
@@ -178,15 +128,16 @@ impl Init {
             let empty = is_empty_disk(data, log)?;
             if empty {
                 remove_restore_record(data)?;
-            } else if self.restore_from.is_some() {
-                self.check_earlier_restore(data, may)?;
+            } else {
+                self.restore.report_earlier(data, may == Bootstrap::Yes)?;
             }
-            if let (true, Bootstrap::Yes, Some(url)) = (empty, may, &self.restore_from) {
+            if empty && may == Bootstrap::Yes {
                 // If the restore fails, the member must not start an empty ensemble.
                 remove_initialize_marker(data, log)?;
-                let restored = self.restore(url, id, &config, &directories)?;
-                println!("server.{id} in {}: {restored}", data.display());
-                return Ok(());
+                if let Some(restored) = self.restore.fill(id, &config, &directories)? {
+                    println!("server.{id} in {}: {restored}", data.display());
+                    return Ok(());
+                }
             }
             let may_vote = match (empty, may) {
                 (true, Bootstrap::Yes | Bootstrap::Recovery) => {
@@ -214,8 +165,7 @@ impl Init {
         match prepared() {
             // Also after warnings: any other exit code keeps the pod from starting.
             Ok(()) => ExitCode::SUCCESS,
-            Err(ref error @ InitError::Archive(ref cause)) => fail(archive_exit(cause), error),
-            Err(ref error @ InitError::Restore(ref cause)) => fail(restore_exit(cause), error),
+            Err(InitError::FirstData(error)) => fail(error.exit(), error),
             Err(error) => fail(Exit::Failed, error),
         }
     }
@@ -230,102 +180,6 @@ impl Init {
             owner.take_directory(&config.data_log_dir)?;
         }
         if owner.user == 0 { Ok(()) } else { Err(InitError::User(owner.restart_program())) }
-    }
-
-    fn restore(
-        &self,
-        url: &str,
-        id: ServerId,
-        config: &ServerConfig,
-        target: &Directories,
-    ) -> Result<Restored, InitError> {
-        // Members that each restore from a growing archive would have different trees at one zxid.
-        if config.ensemble.members.keys().any(|member| *member != id) {
-            return Err(InitError::NotAlone(id));
-        }
-        // Parsed only here, so that an invalid moment never stops a member that has data.
-        let moment = self.restore_at.as_deref().unwrap_or_default();
-        let moment = zk_tools::arguments::moment(moment).map_err(InitError::Moment)?;
-        let archive = Archive::open(&Location {
-            url: url.to_owned(),
-            endpoint: self.restore_endpoint.clone(),
-            region: self.restore_region.clone(),
-            credentials_dir: self.restore_credentials_dir.clone(),
-            encryption_key_file: self.restore_encryption_key_file.clone(),
-        })?;
-        let warnings = RefCell::new(Vec::<String>::new());
-        let shorten = |text: &str| text[..text.floor_char_boundary(WARNING_BYTES_MAX)].to_owned();
-        let note = |problem: String| {
-            let mut warnings = warnings.borrow_mut();
-            if warnings.len() < WARNINGS_MAX {
-                warnings.push(shorten(&problem));
-            }
-            warn(problem);
-        };
-        archive.doubt_about_origin().into_iter().for_each(&note);
-        archive.listed_damage(Scope::Newest).iter().for_each(|damage| note(damage.to_string()));
-        // The configuration of a restored ensemble may be applied again months later.
-        if let Some(own) = Location::of(&config.archive) {
-            match Archive::is_used(&own) {
-                Ok(false) => {}
-                Ok(true) => return Err(InitError::UsedDestination(own.url)),
-                Err(error) => note(format!("can't check {} for newer data: {error}", own.url)),
-            }
-        }
-        // First, so that no crash leaves restored data without a record.
-        let mut record = Value::from_iter(self.restore_request());
-        write_restore_record(target.data_dir(), &record.to_string())?;
-        let settings =
-            RestoreSettings { keeps_versions: self.restore_keep_versions, ignores_digest: false };
-        let restored = restore(&archive, moment, target, settings, &note)?;
-        // Never dropped. The running member reports missing settings, until they are set.
-        for change in describe_changes(&restored) {
-            warnings.borrow_mut().push(shorten(&change));
-            warn(change);
-        }
-        record["zxid"] = json!(restored.position.zxid.to_string());
-        record["time"] = json!(format_time(restored.position.time));
-        record["warnings"] = json!(Some(warnings.take()).filter(|all| !all.is_empty()));
-        write_restore_record(target.data_dir(), &record.to_string())?;
-        self.report(&record);
-        Ok(restored)
-    }
-
-    /// The options that decide which data is restored.
-    fn restore_request(&self) -> [(&str, Option<&str>); 4] {
-        [
-            ("url", self.restore_from.as_deref()),
-            ("endpoint", self.restore_endpoint.as_deref()),
-            ("at", self.restore_at.as_deref()),
-            ("versions", Some(if self.restore_keep_versions { "Keep" } else { "Raise" })),
-        ]
-    }
-
-    /// Fails if the disk has other data than the options ask for. A damaged record does not stop a
-    /// member.
-    fn check_earlier_restore(&self, data_dir: &Path, may: Bootstrap) -> Result<(), InitError> {
-        let text = match (read_restore_record(data_dir), may) {
-            (Ok(None), Bootstrap::Yes) => return Err(InitError::NotEmpty),
-            (text, _) => text.ok().flatten(),
-        };
-        let Some(record) = text.and_then(|text| text.parse::<Value>().ok()) else {
-            return Ok(());
-        };
-        for (key, wanted) in self.restore_request() {
-            if record[key].as_str() != wanted {
-                return Err(InitError::AlreadyRestored(format!("{key}: {}", record[key])));
-            }
-        }
-        self.report(&record);
-        Ok(())
-    }
-
-    fn report(&self, record: &Value) {
-        if let Some(path) = &self.restore_report
-            && let Err(error) = fs::write(path, record.to_string())
-        {
-            warn(format!("can't write {}: {error}", path.display()));
-        }
     }
 
     fn server_id(&self) -> Result<ServerId, InitError> {
@@ -361,7 +215,7 @@ impl Init {
 }
 
 /// Whether the member may vote before a leader has synchronised its disk.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum Bootstrap {
     No,
     /// Yes, with an empty disk: the ensemble is being created.

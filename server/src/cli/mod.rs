@@ -9,6 +9,7 @@ mod container;
 mod dev;
 mod disk;
 mod doctor;
+mod first_data;
 mod init;
 mod installation;
 mod leave;

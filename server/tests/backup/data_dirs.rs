@@ -369,7 +369,7 @@ fn init_does_not_restore_again_after_the_ensemble_has_written_its_own_archive() 
     succeeds(dir, &format!("{init} {source}"));
     completes(dir, &format!("archive import new {own}"));
     fs::remove_dir_all(dir.join("new")).unwrap();
-    fails(dir, &format!("{init} {source}"), "may be newer");
+    fails(dir, &format!("{init} {source}"), "has data");
 }
 
 #[test]
@@ -400,7 +400,8 @@ fn init_reports_what_it_restored_and_refuses_a_late_correction() {
     fs::remove_file(dir.join("report")).unwrap();
     fails(dir, &init(&url, "0x1"), "(at: \"latest\")");
     fails(dir, &init("file:///other", "latest"), "already restored");
-    succeeds(dir, "init zoo.cfg --id 1");
+    // Once the ensemble exists, the options no longer count.
+    succeeds(dir, &init(&url, "0x1").replace("--bootstrap true", "--bootstrap false"));
     succeeds(dir, &init(&url, "latest"));
     assert_eq!(fs::read_to_string(dir.join("report")).unwrap(), text);
 }

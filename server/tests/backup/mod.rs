@@ -6,4 +6,5 @@ mod damage;
 mod data_dirs;
 mod meaning;
 mod model;
+mod rebuild;
 mod restore;

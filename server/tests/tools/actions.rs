@@ -41,9 +41,12 @@ fn start_cluster(spec: &Value) -> Cluster {
 
 fn resource(spec: &Value, conditions: &[(&str, &str, &str)]) -> Value {
     let conditions = conditions.iter().map(|(kind, status, reason)| {
-        json!({"type": kind, "status": status, "reason": reason, "message": reason, "observedGeneration": 1})
+        json!({"type": kind, "status": status, "reason": reason, "message": reason, "observedGeneration": 1,
+            "lastTransitionTime": "2026-01-01T00:00:00Z"})
     });
-    let members = [0, 1, 2].map(|at| json!({"pod": format!("demo-{at}"), "id": at + 1}));
+    let members = [0, 1, 2].map(|at| json!({"pod": format!("demo-{at}"), "id": at + 1, "role": "Voter", "mode": "Following"}));
+    let mut spec = spec.clone();
+    spec.as_object_mut().unwrap().entry("replicas").or_insert(json!(3));
     json!({
         "metadata": {"name": "demo", "namespace": "shop", "generation": 1},
         "spec": spec,
@@ -144,7 +147,7 @@ fn a_request_that_the_cluster_cannot_carry_out_is_not_stored() {
         ("restart", json!({"replicas": 1, "storage": {"type": "Ephemeral"}}), "", 1, "its data"),
         ("restart", json!({"replicas": 3, "storage": {"type": "Ephemeral"}}), "", 1, "To wait"),
         ("restart", json!({}), "InvalidSpec", 1, "is invalid"),
-        ("backup", json!({"replicas": 0, "backup": {}}), "", 6, "demo is stopped"),
+        ("backup", json!({"replicas": 0, "backup": {"destination": {}}}), "", 6, "demo is stopped"),
         ("backup", json!({}), "", 4, "spec.backup is not set"),
     ] {
         cluster.write("cluster", resource(&spec, &[("Degraded", "True", reason)]));
@@ -157,7 +160,7 @@ fn a_request_that_the_cluster_cannot_carry_out_is_not_stored() {
 #[test]
 fn backup_waits_for_the_result_and_prints_a_command_that_restores_it() {
     let config = json!({"extendedTypesEnabled": true});
-    let cluster = start_cluster(&json!({"backup": {}, "config": config}));
+    let cluster = start_cluster(&json!({"backup": {"destination": {}}, "config": config}));
     let backup = |reason| {
         let mut backup = resource(&json!({}), &[("Ready", "", reason)]);
         backup["status"]["zxid"] = json!(reason);
@@ -169,9 +172,15 @@ fn backup_waits_for_the_result_and_prints_a_command_that_restores_it() {
     let result = parse(&expect(result, 0, r#""zxid":"Completed""#));
     assert_eq!(parse(&cluster.read("created"))["spec"], json!({"clusterRef": {"name": "demo"}}));
     expect(sh(&cluster, result["restoreCommand"].as_str().unwrap()), 0, "");
-    let spec = json!({"config": config, "restoreFrom": {"backupRef": {"name": "now"}}});
+    let spec =
+        json!({"replicas": 3, "config": config, "restoreFrom": {"backupRef": {"name": "now"}}});
     assert_eq!(parse(&cluster.read("created"))["spec"], spec);
 
+    let mut earlier = backup("Completed");
+    earlier["metadata"]["creationTimestamp"] = json!("2026-02-01T00:00:00Z");
+    earlier["status"]["startTime"] = json!("2026-01-01T00:00:00Z");
+    cluster.write("backup", earlier);
+    expect(run(&mut cluster.zk("backup", "demo")), 1, "Choose another name");
     cluster.write("backup", backup("Failed"));
     expect(run(&mut cluster.zk("backup", "demo")), 1, "failed: Failed");
     cluster.write("backup", "{}");
@@ -246,4 +255,18 @@ fn top_proposes_no_limit_on_a_digest_name() {
     assert!(text.contains("can claim a digest name") && !text.contains("limit.top-"), "{text}");
     drop(flooding);
     flooder.join().unwrap();
+}
+
+#[test]
+fn annotate_takes_the_release_from_the_status_and_refuses_orders_without_effect() {
+    let cluster = start_cluster(&json!({}));
+    expect(sh(&cluster, r#""$0" annotate demo --update"#), 1, "no pending update");
+    expect(sh(&cluster, r#""$0" annotate demo --recover-quorum=yes"#), 1, "does not ask");
+    assert!(!cluster.read("calls").contains("annotate"));
+
+    let mut held = resource(&json!({}), &[]);
+    held["status"]["update"] = json!({"state": "Held", "release": "0.2.0", "message": ""});
+    cluster.write("cluster", held);
+    expect(sh(&cluster, r#""$0" annotate demo --update"#), 0, "Set ");
+    assert!(cluster.read("calls").contains("demo zookeeper.ensemble.dev/update=0.2.0 --overwrite"));
 }

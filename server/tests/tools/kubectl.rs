@@ -21,6 +21,11 @@ pub(super) struct Cluster {
     pub(super) ensemble: Ensemble,
 }
 
+/// An entry of `status.members`.
+pub(crate) fn member(pod: &str) -> serde_json::Value {
+    json!({"pod": pod, "id": 1, "role": "Voter", "mode": "Following"})
+}
+
 impl Cluster {
     pub(super) fn start() -> Self {
         let dir = scratch().unwrap();
@@ -32,9 +37,9 @@ impl Cluster {
         let cluster = Cluster { dir, ensemble: start("S", &config) };
         let resource = json!({
             "metadata": {"name": "demo", "namespace": "shop"},
-            "spec": {"auth": {"users": [{"name": "alice", "passwordSecretRef": {"name": "alices", "key": "zk"}}]}},
+            "spec": {"replicas": 1, "auth": {"users": [{"name": "alice", "passwordSecretRef": {"name": "alices", "key": "zk"}}]}},
             "status": {
-                "members": [{"pod": "demo-0"}, {"pod": "demo-observer-0"}],
+                "members": [member("demo-0"), member("demo-observer-0")],
                 "warnings": [
                     {"reason": "SingleFailureDomain", "message": "the zone a has 2 of 3 voters"},
                     {"reason": "Other", "message": "something else"},
@@ -233,7 +238,7 @@ fn a_person_deletes_a_subtree_finds_the_accident_and_pastes_its_undo() {
     let metadata = json!({"name": "demo", "namespace": "shop"});
     cluster.write(
         "cluster",
-        json!({"metadata": metadata, "status": {"members": [{"pod": "demo-observer-0"}]}}),
+        json!({"metadata": metadata, "spec": {"replicas": 1}, "status": {"members": [member("demo-observer-0")]}}),
     );
     for node in ["/billing/currency EUR", "/billing/tax-rate 19"] {
         assert_eq!(run(&mut cluster.zk("shell", &format!("create -p {node}"))).0, 0);

@@ -13,15 +13,15 @@ const RUNNING: &str = "demo-observer-0";
 /// `condition` is its type, status and reason.
 fn resource(condition: &str, pods: &[&str]) -> Value {
     let words = Vec::from_iter(condition.split(' '));
-    let member = |pod| json!({"pod": pod, "role": "Voter", "mode": "Following"});
     json!({
         "kind": "ZooKeeperCluster",
         "metadata": {"name": "demo", "namespace": "shop", "generation": 2},
         "spec": {"replicas": 3},
         "status": {
             "observedGeneration": 2,
-            "conditions": [{"type": words[0], "status": words[1], "reason": words[2], "message": "the cause"}],
-            "members": Vec::from_iter(pods.iter().map(member)),
+            "conditions": [{"type": words[0], "status": words[1], "reason": words[2], "message": "the cause",
+                "lastTransitionTime": "2026-01-01T00:00:00Z"}],
+            "members": Vec::from_iter(pods.iter().copied().map(super::kubectl::member)),
         },
     })
 }
@@ -239,6 +239,7 @@ fn a_report_has_no_secrets_or_nodes_and_lists_what_it_could_not_read() {
     resource["metadata"]["annotations"] =
         json!({"kubectl.kubernetes.io/last-applied-configuration": "{CANARY}"});
     resource["spec"] = json!({
+        "replicas": 3,
         "config": {"tickTime": "2345", "x": "CANARY-1", "ssl.keyStore.password": 9876543210_u64, "limit.a.path": "/CANARY"},
         "backup": {"destination": {"endpoint": "https://a:CANARY@storage/b?sig=CANARY"}},
         "pod": {"overrides": {"newField": "CANARY"}},

@@ -13,7 +13,7 @@
 //! | `top` | shows the load |
 //! | [`doctor`] | finds problems |
 //! | `undo` | `history`, `restore` and `get` |
-//! | `actions` | only in the plugin: `restart`, `hand-over` and `backup` |
+//! | `actions` | only in the plugin: `restart`, `hand-over`, `backup` and `annotate` |
 //! | `adopt` | only in the plugin: the manifest that takes over a StatefulSet |
 //! | `cluster` | only in the plugin: `status`, `logs` and `report` |
 //! | `terminal` | colours and confirmations |

@@ -31,7 +31,8 @@ enum Plugin {
     Inspection(Inspection),
     /// Print the ZooKeeperCluster that takes over a running ensemble of Apache ZooKeeper.
     ///
-    /// Changes nothing. Apply the manifest, and approve the plan in its status.
+    /// Changes nothing. Apply the manifest, and approve the plan in its status. Once the adoption is
+    /// finished, the same command prints a manifest without spec.adopt: apply it, and keep it.
     Adopt(Adopt),
     #[command(flatten)]
     Tool(Tool<ClusterOptions, NoDataDirectory>),

@@ -7,7 +7,7 @@
 //! select by one more label while Apache's pods are replaced, and the next pod loses that label. The
 //! operator's pod template has it, so a new pod gets clients even if no operator runs.
 
-use super::{Adoption, SourceKind, SourcePatch, SourceRef, patch_source};
+use super::{Adoption, SourceKind, SourcePatch, SourceRef, if_any};
 use crate::crd::adoption::AdoptionGoal;
 use crate::crd::names::{ANNOTATION_DRAINED_AT, LABEL_ACCEPTS_CLIENTS};
 use crate::plan::observed::PodView;
@@ -85,7 +85,8 @@ impl Adoption<'_> {
         });
         let label = is_wanted.then_some("true");
         let patch = json!({"spec": {"selector": {LABEL_ACCEPTS_CLIENTS: label}}});
-        patch_source(services.filter_map(|(service, _)| SourcePatch::new(objects, service, &patch)))
+        if_any(services.filter_map(|(service, _)| SourcePatch::new(objects, service, &patch)))
+            .map(Action::PatchSource)
     }
 
     fn mark_pods(self, is_chosen: impl Fn(&str) -> bool, routing: Routing) -> Option<Action> {
@@ -104,6 +105,7 @@ impl Adoption<'_> {
                 && is_chosen(name)
                 && live.metadata.deletion_timestamp.is_none()
         });
-        patch_source(pods.filter_map(|(pod, _)| SourcePatch::new(objects, pod, &patch)))
+        if_any(pods.filter_map(|(pod, _)| SourcePatch::new(objects, pod, &patch)))
+            .map(Action::PatchSource)
     }
 }

@@ -1,7 +1,7 @@
 //! Adopts a running ensemble of Apache ZooKeeper, the *source*, and gives it back.
 //!
 //! `survey` derives a [`Record`] from the source's objects. It is stored once a person approves it.
-//! Each further step follows from the record, the goal, and whose StatefulSet exists. In both
+//! Each [`Step`] follows from the record, the goal, and whose StatefulSet exists. In both
 //! directions the StatefulSet is replaced around its pods, and the usual rollout replaces the pods.
 
 mod drain;
@@ -10,6 +10,7 @@ mod settings;
 mod survey;
 
 pub(crate) use edits::{SourceKind, SourceObjects, SourcePatch, SourceRef};
+pub(crate) use settings::Server;
 pub(crate) use survey::survey;
 
 use super::drift::user_secret_differs;
@@ -17,13 +18,15 @@ use super::observed::Observed;
 use super::ownership::foreign_owner;
 use super::quorum::Ensemble;
 use super::{Action, Plan, Waiting, change_members, pods_not_serving};
-use crate::crd::adoption::{AdoptionGoal, AdoptionPhase, AdoptionStatus};
+use crate::crd::ZooKeeperClusterSpec;
+use crate::crd::adoption::{AdoptionGoal, AdoptionPhase, AdoptionStatus, Obstacle};
 use crate::crd::names::{ANNOTATION_FROZEN_AT, CREATION_MANAGER};
 use crate::crd::spec::{Plaintext, StorageType};
 use crate::objects::{
     DesiredObject, Kind, ObjectVersion, adoption_secret, selector_labels, to_json,
 };
-use crate::spec::{ClusterMember, Hold, Inheritance, RequestedCluster, ValidCluster};
+use crate::reasons::ObstacleReason;
+use crate::spec::{ClusterMember, Inheritance, RequestedCluster, ValidCluster, WayBack};
 use edits::{Edit, freeze};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -66,7 +69,8 @@ impl Record {
 
     /// The result of a survey that has ended at an obstacle.
     pub(crate) fn refused(obstacle: String) -> (Self, Vec<String>) {
-        let unfinished = Inheritance { hold: Some(Hold::default()), ..Inheritance::default() };
+        let unfinished =
+            Inheritance { way_back: Some(WayBack::default()), ..Inheritance::default() };
         (Self::new(unfinished), vec![obstacle])
     }
 }
@@ -86,12 +90,40 @@ pub(crate) struct ObservedAdoption {
     pub objects: SourceObjects,
 }
 
-/// The state of an adoption, for the status.
-#[derive(Clone, Debug)]
-pub(crate) struct AdoptionState {
-    pub status: AdoptionStatus,
-    /// Why the goal cannot be reached.
-    pub obstacles: Vec<String>,
+/// What an adoption does next. No step is stored, so a change of the goal takes effect at any point.
+enum Step {
+    /// A person has to remove obstacles, approve the plan, or delete the resource.
+    AwaitPerson,
+
+    // The way in, in this order.
+    /// Store the approved record. From here on, the adoption has begun.
+    StoreRecord(DesiredObject),
+    /// Keep the source's StatefulSet from restarting pods.
+    Freeze(SourcePatch),
+    /// Wait until no manager sets that back.
+    AwaitManagers,
+    /// Protect the source's objects from their managers.
+    PrepareObjects(Vec<SourcePatch>),
+    /// Let the cluster's StatefulSet select the pods.
+    LabelPods(Vec<SourcePatch>),
+    /// Do what any cluster does. That replaces the StatefulSet, and then each pod.
+    Reconcile,
+    /// Store a record without the way back.
+    Finish(DesiredObject),
+
+    // The way back, in this order.
+    /// Delete the current StatefulSet without its pods.
+    OrphanPods,
+    /// Create the source's StatefulSet.
+    CreateSourceSet,
+    /// Wait until Kubernetes has processed it.
+    AwaitSourceSet,
+    /// Replace each pod by Apache's.
+    ReturnPods,
+    /// Give the source's objects their former content.
+    UndoEdits(Vec<SourcePatch>),
+    /// Delete the cluster's objects, and the record.
+    DeleteOwnObjects,
 }
 
 /// One observation of a cluster with `spec.adopt`.
@@ -111,9 +143,9 @@ impl<'a> Adoption<'a> {
         Some(Self { cluster, observed, source, record: &source.record, goal })
     }
 
-    pub(super) fn state(self, plan: &Plan) -> AdoptionState {
+    pub(super) fn status(self, plan: &Plan) -> AdoptionStatus {
         let obstacles = self.obstacles(plan);
-        let plan_id = self.cluster.hold().map(|hold| hold.plan_id.clone());
+        let plan_id = self.way_back().map(|way_back| way_back.plan_id.clone());
         let approved = self.cluster.spec.adopt.as_ref().and_then(|it| it.approved_plan.clone());
         let was_holding = self.observed.status.iter().flat_map(|it| &it.adoption).any(|it| {
             it.phase == AdoptionPhase::Holding && self.moved_members() == self.observed.pods.len()
@@ -132,37 +164,90 @@ impl<'a> Adoption<'a> {
             Some(format!("{}: server {}, version {}", it.pod, it.id, report.version))
         });
         let members = section("Members", &members.collect::<Vec<_>>());
-        let status = AdoptionStatus {
+        let messages: Vec<String> =
+            obstacles.iter().map(|obstacle| obstacle.message.clone()).collect();
+        AdoptionStatus {
             phase,
-            plan_id: plan_id.filter(|_| obstacles.is_empty()),
-            plan: members + &self.record.plan + &section("Obstacles", &obstacles),
+            plan_id: if obstacles.is_empty() { plan_id } else { None },
+            plan: members + &self.record.plan + &section("Obstacles", &messages),
             moved_members: self.moved_members().try_into().unwrap_or(i32::MAX),
-        };
-        AdoptionState { status, obstacles }
+            obstacles: (!obstacles.is_empty()).then_some(obstacles),
+            plain_spec: self.plain_spec(),
+        }
     }
 
-    /// The next step. None: it is that of any other cluster.
+    fn way_back(self) -> Option<&'a WayBack> {
+        self.record.inheritance.way_back.as_ref()
+    }
+
+    /// None until the resource owns its objects, of which the StatefulSet is the last.
+    fn plain_spec(self) -> Option<Value> {
+        let is_complete =
+            self.way_back().is_none() && self.set()["metadata"]["ownerReferences"].is_array();
+        is_complete
+            .then(|| to_json(&ZooKeeperClusterSpec { adopt: None, ..self.cluster.spec.clone() }))
+    }
+
+    /// The next action. None: it is that of any other cluster.
     pub(super) fn next(self, plan: &mut Plan) -> Option<Action> {
-        match plan.adoption.as_ref()?.status.phase {
-            // The pods are not left without a StatefulSet.
-            AdoptionPhase::AwaitingApproval if self.is_replacing_set() => None,
-            AdoptionPhase::Refused | AdoptionPhase::AwaitingApproval | AdoptionPhase::Reverted => {
-                Some(Action::Wait(Waiting::Person))
+        Some(match self.step(plan.adoption.as_ref()?.phase, plan) {
+            Step::AwaitPerson => Action::Wait(Waiting::Person),
+            Step::StoreRecord(secret) | Step::Finish(secret) => Action::Apply(vec![secret]),
+            Step::Freeze(patch) => Action::PatchSource(vec![patch]),
+            Step::AwaitManagers => Action::Wait(Waiting::Managers(self.record.managers.clone())),
+            Step::PrepareObjects(patches) | Step::LabelPods(patches) | Step::UndoEdits(patches) => {
+                Action::PatchSource(patches)
             }
-            AdoptionPhase::Reverting => Some(self.revert(plan)),
+            Step::Reconcile => return None,
+            Step::OrphanPods => Action::RecreateStatefulSet(self.source_set()),
+            Step::CreateSourceSet => Action::Apply(vec![self.source_set()]),
+            Step::AwaitSourceSet => Action::Wait(Waiting::StatefulSetNotObserved),
+            Step::ReturnPods => self.return_pods(plan),
+            Step::DeleteOwnObjects => self.delete_own_objects(),
+        })
+    }
+
+    fn step(self, phase: AdoptionPhase, plan: &Plan) -> Step {
+        match phase {
+            // The pods are not left without a StatefulSet.
+            AdoptionPhase::AwaitingApproval if self.is_replacing_set() => Step::Reconcile,
+            AdoptionPhase::Refused | AdoptionPhase::AwaitingApproval | AdoptionPhase::Reverted => {
+                Step::AwaitPerson
+            }
+            AdoptionPhase::Reverting => self.step_back(),
             AdoptionPhase::Holding
                 if self.goal == AdoptionGoal::Finish && self.has_moved_in(plan) =>
             {
-                let mut inheritance = Inheritance { hold: None, ..self.record.inheritance.clone() };
-                inheritance.defaults.adopt.clone_from(&self.cluster.spec.adopt);
-                self.store(&Record::new(inheritance))
+                self.secret_to_write(&self.final_record()).map_or(Step::Reconcile, Step::Finish)
             }
             AdoptionPhase::MovingIn | AdoptionPhase::Holding | AdoptionPhase::Finished => self
-                .store(self.record)
-                .or_else(|| self.wait_for_managers())
-                .or_else(|| self.prepare_objects())
-                .or_else(|| patch_source(self.pod_labels(true))),
+                .secret_to_write(self.record)
+                .map(Step::StoreRecord)
+                .or_else(|| self.stop_managers())
+                .or_else(|| self.preparations().map(Step::PrepareObjects))
+                .or_else(|| if_any(self.pod_labels(true)).map(Step::LabelPods))
+                .unwrap_or(Step::Reconcile),
         }
+    }
+
+    fn step_back(self) -> Step {
+        let is_deleted = !self.set()["metadata"]["deletionTimestamp"].is_null();
+        match self.observed.objects.voter_set() {
+            None => Step::CreateSourceSet,
+            Some(set) if !set.runs_apache() || is_deleted => Step::OrphanPods,
+            Some(set) if !set.is_observed => Step::AwaitSourceSet,
+            Some(_) if self.is_set_interim() || self.moved_members() > 0 => Step::ReturnPods,
+            Some(_) => self.undo_edits().map_or(Step::DeleteOwnObjects, Step::UndoEdits),
+        }
+    }
+
+    fn final_record(self) -> Record {
+        let mut inheritance = self.record.inheritance.clone();
+        if inheritance.way_back.take().is_some_and(|way_back| way_back.skips_acl) {
+            let choice = self.cluster.spec.adopt.as_ref().and_then(|adopt| adopt.access_lists);
+            inheritance.defaults.compatibility.get_or_insert_default().access_lists = choice;
+        }
+        Record::new(inheritance)
     }
 
     fn moved_members(self) -> usize {
@@ -228,52 +313,58 @@ impl<'a> Adoption<'a> {
         SourcePatch::new(&self.source.objects, &set, patch)
     }
 
-    fn obstacles(self, plan: &Plan) -> Vec<String> {
+    fn obstacles(self, plan: &Plan) -> Vec<Obstacle> {
+        use ObstacleReason::*;
         let Self { cluster, source, record, .. } = self;
         if self.goal == AdoptionGoal::Revert && source.has_begun && record.stateful_set.is_null() {
-            return vec![format!(
+            let message = format!(
                 "set spec.adopt.goal to Finish: there is no way back after Finish, or after the loss \
                  of the {}",
                 Kind::AdoptionSecret.describe(cluster)
-            )];
-        }
-        let mut obstacles = source.obstacles.clone();
-        if cluster.hold().is_none_or(|hold| hold.plan_id.is_empty()) {
-            return obstacles;
-        }
-        if self.goal == AdoptionGoal::Revert {
-            let lost = self.lost_objects().filter(|_| self.has_own_set());
-            let lost = lost.map(|it| format!("restore the source's {it}, or set another goal"));
-            return lost.chain(conflicts(cluster)).filter(|_| source.has_begun).collect();
-        }
-        obstacles.extend(conflicts(cluster));
-        if record.inheritance.skips_acl
-            && cluster.spec.adopt.iter().all(|it| it.access_lists.is_none())
-        {
-            obstacles.push(
-                "it checks no access lists (skipACL=yes): set spec.adopt.accessLists to Enforce to \
-                 check them from Finish on, or to Ignore if clients use nodes that their access \
-                 lists forbid"
-                    .to_owned(),
             );
+            return obstacles(NoWayBack, [message]).collect();
+        }
+        let mut all = Vec::from_iter(obstacles(SourceUnsupported, source.obstacles.clone()));
+        let Some(way_back) = self.way_back().filter(|way_back| !way_back.plan_id.is_empty()) else {
+            return all;
+        };
+        all.extend(obstacles(SpecConflict, conflicts(cluster, &record.inheritance.defaults)));
+
+        if self.goal == AdoptionGoal::Revert {
+            if self.has_own_set() {
+                let lost = self
+                    .lost_objects()
+                    .map(|object| format!("restore the source's {object}, or set another goal"));
+                all.extend(obstacles(NoWayBack, lost));
+            }
+            return if source.has_begun { all } else { Vec::new() };
+        }
+
+        if way_back.skips_acl && cluster.spec.adopt.iter().all(|adopt| adopt.access_lists.is_none())
+        {
+            let message = "it checks no access lists (skipACL=yes): set spec.adopt.accessLists to Enforce to \
+                 check them from Finish on, or to Ignore if clients use nodes that their access \
+                 lists forbid";
+            all.extend(obstacles(SpecConflict, [message.to_owned()]));
         }
         if !source.has_begun {
-            obstacles.extend(
-                plan.foreign
-                    .iter()
-                    .map(|it| format!("the cluster needs the name of {it}: rename it")),
-            );
-            obstacles.extend(plan.unavailable_passwords.iter().map(|it| format!("provide {it}")));
-            obstacles
-                .extend(cluster.members.iter().filter_map(|it| self.absence(&plan.ensemble, it)));
+            let taken = plan
+                .foreign
+                .iter()
+                .map(|object| format!("the cluster needs the name of {object}: rename it"));
+            all.extend(obstacles(NameConflict, taken));
+            let missing =
+                plan.unavailable_passwords.iter().map(|password| format!("provide {password}"));
+            all.extend(obstacles(PasswordUnavailable, missing));
+            let absent =
+                cluster.members.iter().filter_map(|member| self.absence(&plan.ensemble, member));
+            all.extend(obstacles(SourceNotReady, absent));
         } else if self.has_source_changed() {
-            obstacles.push(
-                "the StatefulSet has changed since the approval: set spec.adopt.goal to Revert, and \
-                 then to Hold for a new plan"
-                    .to_owned(),
-            );
+            let message = "the StatefulSet has changed since the approval: set spec.adopt.goal to Revert, and \
+                 then to Hold for a new plan";
+            all.extend(obstacles(SourceChanged, [message.to_owned()]));
         }
-        obstacles
+        all
     }
 
     /// Why a member of the source is not fit to begin with.
@@ -294,35 +385,37 @@ impl<'a> Adoption<'a> {
         })
     }
 
-    fn store(self, record: &Record) -> Option<Action> {
+    /// None if the record is stored.
+    fn secret_to_write(self, record: &Record) -> Option<DesiredObject> {
         let mut secret = adoption_secret(self.cluster, to_json(record).to_string());
         let (body, live) = (secret.body.as_ref()?, self.source.secret.as_ref());
         live.is_none_or(|live| user_secret_differs(body, live)).then(|| {
             secret.existing = live.map(|live| ObjectVersion::of(&live.metadata));
-            Action::Apply(vec![secret])
+            secret
         })
     }
 
-    /// Waits until the source's managers are stopped.
-    fn wait_for_managers(self) -> Option<Action> {
+    /// None once the source's managers are stopped.
+    fn stop_managers(self) -> Option<Step> {
         self.observed.objects.voter_set().filter(|set| set.runs_apache())?;
         let now = self.observed.now;
         let age = self.frozen_at().map(|time| now.duration_since(time));
         let is_frozen = self.set()["spec"]["updateStrategy"]["type"] == "OnDelete";
-        let wait = Action::Wait(Waiting::Managers(self.record.managers.clone()));
         if age.is_none_or(|age| !is_frozen && age >= FREEZE_INTERVAL) {
-            return patch_source(self.patch_set(&freeze(now))).or(Some(wait));
+            return Some(self.patch_set(&freeze(now)).map_or(Step::AwaitManagers, Step::Freeze));
         }
         let may_run = !self.record.managers.is_empty() && age < Some(MANAGER_SILENCE);
-        (!is_frozen || may_run).then_some(wait)
+        (!is_frozen || may_run).then_some(Step::AwaitManagers)
     }
 
     /// Once the cluster has its StatefulSet, people may change these objects again.
-    fn prepare_objects(self) -> Option<Action> {
-        let edits = self.record.edits.iter().filter(|_| !self.has_own_set());
-        patch_source(
-            edits.filter_map(|it| SourcePatch::new(&self.source.objects, &it.object, &it.prepare)),
-        )
+    fn preparations(self) -> Option<Vec<SourcePatch>> {
+        if self.has_own_set() {
+            return None;
+        }
+        let prepare =
+            |edit: &Edit| SourcePatch::new(&self.source.objects, &edit.object, &edit.prepare);
+        if_any(self.record.edits.iter().filter_map(prepare))
     }
 
     /// Adds or removes the labels by which the cluster's StatefulSet selects its pods.
@@ -334,21 +427,9 @@ impl<'a> Adoption<'a> {
         pods.filter_map(move |pod| SourcePatch::new(objects, pod, &patch))
     }
 
-    fn revert(self, plan: &mut Plan) -> Action {
+    /// In the end, it replaces the interim StatefulSet by the original one.
+    fn return_pods(self, plan: &mut Plan) -> Action {
         let observed = self.observed;
-        match observed.objects.voter_set() {
-            None => return Action::Apply(vec![self.source_set()]),
-            Some(set)
-                if !set.runs_apache() || !self.set()["metadata"]["deletionTimestamp"].is_null() =>
-            {
-                return Action::RecreateStatefulSet(self.source_set());
-            }
-            Some(set) if !set.is_observed => return Action::Wait(Waiting::StatefulSetNotObserved),
-            Some(_) => {}
-        }
-        if !self.is_set_interim() && self.moved_members() == 0 {
-            return self.undo_edits().unwrap_or_else(|| self.delete_own_objects());
-        }
         let missing = pods_not_serving(observed, plan);
         match change_members(self.cluster, observed, plan) {
             Some(restart @ Action::Restart(_)) => self.pad_history().unwrap_or(restart),
@@ -367,7 +448,9 @@ impl<'a> Adoption<'a> {
     /// empty member no snapshot, and that member then serves an almost empty tree.
     fn pad_history(self) -> Option<Action> {
         let Self { cluster, observed, record, .. } = self;
-        cluster.hold().filter(|hold| hold.reconfig_enabled && cluster.is_ephemeral())?;
+        if !self.way_back()?.reconfig_enabled || !cluster.is_ephemeral() {
+            return None;
+        }
         let own = cluster.members.iter().filter_map(|member| {
             let pod = observed.pods.get(&member.pod).filter(|pod| !pod.runs_apache())?;
             Some((pod.ip.as_ref()?, observed.report(member.id).filter(|it| it.serving)?))
@@ -400,7 +483,7 @@ impl<'a> Adoption<'a> {
         DesiredObject { kind: VOTERS, name, body: Some(body), existing }
     }
 
-    fn undo_edits(self) -> Option<Action> {
+    fn undo_edits(self) -> Option<Vec<SourcePatch>> {
         let objects = &self.source.objects;
         let lasting = || objects.iter().filter(|(_, it)| it.metadata.deletion_timestamp.is_none());
         let exists =
@@ -427,8 +510,8 @@ impl<'a> Adoption<'a> {
             recorded.first()?;
             self.patch_set(&json!({"metadata": {"managedFields": recorded}}))
         };
-        patch_source(self.record.edits.iter().filter_map(undo).chain(self.pod_labels(false)))
-            .or_else(|| patch_source(restore_field_managers()))
+        if_any(self.record.edits.iter().filter_map(undo).chain(self.pod_labels(false)))
+            .or_else(|| if_any(restore_field_managers()))
     }
 
     /// The record comes last: without it, the adoption has not begun.
@@ -447,15 +530,21 @@ impl<'a> Adoption<'a> {
     }
 }
 
-fn patch_source(patches: impl IntoIterator<Item = SourcePatch>) -> Option<Action> {
+fn if_any(patches: impl IntoIterator<Item = SourcePatch>) -> Option<Vec<SourcePatch>> {
     let patches: Vec<_> = patches.into_iter().collect();
-    (!patches.is_empty()).then_some(Action::PatchSource(patches))
+    (!patches.is_empty()).then_some(patches)
+}
+
+fn obstacles(
+    reason: ObstacleReason,
+    messages: impl IntoIterator<Item = String>,
+) -> impl Iterator<Item = Obstacle> {
+    messages.into_iter().map(move |message| Obstacle { reason: reason.name().to_owned(), message })
 }
 
 /// What the spec asks for, and Apache's pods could not return from.
-fn conflicts(cluster: &ValidCluster) -> Vec<String> {
-    let source = cluster.inheritance.clone().unwrap_or_default().defaults;
-    let storage = source.storage.unwrap_or_default();
+fn conflicts(cluster: &ValidCluster, source: &ZooKeeperClusterSpec) -> Vec<String> {
+    let storage = source.storage.clone().unwrap_or_default();
     let fields = [
         (cluster.observers.count > 0, "observers"),
         (cluster.backup.is_some(), "backup"),
@@ -487,5 +576,5 @@ pub(super) fn endangers_data(
 ) -> bool {
     let needs_others = observed.report(member.id).is_some_and(|report| report.has_no_vote())
         && observed.objects.voter_set().is_some_and(|set| set.runs_apache());
-    cluster.hold().is_some() && needs_others && !ensemble.has_quorum_without(member.id)
+    cluster.constraints.may_run_apache && needs_others && !ensemble.has_quorum_without(member.id)
 }

@@ -60,18 +60,20 @@ impl fmt::Display for Vendor {
 
 /// The settings of the source's servers.
 #[derive(Debug, Default)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     /// By their keys in zoo.cfg.
     pub values: BTreeMap<String, String>,
     /// The users who log in by SASL.
     pub users: Vec<String>,
     /// The places with settings that the operator cannot read.
     pub unreadable: Vec<String>,
+    /// Whether a volume replaces the zoo.cfg of pravega's operator.
+    pub has_mounted_file: bool,
 }
 
 /// The container with Apache's server.
 #[derive(Clone, Copy)]
-pub(super) struct Server<'a> {
+pub(crate) struct Server<'a> {
     pub pod: &'a PodSpec,
     pub container: &'a Container,
     pub objects: &'a SourceObjects,
@@ -118,18 +120,7 @@ impl<'a> Server<'a> {
         if vendor == Vendor::Pravega {
             text += &self.pravega_servers(pods, &mut settings);
         }
-        let is_plain = |key: &str| PLAIN_PROPERTIES.iter().any(|it| key.starts_with(it));
-        let lines = properties::parse(text.as_bytes()).into_iter().filter(|it| !is_plain(&it.key));
-        let lines: Vec<_> = lines.map(|it| (it.key, it.value.trim().to_owned())).collect();
-        // Later ones win. zoo.cfg overwrites system properties (`QuorumPeerConfig.parseProperties`).
-        for name in ["SERVER_JVMFLAGS", "JVMFLAGS"] {
-            let flags = self.variable(name, &mut settings).unwrap_or_default().split_whitespace();
-            for (key, value) in flags.filter_map(|it| it.strip_prefix("-D")?.split_once('=')) {
-                let key = key.strip_prefix("zookeeper.").or(is_plain(key).then_some(key));
-                settings.values.extend(key.map(|key| (key.to_owned(), value.to_owned())));
-            }
-        }
-        settings.values.extend(lines);
+        self.read_options_and_file(&text, &mut settings);
         if self.variable("ZOO_ENABLE_AUTH", &mut settings).is_some_and(is_on) {
             let users = self.variable("ZOO_SERVER_USERS", &mut settings).unwrap_or_default();
             settings.users = words(users).map(str::to_owned).collect();
@@ -148,6 +139,41 @@ impl<'a> Server<'a> {
             settings.unreadable.push("envFrom".to_owned());
         }
         settings
+    }
+
+    /// What the variables and volumes of pravega's resource add to its `config`, or replace.
+    pub(crate) fn pravega_settings(self) -> Settings {
+        let mut settings = Settings::default();
+        let text = self.file("/conf/zoo.cfg", &mut settings);
+        self.read_options_and_file(text.unwrap_or_default(), &mut settings);
+        self.check_pravega_variables(&mut settings);
+        settings.has_mounted_file = text.is_some();
+        settings
+    }
+
+    /// Adds the JVM's options, and the `text` of zoo.cfg.
+    fn read_options_and_file(self, text: &str, settings: &mut Settings) {
+        let is_plain = |key: &str| PLAIN_PROPERTIES.iter().any(|it| key.starts_with(it));
+        let lines = properties::parse(text.as_bytes()).into_iter().filter(|it| !is_plain(&it.key));
+        let lines: Vec<_> = lines.map(|it| (it.key, it.value.trim().to_owned())).collect();
+        // Later ones win. zoo.cfg overwrites system properties (`QuorumPeerConfig.parseProperties`).
+        for name in ["SERVER_JVMFLAGS", "JVMFLAGS"] {
+            let flags = self.variable(name, settings).unwrap_or_default().split_whitespace();
+            for (key, value) in flags.filter_map(|it| it.strip_prefix("-D")?.split_once('=')) {
+                let key = key.strip_prefix("zookeeper.").or(is_plain(key).then_some(key));
+                settings.values.extend(key.map(|key| (key.to_owned(), value.to_owned())));
+            }
+        }
+        settings.values.extend(lines);
+    }
+
+    /// Adobe's fork has them for ensembles across Kubernetes clusters.
+    fn check_pravega_variables(self, settings: &mut Settings) {
+        for name in ["OFFSET", "SEED_NODE", "FQDN_TEMPLATE"] {
+            if self.variable(name, settings).is_some() {
+                settings.unreadable.push(format!("the variable {name}"));
+            }
+        }
     }
 
     /// The value of a variable that is set and not empty.
@@ -212,12 +238,7 @@ impl<'a> Server<'a> {
 
     /// The lines with which pravega's pods have added themselves.
     fn pravega_servers(self, pods: &[String], settings: &mut Settings) -> String {
-        // Adobe's fork has them for ensembles across Kubernetes clusters.
-        for name in ["OFFSET", "SEED_NODE", "FQDN_TEMPLATE"] {
-            if self.variable(name, settings).is_some() {
-                settings.unreadable.push(format!("the variable {name}"));
-            }
-        }
+        self.check_pravega_variables(settings);
         let script = self.file("/conf/env.sh", settings).unwrap_or_default();
         let [domain, quorum, election, client] =
             ["DOMAIN=", "QUORUM_PORT=", "LEADER_PORT=", "CLIENT_PORT="].map(|name| {

@@ -3,18 +3,22 @@
 use super::Record;
 use super::edits::{PRAVEGA_GROUP, SourceKind, SourceObjects, SourceRef, edits};
 use super::settings::{MAX_BUFFER, Server, Settings, Vendor, is_on};
+use crate::crd::compatibility::{Compatibility, FileOwner, VolumeLayout};
 use crate::crd::names::{
-    LABEL_ACCEPTS_CLIENTS, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM, SERVER_CONTAINER,
+    KEEP_ANNOTATIONS, LABEL_ACCEPTS_CLIENTS, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM,
+    SERVER_CONTAINER,
 };
-use crate::crd::spec::{PodOptions, Storage, StorageType, Volume};
+use crate::crd::spec::{AliasService, ClientService, PodOptions, Storage, StorageType, Volume};
 use crate::objects::short_hash;
 use crate::plan::storage::requested_size;
 use crate::spec::{
-    DATA_VOLUME, FileOwner, Hold, Inheritance, OFFICIAL_LOG_VOLUME, ValidCluster, accepts_setting,
-    is_log_volume,
+    DATA_VOLUME, Inheritance, OFFICIAL_LOG_VOLUME, ValidCluster, WayBack, accepts_setting,
+    is_log_volume, is_tracking_key,
 };
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
+use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
 use serde::Deserialize;
 use serde_json::json;
@@ -52,7 +56,9 @@ struct Survey<'a> {
     server: Server<'a>,
     vendor: Vendor,
     inheritance: Inheritance,
-    hold: Hold,
+    way_back: WayBack,
+    layout: VolumeLayout,
+    pod_labels: BTreeMap<String, String>,
     /// Lines of the plan.
     found: Vec<String>,
     obstacles: Vec<String>,
@@ -67,7 +73,8 @@ pub(crate) fn survey(cluster: &ValidCluster, objects: &SourceObjects) -> (Record
     else {
         return Record::refused(format!(
             "there is no StatefulSet {name} in the namespace {}: delete this resource. It belongs \
-             beside the StatefulSet, and has its name",
+             beside the StatefulSet, and has its name. To create an ensemble that was adopted earlier, apply the \
+             manifest that `kubectl zk adopt` has printed at the end",
             cluster.namespace
         ));
     };
@@ -83,30 +90,47 @@ pub(crate) fn survey(cluster: &ValidCluster, objects: &SourceObjects) -> (Record
              settings: move the data by a backup"
         ));
     };
-    let (inheritance, hold, found, obstacles) = Default::default();
-    let mut survey =
-        Survey { cluster, set: &spec, server, vendor, inheritance, hold, found, obstacles };
+    let (inheritance, way_back, layout, pod_labels, found, obstacles) = Default::default();
+    let mut survey = Survey {
+        cluster,
+        set: &spec,
+        server,
+        vendor,
+        inheritance,
+        way_back,
+        layout,
+        pod_labels,
+        found,
+        obstacles,
+    };
     let pods: Vec<String> = cluster.members.iter().map(|it| it.pod.clone()).collect();
     let mut settings = server.settings(vendor, &pods);
     survey.check_stateful_set(&set);
     survey.check_members(&mut settings);
     survey.inherit_volumes(&mut settings);
     survey.inherit_pod();
+    survey.inherit_services();
     survey.check_logins(&mut settings);
     survey.inherit_settings(settings);
-    let Survey { mut inheritance, mut hold, found, obstacles, .. } = survey;
+    let Survey { mut inheritance, mut way_back, layout, pod_labels, found, obstacles, .. } = survey;
+    let user = layout.owner.map_or(0, |owner| owner.user);
+    inheritance.defaults.compatibility = Some(Compatibility {
+        volumes: Some(layout),
+        pod_labels: Some(pod_labels),
+        access_lists: None,
+    });
     let shared = objects.keys().filter(|it| it.0 != SourceKind::Pod);
     inheritance.objects = shared.map(SourceRef::to_string).collect();
-    let facts = json!([set.uid(), live.json["spec"], inheritance, hold]).to_string();
-    hold.plan_id = format!("p-{}", &short_hash(facts.as_bytes())[..8]);
+    let facts = json!([set.uid(), live.json["spec"], inheritance, way_back]).to_string();
+    way_back.plan_id = format!("p-{}", &short_hash(facts.as_bytes())[..8]);
     let (active, passive) = managers(&set, objects);
     let plan = [
         section(&format!("StatefulSet {name}, laid out as by {vendor}"), &found),
         section("What else manages it", &[&active[..], &passive].concat()),
-        changes(&inheritance, &hold, objects),
+        changes(&inheritance, &way_back, user, objects),
     ];
     let record = Record {
-        inheritance: Inheritance { hold: Some(hold), ..inheritance },
+        inheritance: Inheritance { way_back: Some(way_back), ..inheritance },
         plan: plan.concat(),
         stateful_set: live.json.clone(),
         managers: active,
@@ -218,11 +242,11 @@ impl Survey<'_> {
         let templates = set.volume_claim_templates.iter().flatten();
         if let Some((DATA_VOLUME, inner, volume)) = claimed(&data_dir) {
             storage.data = Some(volume);
-            self.inheritance.data_directory = Some(inner).filter(|it| !it.is_empty());
+            self.layout.data_sub_path = Some(inner).filter(|it| !it.is_empty());
             match log_dir.as_deref().map(claimed) {
                 None => {}
                 Some(Some((name, inner, log))) if is_log_volume(name) && inner.is_empty() => {
-                    self.inheritance.has_official_log_volume = name == OFFICIAL_LOG_VOLUME;
+                    self.layout.log_claim_prefix = (name == OFFICIAL_LOG_VOLUME).then(|| name.to_owned());
                     storage.log = Some(log);
                 }
                 Some(_) => self.obstacles.push(
@@ -259,12 +283,12 @@ impl Survey<'_> {
         let is_bitnami = self.vendor == Vendor::Bitnami;
         let user = own.run_as_user.or(shared.run_as_user).or(is_bitnami.then_some(1001));
         let user = user.filter(|user| *user != 0);
-        self.hold.runs_as_root = user.is_none() && !self.cluster.settings.assigns_user_ids;
+        self.way_back.runs_as_root = user.is_none() && !self.cluster.settings.assigns_user_ids;
         let user = user.unwrap_or(if is_bitnami { 1001 } else { 1000 });
         let group = own.run_as_group.or(shared.run_as_group);
         let group = group.unwrap_or(if is_bitnami { 0 } else { user });
-        self.inheritance.owner =
-            FileOwner { user, group, fs_group: shared.fs_group.unwrap_or(user) };
+        self.layout.owner =
+            Some(FileOwner { user, group, fs_group: shared.fs_group.unwrap_or(user) });
 
         let metadata = self.set.template.metadata.clone().unwrap_or_default();
         let current = |all: Option<BTreeMap<String, String>>| {
@@ -272,22 +296,10 @@ impl Survey<'_> {
             all.retain(|key, _| !OUTDATED_METADATA.iter().any(|it| key.starts_with(it)));
             all
         };
-        self.hold.selector = self.set.selector.match_labels.clone().unwrap_or_default();
-        self.inheritance.labels = current(metadata.labels);
-        self.inheritance.labels.extend(self.hold.selector.clone());
-        self.inheritance.labels.insert(LABEL_ACCEPTS_CLIENTS.to_owned(), "true".to_owned());
+        self.way_back.selector = self.set.selector.match_labels.clone().unwrap_or_default();
+        self.pod_labels = current(metadata.labels);
+        self.pod_labels.extend(self.way_back.selector.clone());
         let defaults = &mut self.inheritance.defaults;
-        for (SourceRef(kind, name), object) in self.server.objects {
-            let spec = &object.json["spec"];
-            if *kind == SourceKind::Service {
-                let selector = BTreeMap::<String, String>::deserialize(&spec["selector"]);
-                self.inheritance.labels.extend(selector.unwrap_or_default());
-                if *name == self.cluster.client_service() {
-                    let services = json!({"client": {"type": spec["type"]}});
-                    defaults.services = serde_json::from_value(services).ok();
-                }
-            }
-        }
         defaults.image_pull_secrets = pod.image_pull_secrets;
         defaults.pod = Some(PodOptions {
             resources: container.resources,
@@ -306,6 +318,44 @@ impl Survey<'_> {
             "containers that are dropped, unless spec.pod.overrides has them",
             others.map(|it| it.name).filter(|name| name != SERVER_CONTAINER),
         );
+    }
+
+    /// The pods keep the labels of all selectors. The Services for clients also become fields of the spec.
+    fn inherit_services(&mut self) {
+        let services =
+            self.server.objects.iter().filter(|(object, _)| object.0 == SourceKind::Service);
+        for service in services.filter_map(|(_, live)| Service::deserialize(&live.json).ok()) {
+            let spec = service.spec.clone().unwrap_or_default();
+            self.pod_labels.extend(spec.selector.unwrap_or_default());
+            self.pod_labels.remove(LABEL_ACCEPTS_CLIENTS);
+
+            let (name, port) = (service.name_any(), self.client_port_of(&service));
+            let inherited = &mut self.inheritance.defaults.services;
+            if name == self.cluster.client_service() {
+                inherited.get_or_insert_default().client = Some(options_of(service));
+            } else if name == self.cluster.name
+                && port.is_some()
+                && spec.cluster_ip.as_deref() != Some("None")
+            {
+                inherited.get_or_insert_default().alias =
+                    Some(AliasService { options: options_of(service), port });
+            }
+        }
+    }
+
+    /// The port at which a Service accepts clients.
+    fn client_port_of(&self, service: &Service) -> Option<i32> {
+        let mut named = self.server.container.ports.iter().flatten();
+        let name = named
+            .find(|port| port.container_port == PORT_CLIENT)
+            .and_then(|port| port.name.as_ref());
+        let mut ports = service.spec.as_ref()?.ports.iter().flatten();
+        let found = ports.find(|port| match &port.target_port {
+            None => port.port == PORT_CLIENT,
+            Some(IntOrString::Int(target)) => *target == PORT_CLIENT,
+            Some(IntOrString::String(target)) => Some(target) == name,
+        });
+        Some(found?.port)
     }
 
     /// The operator reads no Secret that the spec does not name.
@@ -351,10 +401,12 @@ impl Survey<'_> {
             }
         }
         // Source: `ZooKeeperServer.java`, which compares with exactly this word.
-        self.inheritance.skips_acl = values.remove("skipACL").is_some_and(|it| it == "yes");
-        self.hold.reconfig_enabled = values.remove("reconfigEnabled").is_some_and(|it| is_on(&it));
+        self.way_back.skips_acl = values.remove("skipACL").is_some_and(|it| it == "yes");
+        self.way_back.reconfig_enabled =
+            values.remove("reconfigEnabled").is_some_and(|it| is_on(&it));
         // Source of the default: `BinaryInputArchive.java`.
-        self.hold.max_buffer = values.get(MAX_BUFFER).map_or("1048575", String::as_str).to_owned();
+        self.way_back.max_buffer =
+            values.get(MAX_BUFFER).map_or("1048575", String::as_str).to_owned();
         let (kept, dropped): (Vec<_>, Vec<_>) =
             values.into_iter().partition(|(key, value)| accepts_setting(key, value));
         let lines = kept.iter().map(|(key, value)| format!("{key}={value}"));
@@ -363,6 +415,21 @@ impl Survey<'_> {
         self.list("settings that the operator replaces", dropped.into_iter().map(|(key, _)| key));
         let config = kept.into_iter().map(|(key, value)| (key, value.into()));
         self.inheritance.defaults.config = Some(config.collect());
+    }
+}
+
+/// With its annotations and ranges, so that an internal load balancer is not created again as a public one.
+fn options_of(service: Service) -> ClientService {
+    let spec = service.spec.unwrap_or_default();
+    let mut annotations = service.metadata.annotations.unwrap_or_default();
+    annotations.retain(|key, _| {
+        !is_tracking_key(key) && KEEP_ANNOTATIONS.iter().all(|(keep, _)| keep != key)
+    });
+    ClientService {
+        type_: serde_json::from_value(json!(spec.type_)).unwrap_or_default(),
+        ip_family_policy: serde_json::from_value(json!(spec.ip_family_policy)).unwrap_or_default(),
+        load_balancer_source_ranges: spec.load_balancer_source_ranges,
+        annotations: (!annotations.is_empty()).then_some(annotations),
     }
 }
 
@@ -403,12 +470,17 @@ fn managers(set: &StatefulSet, objects: &SourceObjects) -> (Vec<String>, Vec<Str
 }
 
 /// The steps of the adoption.
-fn changes(inheritance: &Inheritance, hold: &Hold, objects: &SourceObjects) -> String {
+fn changes(
+    inheritance: &Inheritance,
+    way_back: &WayBack,
+    user: i64,
+    objects: &SourceObjects,
+) -> String {
     let names = |kind| {
         let all = objects.keys().filter(|it| it.0 == kind).map(|it| it.1.as_str());
         all.collect::<Vec<_>>().join(", ")
     };
-    let (services, user) = (names(SourceKind::Service), inheritance.owner.user);
+    let services = names(SourceKind::Service);
     let steps = [
         (
             !names(SourceKind::ZookeeperCluster).is_empty(),
@@ -426,7 +498,7 @@ fn changes(inheritance: &Inheritance, hold: &Hold, objects: &SourceObjects) -> S
             "meanwhile, those with a cluster IP select by one more label, so that a pod can leave them before it stops",
         ),
         (true, &format!("the server runs as user {user}, with the same resources and placement")),
-        (hold.runs_as_root, "an init container runs as root, and gives the files to that user"),
+        (way_back.runs_as_root, "an init container runs as root, and gives the files to that user"),
         (true, "metrics are on port 7000, and the AdminServer is on port 8080. There is no JMX"),
         (
             !names(SourceKind::NetworkPolicy).is_empty(),
@@ -438,13 +510,10 @@ fn changes(inheritance: &Inheritance, hold: &Hold, objects: &SourceObjects) -> S
         (
             true,
             "Finish: reconfiguration and TLS between members are turned on, with up to three \
-             rolling restarts. This resource then owns the headless Service, and the source's other \
-             objects whose names it needs. There is no way back",
+             rolling restarts. This resource then owns the headless Service, the Service for clients, and the \
+             source's other objects whose names it needs. There is no way back",
         ),
-        (
-            inheritance.skips_acl,
-            "skipACL=yes stays until Finish. Then spec.adopt.accessLists applies",
-        ),
+        (way_back.skips_acl, "skipACL=yes stays until Finish. Then spec.adopt.accessLists applies"),
     ];
     let lines = |all: &[(bool, &str)]| -> Vec<String> {
         all.iter().filter(|(applies, _)| *applies).map(|(_, line)| (*line).to_owned()).collect()

@@ -435,7 +435,7 @@ impl State {
         {
             return;
         }
-        assert_eq!(storage["updatePolicy"], "Replace", "a claim of server {id} was deleted");
+        assert_eq!(storage["mismatchPolicy"], "Replace", "a claim of server {id} was deleted");
         let keeps_data = |other: &&u8| {
             let claim = self.objects.get(&claim_path(u64::from(**other) - 1));
             **other != id
@@ -619,6 +619,9 @@ impl State {
             live: live_settings(config),
             problem,
             missing: self.missing_settings.clone(),
+            unknown: Vec::from_iter(
+                config.contains("maxClientCnxn=").then(|| "maxClientCnxn is unknown".to_owned()),
+            ),
         }
     }
 
@@ -642,7 +645,10 @@ impl State {
             ArchiveCommand::Stop => *report = json!({"active": false}),
             ArchiveCommand::Backup(name) => {
                 let backups = report["backups"].as_array_mut().expect("no standby");
-                backups.push(json!({"name": name, "state": "running"}));
+                backups.retain(|backup| backup["name"] != *name || backup["state"] != "failed");
+                if backups.iter().all(|backup| backup["name"] != *name) {
+                    backups.push(json!({"name": name, "state": "running"}));
+                }
             }
         }
         Ok(())

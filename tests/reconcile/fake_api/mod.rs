@@ -238,6 +238,11 @@ impl State {
             }
             return (code, answer);
         }
+        if body["spec"]["loadBalancerSourceRanges"].is_array()
+            && body["spec"]["type"] != "LoadBalancer"
+        {
+            return failure(StatusCode::UNPROCESSABLE_ENTITY);
+        }
         let body = &mut body.clone();
         if let Some((_, mutate)) = self.webhook.filter(|(kind, _)| body["kind"] == *kind) {
             mutate(body);

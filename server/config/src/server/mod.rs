@@ -96,6 +96,8 @@ section! {
         properties: Vec<(String, String)> = computed(Vec::new());
         /// What the server logs at its start: unknown keys, even ensembles, replaced values.
         warnings: Vec<String> = computed(Vec::new());
+        /// A sentence for each unknown key, without its value.
+        unknown_keys: Vec<String> = computed(Vec::new());
     }
 }
 
@@ -208,7 +210,7 @@ pub(crate) fn build(
     let has_tls = secure_port || lists_tls || config.tls.client_port_unification;
     (config.auth, config.peer_auth) = auth::read(s, has_tls)?;
     let keys = all_keys();
-    ignored::check(s, &keys)?;
+    config.unknown_keys = ignored::check(s, &keys)?;
     if file.is_some() {
         dormant::warn_of_dormant_settings(s, &config, &keys);
     }

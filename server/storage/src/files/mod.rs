@@ -58,7 +58,7 @@ pub(crate) fn list<T>(
 }
 
 /// The files whose names start with `prefix`.
-pub(crate) fn list_with_prefix(dir: &Path, prefix: &str) -> Result<Vec<PathBuf>, StorageError> {
+pub fn list_with_prefix(dir: &Path, prefix: &str) -> Result<Vec<PathBuf>, StorageError> {
     let found = list(dir, |name| name.starts_with(prefix).then_some((Zxid::ZERO, ())))?;
     Ok(found.into_iter().map(|(_, path, ())| path).collect())
 }

@@ -206,6 +206,11 @@ impl UnpublishedSnapshot {
         &self.path
     }
 
+    /// Opens the file for reading.
+    pub(crate) fn open(&self) -> Result<File, StorageError> {
+        File::open(&self.temp).map_err(StorageError::io("open", &self.temp))
+    }
+
     /// Renames the file to its final name; durable on return.
     ///
     /// # Errors

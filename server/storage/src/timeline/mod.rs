@@ -6,7 +6,9 @@ mod raise;
 mod restore;
 
 pub use data_dir::DataDir;
-pub use restore::{RestoreError, RestoreSettings, Restored, restore};
+pub use restore::{
+    PreparedRestore, RestoreError, RestoreSettings, Restored, prepare_restore, restore,
+};
 
 use crate::StorageError;
 use bytes::Bytes;

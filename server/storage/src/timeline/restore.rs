@@ -5,7 +5,7 @@ use super::raise::Raiser;
 use super::{HistoryError, Snapshot, Source, Transactions, bases, transactions_until};
 use crate::files::epochs::Epochs;
 use crate::snapshot;
-use crate::snapshot::LoadedSnapshot;
+use crate::snapshot::{LoadedSnapshot, UnpublishedSnapshot};
 use crate::{Directories, SnapshotOptions, SnapshotWriter, StorageError};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -106,6 +106,41 @@ pub fn restore(
     settings: RestoreSettings,
     warn: &dyn Fn(String),
 ) -> Result<Restored, RestoreError> {
+    Ok(prepare_restore(source, moment, target, settings, warn)?.publish()?)
+}
+
+/// A restored snapshot that no server reads yet. The disk stays empty if it is dropped.
+pub struct PreparedRestore {
+    /// What the disk will have.
+    pub restored: Restored,
+    snapshot: UnpublishedSnapshot,
+    dir: PathBuf,
+}
+
+impl PreparedRestore {
+    /// Opens the snapshot for reading.
+    pub fn open_snapshot(&self) -> Result<fs::File, StorageError> {
+        self.snapshot.open()
+    }
+
+    /// Gives the disk the data; durable on return.
+    pub fn publish(self) -> Result<Restored, StorageError> {
+        self.snapshot.publish()?;
+        // Last, because a high epoch without the data would win elections. After a crash here, a server
+        // derives the files from the snapshot's name.
+        Epochs::open(&self.dir, self.restored.start)?;
+        Ok(self.restored)
+    }
+}
+
+/// As [`restore`], but stops before the disk has the data.
+pub fn prepare_restore(
+    source: &dyn Source,
+    moment: Moment,
+    target: &Directories,
+    settings: RestoreSettings,
+    warn: &dyn Fn(String),
+) -> Result<PreparedRestore, RestoreError> {
     let dir = target.snapshots();
     snapshot::remove_leftovers(&dir)?;
     for dir in [&dir, &target.logs()] {
@@ -144,11 +179,10 @@ pub fn restore(
     let mut file = SnapshotWriter::create(&dir, start, SnapshotOptions::default())?;
     let written = frozen.write_snapshot(&mut progress.writer(&mut file));
     written.map_err(|error| file.wrap_error(error))?;
-    file.complete(frozen.digest())?.publish()?;
-    // Last, because a high epoch without the data would win elections. After a crash here, a server
-    // derives the files from the snapshot's name.
-    Epochs::open(&dir, start)?;
-    Ok(Restored { position, start, tree: frozen, closed_sessions, ephemerals, raised_versions })
+    let snapshot = file.complete(frozen.digest())?;
+    let restored =
+        Restored { position, start, tree: frozen, closed_sessions, ephemerals, raised_versions };
+    Ok(PreparedRestore { restored, snapshot, dir })
 }
 
 struct Restore<'a> {

@@ -1,13 +1,17 @@
 //! `backup`: creates a ZooKeeperBackup.
 
 use super::wait::{State, wait};
-use super::{KUBECTL_TIMEOUT, Request, condition, require_running};
+use super::{KUBECTL_TIMEOUT, Request, require_running};
 use crate::process::{Exit, Failure, print_line};
-use crate::target::{Target, name, text};
+use crate::target::{BackupResource, ClusterResource, Target};
 use crate::text::{format_bytes, printable, shell_quoted};
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use zabra_api::ZooKeeperBackupStatus;
+use zabra_api::backup::ZooKeeperBackupSpec;
+use zabra_api::common::NameRef;
+use zabra_api::reasons::BackupReason;
 use zk_admin_api::api_group::GROUP;
 
 #[derive(Args)]
@@ -26,12 +30,14 @@ impl Backup {
         let (cluster, output) = (target.cluster(), request.printing.output);
         let resource = &cluster.resource;
         require_running(&target, resource)?;
-        if resource["spec"]["backup"].is_null() {
-            return Err(no_archive(&target, name(resource)));
+        if resource.spec.backup.is_none() {
+            return Err(no_archive(&target, resource.name()));
         }
         let now = Timestamp::now().strftime("%Y%m%d-%H%M%S");
-        let backup = self.name.unwrap_or_else(|| format!("{}-{now}", name(resource)));
-        let spec = json!({"clusterRef": {"name": name(resource)}});
+        let backup = self.name.unwrap_or_else(|| format!("{}-{now}", resource.name()));
+        let spec = json!(ZooKeeperBackupSpec {
+            cluster_ref: NameRef { name: resource.name().to_owned() }
+        });
         cluster.kubectl.create(&manifest("ZooKeeperBackup", &backup, &spec)).await?;
 
         let object = format!("zookeeperbackups.{GROUP}/{backup}");
@@ -42,13 +48,15 @@ impl Backup {
             let text = format!("Requested the backup {backup}. To follow it:\n  {watch}");
             return print_line(output, &result, &text);
         }
-        let read = async || state(&cluster.kubectl.get(&[&object]).await?);
+        let read = async || state(cluster.kubectl.get(&[&object]).await?.into());
         let status = wait(&target, request.timeout, output, read).await?;
-        for key in ["zxid", "sizeBytes", "member", "completionTime", "archive"] {
-            result[key] = status[key].clone();
-        }
-        let (zxid, size) =
-            (printable(text(&status["zxid"])), status["sizeBytes"].as_u64().unwrap_or(0));
+        result["zxid"] = json!(status.zxid);
+        result["sizeBytes"] = json!(status.size_bytes);
+        result["member"] = json!(status.member);
+        result["completionTime"] = json!(status.completion_time);
+        result["archive"] = json!(status.archive);
+        let zxid = printable(&status.zxid.unwrap_or_default());
+        let size = status.size_bytes.unwrap_or(0).unsigned_abs();
         let restore = restore_command(&target, resource, &backup);
         result["restoreCommand"] = json!(restore);
         let text = format!(
@@ -67,28 +75,31 @@ fn manifest(kind: &str, name: &str, spec: &Value) -> Value {
     json!({"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 
-/// Finishes with the backup's status.
-fn state(backup: &Value) -> Result<State<Value>, Failure> {
-    let ready = condition(backup, "Ready");
-    let reason = printable(text(&ready["message"]));
-    match ready["reason"].as_str() {
-        None => Ok(State::Unobserved),
-        Some("Completed") => Ok(State::Finished(backup["status"].clone())),
-        Some("Failed") => {
-            Err(Failure::new(Exit::Failed, format!("the backup {} failed: {reason}", name(backup))))
+fn state(backup: BackupResource) -> Result<State<ZooKeeperBackupStatus>, Failure> {
+    let Some(ready) = backup.ready() else {
+        return Ok(State::Unobserved);
+    };
+    let (name, reason) = (backup.name(), printable(&ready.message));
+    match BackupReason::parse(&ready.reason) {
+        Some(BackupReason::Completed) if backup.status.is_older_than(&backup.metadata) => {
+            Err(Failure::new(Exit::Failed, format!("{name}: {reason}. Choose another name")))
         }
-        Some(_) => Ok(State::Waiting { done: 0, total: 1, reason }),
+        Some(BackupReason::Completed) => Ok(State::Finished(backup.status)),
+        Some(BackupReason::Failed) => {
+            Err(Failure::new(Exit::Failed, format!("the backup {name} failed: {reason}")))
+        }
+        _ => Ok(State::Waiting { done: 0, total: 1, reason }),
     }
 }
 
 /// The new cluster has the settings that the data may need, but not the archive and the addresses.
-fn restore_command(target: &Target, cluster: &Value, backup: &str) -> String {
-    let mut spec = cluster["spec"].as_object().cloned().unwrap_or_default();
-    for field in ["adopt", "backup", "overrides", "paused", "services"] {
+fn restore_command(target: &Target, cluster: &ClusterResource, backup: &str) -> String {
+    let mut spec = cluster.json["spec"].as_object().cloned().unwrap_or_default();
+    for field in ["adopt", "backup", "compatibility", "overrides", "paused", "services"] {
         spec.remove(field);
     }
     spec.insert("restoreFrom".to_owned(), json!({"backupRef": {"name": backup}}));
-    let new_name = format!("{:.30}-restored", name(cluster));
+    let new_name = format!("{:.30}-restored", cluster.name());
     let json = manifest("ZooKeeperCluster", &new_name, &spec.into()).to_string();
     format!(
         "printf %s {} | {}",

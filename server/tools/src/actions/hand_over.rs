@@ -2,9 +2,7 @@
 
 use crate::arguments::Printing;
 use crate::process::{Exit, Failure, print_line};
-use crate::target::{
-    ClusterOptions, MemberAddress, Target, TargetError, TargetOptions, elements, text,
-};
+use crate::target::{ClusterOptions, MemberAddress, Target, TargetError, TargetOptions};
 use crate::text::printable;
 use clap::Args;
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -35,10 +33,10 @@ impl HandOver {
             }
             error => error.into(),
         })?;
-        let members = elements(&target.cluster().resource["status"]["members"]);
-        let member = members.iter().find(|member| member["id"] == json!(leader));
+        let members = target.cluster().resource.members();
+        let member = members.iter().find(|member| i64::from(member.id) == leader.0);
         let leader =
-            member.map_or_else(|| format!("member {leader}"), |it| printable(text(&it["pod"])));
+            member.map_or_else(|| format!("member {leader}"), |member| printable(&member.pod));
         print_line(
             self.printing.output,
             &json!({"cluster": target.name(), "formerLeader": former.name, "leader": leader}),

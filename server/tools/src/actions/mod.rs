@@ -1,6 +1,7 @@
 //! The plugin's commands that act on a cluster. `restart` and `backup` ask the operator, and `wait`
 //! for it. `hand-over` asks the leader, so it needs no operator.
 
+mod annotate;
 mod backup;
 mod hand_over;
 mod restart;
@@ -8,11 +9,11 @@ mod wait;
 
 use crate::arguments::Printing;
 use crate::process::{Exit, Failure, run};
-use crate::target::{KubectlOptions, Target, elements, name, text};
+use crate::target::{ClusterResource, KubectlOptions, Target};
 use crate::text::printable;
 use clap::{Args, Subcommand, value_parser};
-use serde_json::Value;
 use std::time::Duration;
+use zabra_api::reasons::Reason;
 
 /// For one run of kubectl.
 const KUBECTL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,6 +30,10 @@ pub(crate) enum Action {
     HandOver(hand_over::HandOver),
     /// Write a snapshot to the cluster's archive now, and show how to restore it.
     Backup(backup::Backup),
+    /// Give the operator a consent or an order that does not belong in a manifest.
+    ///
+    /// Each option sets the cluster's annotation of the same name.
+    Annotate(annotate::Annotate),
 }
 
 impl Action {
@@ -37,6 +42,7 @@ impl Action {
             Action::Restart(request) => run(restart::run(request)),
             Action::HandOver(hand_over) => run(hand_over.run()),
             Action::Backup(backup) => run(backup.run()),
+            Action::Annotate(annotate) => run(annotate.run()),
         }
     }
 }
@@ -58,22 +64,15 @@ pub(crate) struct Request {
     kubectl: KubectlOptions,
 }
 
-/// Null if the condition is missing, or describes an earlier generation of the object.
-fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
-    let generation = &object["metadata"]["generation"];
-    let mut all = elements(&object["status"]["conditions"]).iter();
-    all.find(|it| it["type"] == kind && it["observedGeneration"] == *generation)
-        .unwrap_or(&Value::Null)
-}
-
 /// Fails for a cluster in which the operator carries out no request.
-fn require_running(target: &Target, cluster: &Value) -> Result<(), Failure> {
+fn require_running(target: &Target, cluster: &ClusterResource) -> Result<(), Failure> {
     target.cluster().require_started(cluster)?;
-    let (name, degraded) = (name(cluster), condition(cluster, "Degraded"));
-    if degraded["reason"] != "InvalidSpec" {
+    let degraded = cluster.condition("Degraded");
+    let Some(invalid) = degraded.filter(|degraded| degraded.reason == Reason::InvalidSpec.name())
+    else {
         return Ok(());
-    }
-    let error = printable(text(&degraded["message"]));
+    };
+    let (name, error) = (cluster.name(), printable(&invalid.message));
     let edit = target.cluster().command("edit", &[]);
     let problem = format!("the spec of {name} is invalid: {error}. To correct it:\n  {edit}");
     Err(Failure::new(Exit::Failed, problem))

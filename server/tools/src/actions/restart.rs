@@ -2,16 +2,14 @@
 //! that field would set it back, and so restart some members twice and others not at all.
 
 use super::wait::{State, wait};
-use super::{KUBECTL_TIMEOUT, Request, condition, require_running};
+use super::{KUBECTL_TIMEOUT, Request, require_running};
 use crate::arguments::Output;
 use crate::process::{Exit, Failure, print_line};
-use crate::target::{Target, elements, name, text};
+use crate::target::{ClusterResource, Target, elements, name};
 use crate::text::{count, printable};
 use serde_json::{Value, json};
-use zk_admin_api::api_group::CLUSTERS;
-use zk_admin_api::in_api_group;
-
-const ANNOTATION: &str = in_api_group!("restart-pod");
+use zabra_api::names::ANNOTATION_RESTART_POD as ANNOTATION;
+use zabra_api::spec::StorageType;
 
 pub(super) async fn run(request: Request) -> Result<(), Failure> {
     let target = request.kubectl.find(request.cluster.as_deref(), KUBECTL_TIMEOUT).await?;
@@ -20,9 +18,10 @@ pub(super) async fn run(request: Request) -> Result<(), Failure> {
     require_managed(&target, resource)?;
     let watch = target.command("status", &["--watch"]);
     // While the size changes, either the spec or the status has the smaller number.
-    let wants_few = matches!(resource["spec"]["replicas"].as_u64(), Some(1 | 2));
-    let has_few = |voters: &str| wants_few || resource["status"][voters].as_u64() < Some(3);
-    if resource["spec"]["storage"]["type"] == "Ephemeral" && has_few("readyReplicas") {
+    let wants_few = resource.spec.replicas < 3;
+    let has_few = |voters: Option<i32>| wants_few || voters < Some(3);
+    let storage = resource.spec.storage.as_ref().and_then(|storage| storage.type_);
+    if storage == Some(StorageType::Ephemeral) && has_few(resource.status.ready_replicas) {
         let (purpose, command) = if wants_few {
             ("add members", cluster.command("scale", &["--replicas", "3"]))
         } else {
@@ -33,12 +32,12 @@ pub(super) async fn run(request: Request) -> Result<(), Failure> {
         );
         return Err(Failure::new(Exit::Failed, text));
     }
-    if has_few("replicas") && output == Output::Text {
+    if has_few(resource.status.replicas) && output == Output::Text {
         eprintln!("With fewer than three voters, each restart interrupts the service.");
     }
     let mut old = member_pods(resource, cluster.pods().await?);
     // The operator may begin with the first annotation.
-    old.sort_by_key(|pod| resource["status"]["leader"] == name(pod));
+    old.sort_by_key(|pod| resource.status.leader.as_deref() == Some(name(pod)));
     let names = Vec::from_iter(old.iter().filter(|pod| !is_terminating(pod)).map(name));
     if names.is_empty() {
         let text = format!("{cluster_name} has no pods to restart. To see why:\n  {watch}");
@@ -64,7 +63,7 @@ pub(super) async fn run(request: Request) -> Result<(), Failure> {
     let read = async || {
         // In this order, the status is not older than the pods.
         let pods = cluster.pods().await?;
-        let resource = cluster.kubectl.get(&[CLUSTERS, name(resource)]).await?;
+        let resource = cluster.read_again().await?;
         require_managed(&target, &resource)?;
         state(&resource, &old, &member_pods(&resource, pods))
     };
@@ -73,19 +72,19 @@ pub(super) async fn run(request: Request) -> Result<(), Failure> {
     print_line(output, &result, &format!("Restarted {members} of {cluster_name}. {leader} leads."))
 }
 
-fn require_managed(target: &Target, cluster: &Value) -> Result<(), Failure> {
-    if cluster["spec"]["paused"] == true {
+fn require_managed(target: &Target, cluster: &ClusterResource) -> Result<(), Failure> {
+    if cluster.spec.paused == Some(true) {
         let (name, resume) =
-            (name(cluster), target.cluster().patch_command(&json!({"paused": false})));
+            (cluster.name(), target.cluster().patch_command(&json!({"paused": false})));
         let text = format!("{name} is paused, so no member restarts. To resume it:\n  {resume}");
         return Err(Failure::new(Exit::Failed, text));
     }
     require_running(target, cluster)
 }
 
-fn member_pods(cluster: &Value, mut pods: Vec<Value>) -> Vec<Value> {
-    let members = elements(&cluster["status"]["members"]);
-    pods.retain(|pod| members.iter().any(|member| member["pod"] == name(pod)));
+fn member_pods(cluster: &ClusterResource, mut pods: Vec<Value>) -> Vec<Value> {
+    let members = cluster.members();
+    pods.retain(|pod| members.iter().any(|member| member.pod == name(pod)));
     pods
 }
 
@@ -94,7 +93,11 @@ fn is_terminating(pod: &Value) -> bool {
 }
 
 /// Only the pods prove a restart: `Ready` may be older than the request. Finishes with the leader.
-fn state(cluster: &Value, old: &[Value], pods: &[Value]) -> Result<State<String>, Failure> {
+fn state(
+    cluster: &ClusterResource,
+    old: &[Value],
+    pods: &[Value],
+) -> Result<State<String>, Failure> {
     let will_restart =
         |pod: &Value| is_terminating(pod) || !pod["metadata"]["annotations"][ANNOTATION].is_null();
     let mut done = 0;
@@ -106,15 +109,14 @@ fn state(cluster: &Value, old: &[Value], pods: &[Value]) -> Result<State<String>
         let mut conditions = elements(&pod["status"]["conditions"]).iter();
         done += usize::from(conditions.any(|it| it["type"] == "Ready" && it["status"] == "True"));
     }
-    let total = elements(&cluster["status"]["members"]).len();
+    let total = cluster.members().len();
     // For a cluster that is Degraded, this condition has the problem.
-    let ready = condition(cluster, "Ready");
-    let reason = printable(text(&ready["message"]));
-    let needs_person = condition(cluster, "Degraded")["status"] == "True"
-        && condition(cluster, "Progressing")["status"] == "False";
-    Ok(match ready["status"].as_str() {
+    let reason = printable(cluster.condition("Ready").map_or("", |ready| &ready.message));
+    let status = |type_| cluster.condition(type_).map(|condition| condition.status.as_str());
+    let needs_person = status("Degraded") == Some("True") && status("Progressing") == Some("False");
+    Ok(match status("Ready") {
         Some("True") if done == total => {
-            State::Finished(printable(text(&cluster["status"]["leader"])))
+            State::Finished(printable(cluster.status.leader.as_deref().unwrap_or_default()))
         }
         Some("True") | None => State::Unobserved,
         _ if done == total && needs_person => {

@@ -1,6 +1,6 @@
 //! `logs`: runs `kubectl logs` for each container, and keeps one line of each in memory.
 
-use super::overview::{containers, expected_members, pod_problem};
+use super::overview::{containers, pod_problem};
 use super::{POLL_INTERVAL, Selection};
 use crate::arguments::{Output, Printing, moment};
 use crate::process::{Exit, Failure, print_part};
@@ -73,7 +73,7 @@ impl Logs {
         let target = self.selection.resolve().await?;
         let cluster = target.cluster();
         let pods = self.pods(cluster).await?;
-        let expected = expected_members(&cluster.resource).iter().map(|it| text(&it["pod"]));
+        let expected = cluster.resource.expected_members().iter().map(|member| member.pod.as_str());
         let expected = expected.filter(|pod| self.selects(pod)).chain(pods.iter().map(name));
         let expected = BTreeSet::from_iter(expected);
         let since = self.since.iter().map(|time| format!("--since-time={time}"));

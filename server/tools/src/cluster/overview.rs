@@ -1,19 +1,23 @@
 //! Derives what `status` shows, and its text.
 
 use crate::doctor::{CERTIFICATE_DAYS_MIN, Condition, LAG_MS_MAX, Severity, staleness};
-use crate::target::{Target, elements, name, text};
+use crate::target::{ClusterResource, Target, elements, name, text};
 use crate::terminal::paint;
 use crate::text::{format_bytes, printable, table};
 use crossterm::style::Color;
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use zabra_api::backup::ArchiveStatus;
+use zabra_api::reasons::Reason;
+use zabra_api::status::{BlockedBy, MemberStatus, UpdateStatus, Warning};
 use zk_admin_api::member::MemberReport;
 
 #[derive(Default)]
 pub(super) struct Facts {
-    pub(super) resource: Value,
+    pub(super) resource: ClusterResource,
     pub(super) pods: Option<Vec<Value>>,
     pub(super) lease: Value,
     /// By pod.
@@ -43,22 +47,24 @@ pub(super) struct Overview {
     pub(super) not_read: BTreeMap<String, String>,
     /// Commands to run next.
     pub(super) next: Vec<String>,
-    /// The fields `COPIED` of the resource's status.
     #[serde(flatten)]
-    pub(super) status: Value,
+    pub(super) status: Copied,
 }
 
-const COPIED: [&str; 9] = [
-    "replicas",
-    "readyReplicas",
-    "version",
-    "clientEndpoint",
-    "blockedBy",
-    "update",
-    "backup",
-    "diskFullAt",
-    "warnings",
-];
+/// The fields of the resource's status that are shown as they are.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Copied {
+    replicas: Option<i32>,
+    ready_replicas: Option<i32>,
+    version: Option<String>,
+    client_endpoint: Option<String>,
+    blocked_by: Option<Vec<BlockedBy>>,
+    update: Option<UpdateStatus>,
+    backup: Option<ArchiveStatus>,
+    disk_full_at: Option<Time>,
+    warnings: Option<Vec<Warning>>,
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -80,8 +86,8 @@ pub(super) struct Member {
 
 impl Member {
     /// The member's own report takes precedence over `known`, its entry in the status.
-    fn new(known: &Value, facts: &Facts) -> Self {
-        let member = text(&known["pod"]);
+    fn new(known: &MemberStatus, facts: &Facts) -> Self {
+        let member = known.pod.as_str();
         let pod = facts.pods.iter().flatten().find(|pod| name(pod) == member);
         let report = facts.reports.get(member);
         let unreachable = facts.unreachable.get(member).cloned();
@@ -97,16 +103,18 @@ impl Member {
         let state = match report {
             Some(report) => report.state.to_string(),
             None if problem.is_some() => "unknown".to_owned(),
-            None => text(&known["mode"]).to_lowercase(),
+            None => format!("{:?}", known.mode).to_lowercase(),
         };
-        let lag = format!("{}_learner_lag_ms", known["id"]);
+        let lag = format!("{}_learner_lag_ms", known.id);
         let restarts = |pod| containers(pod).filter_map(|it| it["restartCount"].as_u64()).max();
         Member {
             pod: member.to_owned(),
-            role: text(&known["role"]).to_lowercase(),
+            role: format!("{:?}", known.role).to_lowercase(),
             state,
-            node: pod.map_or(&known["node"], |it| &it["spec"]["nodeName"]).as_str().map(Into::into),
-            zone: known["zone"].as_str().map(Into::into),
+            node: pod
+                .map_or(known.node.as_deref(), |pod| pod["spec"]["nodeName"].as_str())
+                .map(Into::into),
+            zone: known.zone.clone(),
             lag_ms: facts.monitors.iter().find_map(|it| it[&lag].as_f64()).map(|ms| ms as u64),
             connections: report.map(|it| it.connections),
             disk_free_bytes: report.and_then(|it| it.disk.as_ref()).map(|it| it.free_bytes),
@@ -129,11 +137,6 @@ impl Member {
             cell(self.zone.as_ref()),
         ]
     }
-}
-
-/// The members that should run, as the status lists them.
-pub(super) fn expected_members(cluster: &Value) -> &[Value] {
-    if cluster["spec"]["replicas"] == 0 { &[] } else { elements(&cluster["status"]["members"]) }
 }
 
 /// The statuses of a pod's containers.
@@ -170,23 +173,26 @@ pub(super) fn pod_problem(pod: &Value) -> Option<String> {
 
 /// The earliest moment that any member or the archive has.
 fn undo_from(facts: &Facts) -> Option<Timestamp> {
-    let status = &facts.resource["status"];
-    let recorded = |time: &Value| text(time).parse::<Timestamp>().ok();
+    let status = &facts.resource.status;
+    let recorded = |time: &Option<Time>| Timestamp::from_second(time.as_ref()?.0.as_second()).ok();
     // Rounded up, so that the printed second can be restored.
     let on_disks = facts.reports.values().filter_map(|it| {
         Timestamp::from_millisecond(it.disk.as_ref()?.undo_from?.time.0.saturating_add(999)).ok()
     });
-    let on_disks = on_disks.min().or(recorded(&status["undoFrom"]));
-    on_disks.into_iter().chain(recorded(&status["backup"]["restorableFrom"])).min()
+    let on_disks = on_disks.min().or(recorded(&status.undo_from));
+    on_disks
+        .into_iter()
+        .chain(status.backup.as_ref().and_then(|archive| recorded(&archive.restorable_from)))
+        .min()
 }
 
 impl Overview {
     pub(super) fn new(facts: &Facts, target: &Target) -> Self {
-        let (resource, status) = (&facts.resource, &facts.resource["status"]);
+        let (resource, status) = (&facts.resource, facts.resource.status.clone());
         let conditions = Condition::all_of(resource);
         let stale = staleness(resource, &facts.lease, facts.now);
         let members =
-            Vec::from_iter(expected_members(resource).iter().map(|it| Member::new(it, facts)));
+            Vec::from_iter(resource.expected_members().iter().map(|it| Member::new(it, facts)));
         let certificates = || facts.reports.values().map(|it| &it.certificates);
         let expiries = [
             ("clients", certificates().flat_map(|it| &it.clients).map(|it| it.expires).min()),
@@ -194,7 +200,7 @@ impl Overview {
         ];
         let soon = facts.now.as_second() + CERTIFICATE_DAYS_MIN * 86_400;
         let has_warning = stale.is_some()
-            || !elements(&status["warnings"]).is_empty()
+            || status.warnings.as_ref().is_some_and(|warnings| !warnings.is_empty())
             || expiries.iter().filter_map(|it| it.1).any(|end| end < soon)
             || members.iter().any(|it| it.problem.is_some() || it.lag_ms > Some(LAG_MS_MAX));
         // Without a running operator, the conditions do not show this.
@@ -210,8 +216,8 @@ impl Overview {
             Some((peers, Timestamp::from_second(end?).ok()?.to_string()))
         });
         Overview {
-            namespace: text(&resource["metadata"]["namespace"]).to_owned(),
-            name: name(resource).to_owned(),
+            namespace: resource.namespace().to_owned(),
+            name: resource.name().to_owned(),
             severity,
             next: next_commands(facts, &members, &conditions, target),
             stale,
@@ -220,7 +226,17 @@ impl Overview {
             undo_from: undo_from(facts).map(|time| format!("{time:.0}")),
             certificates_expire: expiries.collect(),
             not_read: facts.not_read.clone(),
-            status: COPIED.into_iter().map(|key| (key, status[key].clone())).collect(),
+            status: Copied {
+                replicas: status.replicas,
+                ready_replicas: status.ready_replicas,
+                version: status.version,
+                client_endpoint: status.client_endpoint,
+                blocked_by: status.blocked_by,
+                update: status.update,
+                backup: status.backup,
+                disk_full_at: status.disk_full_at,
+                warnings: status.warnings,
+            },
         }
     }
 
@@ -267,34 +283,39 @@ impl Overview {
     }
 
     fn details(&self) -> Vec<[String; 2]> {
-        let (status, archive, mut rows) = (&self.status, &self.status["backup"], Vec::new());
+        let (status, archive, mut rows) =
+            (&self.status, self.status.backup.clone().unwrap_or_default(), Vec::new());
         let mut add = |label: &str, value: Option<String>| {
             rows.extend(value.map(|value| [format!("{label}:"), value]));
         };
-        let plain = |value: &Value| value.as_str().map(str::to_owned);
-        let explained = |it: &Value, key: &str| {
-            Some(format!("{}: {}", it[key].as_str()?, text(&it["message"])))
-        };
-        for check in elements(&status["blockedBy"]) {
-            add("Waits for", explained(check, "predicate"));
+        let time = |time: &Time| time.0.to_string();
+        for check in status.blocked_by.iter().flatten() {
+            add("Waits for", Some(format!("{}: {}", check.predicate, check.message)));
         }
-        add("Update", explained(&status["update"], "state"));
-        for warning in elements(&status["warnings"]) {
-            add("Warning", explained(warning, "reason"));
+        add(
+            "Update",
+            status.update.as_ref().map(|update| format!("{:?}: {}", update.state, update.message)),
+        );
+        for warning in status.warnings.iter().flatten() {
+            add("Warning", Some(format!("{}: {}", warning.reason, warning.message)));
         }
-        add("Disk full at", plain(&status["diskFullAt"]));
-        add("Version", plain(&status["version"]));
-        add("Address", plain(&status["clientEndpoint"]));
+        add("Disk full at", status.disk_full_at.as_ref().map(time));
+        add("Version", status.version.clone());
+        add("Address", status.client_endpoint.clone());
         add("Undo", self.undo_from.as_ref().map(|time| format!("back to {time}")));
-        add("Archive", plain(&archive["destination"]).or(Some("none".to_owned())));
-        add("  written by", plain(&archive["member"]));
-        add("  begins", plain(&archive["restorableFrom"]));
-        add("  last snapshot", plain(&archive["lastSnapshot"]));
-        let verification = &archive["verification"];
-        add("  verification", plain(&verification["error"]).or(plain(&verification["time"])));
-        for gap in elements(&archive["gaps"]) {
-            add("  gap", Some(format!("{} to {}", text(&gap["from"]), text(&gap["to"]))));
+
+        add("Archive", archive.destination.or(Some("none".to_owned())));
+        add("  written by", archive.member);
+        add("  begins", archive.restorable_from.as_ref().map(time));
+        add("  last snapshot", archive.last_snapshot.as_ref().map(time));
+        add(
+            "  verification",
+            archive.verification.map(|check| check.error.unwrap_or(time(&check.time))),
+        );
+        for gap in archive.gaps.iter().flatten() {
+            add("  gap", Some(format!("{} to {}", gap.from.0, gap.to.0)));
         }
+
         for (peers, end) in &self.certificates_expire {
             add("Certificate", Some(format!("for {peers}, valid until {end}")));
         }
@@ -314,7 +335,7 @@ fn next_commands(
     let (resource, kubectl) = (&facts.resource, &target.cluster().kubectl);
     let edit = target.cluster().command("edit", &[]);
     let mut next = Vec::new();
-    if let Some(operator) = resource["status"]["operator"].as_str()
+    if let Some(operator) = &resource.status.operator
         && staleness(resource, &facts.lease, facts.now).is_some()
     {
         next.push(kubectl.in_namespace(operator).advice(&["get", "deployments,pods"]));
@@ -328,8 +349,14 @@ fn next_commands(
             _ => target.command("logs", &["--member", pod, "--tail", "100"]),
         });
     }
-    let needs_edit =
-        ["InvalidSpec", "MemberCannotRun", "SettingsRejected", "PausedBySpec", "Stopped"];
+    let needs_edit = [
+        Reason::InvalidSpec,
+        Reason::MemberCannotRun,
+        Reason::SettingsRejected,
+        Reason::PausedBySpec,
+        Reason::Stopped,
+    ]
+    .map(Reason::name);
     if conditions.iter().any(|it| needs_edit.contains(&it.reason.as_str())) {
         next.push(edit);
     }
@@ -346,14 +373,13 @@ pub(super) fn list(all: &[Overview]) -> String {
         return "No namespace has a ZooKeeperCluster.\n".to_owned();
     }
     let rows = all.iter().map(|it| {
-        let [ready, voters] =
-            ["readyReplicas", "replicas"].map(|key| cell(it.status[key].as_u64()));
+        let [ready, voters] = [it.status.ready_replicas, it.status.replicas].map(cell);
         [
             it.namespace.clone(),
             it.name.clone(),
             format!("{ready}/{voters}"),
             cell(it.members.iter().find(|it| it.state == "leading").map(|it| &it.pod)),
-            cell(it.status["version"].as_str()),
+            cell(it.status.version.as_ref()),
             cell(it.undo_from.as_ref()),
             it.summary().to_owned() + if it.stale.is_some() { " (stale)" } else { "" },
         ]

@@ -20,7 +20,7 @@ const NAMES: &str = "accessModes address advice apiVersion bind check clientEndp
     serviceAccountName session sessionPasswords severity size state status storageClassName \
     subject to topologyKey trusted type uid updatePolicy updateRevision values version volumeName \
     whenDeleted whenScaled whenUnsatisfiable zone zxid cipher kerberosPrincipals principal realm \
-    serviceName";
+    serviceName mismatchPolicy restorePolicy dryRunPolicy";
 /// Keys of objects that have only labels or quantities.
 const PUBLIC: &str = "capacity labels limits matchLabels nodeSelector requests selector";
 /// Keys of sentences and URLs, which may quote anything.

@@ -1,7 +1,7 @@
 //! `report`: one JSON file for a bug report.
 
 use super::logs::{Level, Line, Log, merge};
-use super::overview::{Overview, expected_members};
+use super::overview::Overview;
 use super::redact::{Redactor, is_server, redact_foreign_event};
 use super::{Selection, status};
 use crate::arguments::{Output, Printing};
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use zk_admin_api::api_group::GROUP;
+use zabra_api::names::LABEL_CLUSTER;
 use zk_admin_api::member::VERSION;
 
 /// The cluster's objects besides its pods. ConfigMaps and Secrets are never read.
@@ -89,7 +89,7 @@ impl NotRead {
 
 async fn gather(target: &Target) -> Result<Value, Failure> {
     let (kubectl, resource) = (&target.cluster().kubectl, &target.cluster().resource);
-    let selector = format!("--selector={GROUP}/cluster={}", name(resource));
+    let selector = format!("--selector={LABEL_CLUSTER}={}", resource.name());
     let (facts, doctor, lists, events, version) = tokio::join!(
         status::gather(target, resource.clone()),
         doctor::findings(target),
@@ -102,21 +102,22 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
     let pods = facts.pods.unwrap_or_default();
     let objects =
         Vec::from_iter(KINDS.iter().zip(lists).flat_map(|(kind, it)| not_read.items(kind, it)));
-    let mut names = BTreeSet::from_iter(objects.iter().chain(&pods).chain([resource]).map(name));
-    names.extend(expected_members(resource).iter().map(|it| text(&it["pod"])));
+    let mut names =
+        BTreeSet::from_iter(objects.iter().chain(&pods).chain([&resource.json]).map(name));
+    names.extend(resource.expected_members().iter().map(|member| member.pod.as_str()));
     let mut events = not_read.items("events", events);
     events.retain(|event| names.contains(text(&event["involvedObject"]["name"])));
     events.iter_mut().for_each(|event| redact_foreign_event(event, &pods));
     let version: Value =
         serde_json::from_str(&not_read.value("version", version)).unwrap_or_default();
     let mut report = json!({
-        "time": facts.now.to_string(), "status": overview, "doctor": doctor, "resource": resource,
+        "time": facts.now.to_string(), "status": overview, "doctor": doctor, "resource": resource.json,
         "pods": pods, "objects": objects, "events": events, "members": facts.reports,
     });
-    let redactor = Redactor::new(&json!([resource, pods, objects]));
+    let redactor = Redactor::new(&json!([resource.json, pods, objects]));
     redactor.redact("", &mut report);
     report["versions"] = json!({
-        "plugin": VERSION, "server": resource["status"]["version"],
+        "plugin": VERSION, "server": resource.status.version,
         "kubectl": version["clientVersion"]["gitVersion"],
         "kubernetes": version["serverVersion"]["gitVersion"],
     });
@@ -137,7 +138,7 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
         Ok::<Value, Failure>(lines.into())
     };
     report["logs"] = read(kubectl, logs_of(&pods, is_server), &|_| true).await?;
-    if let Some(namespace) = resource["status"]["operator"].as_str() {
+    if let Some(namespace) = &resource.status.operator {
         let kubectl = kubectl.in_namespace(namespace);
         let list = kubectl.get(&["pods", "--selector=app.kubernetes.io/component=operator"]).await;
         let pods = list.as_ref().map_or(&[][..], |list| elements(&list["items"]));
@@ -145,8 +146,8 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
         report["versions"]["operator"] = own.map(|it| it["image"].clone()).collect();
         // Other lines may be about the clusters of other teams.
         let is_own = |line: &Line| {
-            let suffix = text(&line.fields["name"]).strip_prefix(name(resource));
-            line.fields["namespace"] == resource["metadata"]["namespace"]
+            let suffix = text(&line.fields["name"]).strip_prefix(resource.name());
+            line.fields["namespace"] == resource.namespace()
                 && suffix.is_some_and(|it| it.is_empty() || it.starts_with('-'))
         };
         let is_operator = |pod: &Value, name: &str| operators(pod).any(|it| it["name"] == name);

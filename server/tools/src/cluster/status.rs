@@ -1,11 +1,11 @@
 //! `status`: reads the facts of an `Overview`, once or repeatedly.
 
-use super::overview::{self, Facts, Overview, expected_members};
+use super::overview::{self, Facts, Overview};
 use super::{POLL_INTERVAL, Selection};
 use crate::arguments::{Output, Printing};
 use crate::doctor::{Severity, operator_lease};
 use crate::process::{Exit, Failure, print, print_part};
-use crate::target::{Kubectl, MemberAddress, Target, TargetError, elements, name, text};
+use crate::target::{ClusterResource, Kubectl, MemberAddress, Target, TargetError, elements};
 use crate::text::{json_line, printable};
 use clap::Args;
 use crossterm::cursor::MoveTo;
@@ -42,8 +42,7 @@ impl Status {
         let target = self.selection.resolve().await?;
         let cluster = target.cluster();
         let read = async |resource| vec![Overview::new(&gather(&target, resource).await, &target)];
-        let what = [CLUSTERS, name(&cluster.resource)];
-        let read_again = async || Ok(read(cluster.kubectl.get(&what).await?).await);
+        let read_again = async || Ok(read(cluster.read_again().await?).await);
         self.show(read(cluster.resource.clone()).await, read_again).await
     }
 
@@ -52,16 +51,16 @@ impl Status {
         let list = kubectl.get(&[CLUSTERS, "--all-namespaces"]).await?;
         let (mut leases, mut all) = (BTreeMap::<_, Value>::new(), Vec::new());
         let now = Timestamp::now();
-        for resource in elements(&list["items"]) {
-            let kubectl = kubectl.in_namespace(text(&resource["metadata"]["namespace"]));
+        for resource in elements(&list["items"]).iter().cloned().map(ClusterResource::from) {
+            let kubectl = kubectl.in_namespace(resource.namespace());
             let target = kubectl.into_target(resource.clone(), self.selection.timeout());
-            let operator = text(&resource["status"]["operator"]);
-            let lease = match leases.get(operator) {
+            let operator = resource.status.operator.clone();
+            let lease = match leases.get(&operator) {
                 Some(lease) => lease.clone(),
-                None => operator_lease(target.cluster(), resource).await.unwrap_or_default(),
+                None => operator_lease(target.cluster(), &resource).await.unwrap_or_default(),
             };
             leases.insert(operator, lease.clone());
-            let facts = Facts { resource: resource.clone(), lease, now, ..Facts::default() };
+            let facts = Facts { resource, lease, now, ..Facts::default() };
             let next = vec![target.command("status", &[])];
             all.push(Overview { next, ..Overview::new(&facts, &target) });
         }
@@ -112,9 +111,9 @@ impl Status {
 }
 
 /// Reads all that the user may read.
-pub(super) async fn gather(target: &Target, resource: Value) -> Facts {
+pub(super) async fn gather(target: &Target, resource: ClusterResource) -> Facts {
     let (cluster, now) = (target.cluster(), Timestamp::now());
-    let pods = expected_members(&resource).iter().map(|it| text(&it["pod"]));
+    let pods = resource.expected_members().iter().map(|member| member.pod.as_str());
     let members = Vec::from_iter(pods.map(MemberAddress::of_pod));
     let answers = join_all(members.iter().map(async |at| {
         let report = target.member_report(at).await?;

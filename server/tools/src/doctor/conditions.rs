@@ -1,16 +1,18 @@
 //! What the conditions of a ZooKeeperCluster mean, for `doctor` and `status`.
 
 use super::report::{Check, DoctorReport, Severity};
-use jiff::{SignedDuration, Timestamp};
-use serde::{Deserialize, Serialize};
+use crate::target::ClusterResource;
+use jiff::Timestamp;
+use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use zabra_api::reasons::Reason;
 
-/// The operator renews its Lease every 4 s. The rest allows for a wrong clock.
-const LEASE_AGE_MAX: SignedDuration = SignedDuration::from_secs(60);
+/// How long after its end a Lease counts as held, to allow for a wrong clock.
+const LEASE_MARGIN_SECONDS: i64 = 45;
 
-#[derive(Default, Deserialize, Serialize)]
-#[serde(default, rename_all = "camelCase")]
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Condition {
     #[serde(rename = "type")]
     pub(crate) name: String,
@@ -22,24 +24,32 @@ pub(crate) struct Condition {
 
 impl Condition {
     /// The worst comes first.
-    pub(crate) fn all_of(cluster: &Value) -> Vec<Self> {
-        let mut all: Vec<Self> =
-            Deserialize::deserialize(&cluster["status"]["conditions"]).unwrap_or_default();
+    pub(crate) fn all_of(cluster: &ClusterResource) -> Vec<Self> {
+        let conditions = cluster.status.conditions.iter().flatten().cloned();
+        let mut all = Vec::from_iter(conditions.map(|condition| Self {
+            name: condition.type_,
+            status: condition.status,
+            reason: condition.reason,
+            message: condition.message,
+            last_transition_time: condition.last_transition_time.0.to_string(),
+        }));
         all.sort_by_key(|it| (it.severity().is_none(), it.severity()));
         all
     }
 
     /// `None` if all is well.
     pub(crate) fn severity(&self) -> Option<Severity> {
-        match (self.name.as_str(), self.status.as_str(), self.reason.as_str()) {
+        match (self.name.as_str(), self.status.as_str(), Reason::parse(&self.reason)) {
             ("Degraded" | "Progressing" | "Paused", "False", _) => None,
-            ("Progressing" | "Paused", ..)
-            | (_, "False", "Stopping" | "Stopped" | "FirstQuorumPending") => {
+            ("Progressing" | "Paused" | "Stalled", ..)
+            | (_, "False", Some(Reason::Stopping | Reason::Stopped | Reason::FirstQuorumPending)) => {
                 Some(Severity::Warning)
             }
             ("Degraded", "True", _)
             | ("QuorumAvailable", "False", _)
-            | (_, "False", "ArchivingFailed" | "VerificationFailed") => Some(Severity::Error),
+            | (_, "False", Some(Reason::ArchivingFailed | Reason::VerificationFailed)) => {
+                Some(Severity::Error)
+            }
             (_, "True", _) => None,
             _ => Some(Severity::Warning),
         }
@@ -47,21 +57,34 @@ impl Condition {
 }
 
 /// Why the status may not describe the present. `lease` is the operator's, or null.
-pub(crate) fn staleness(cluster: &Value, lease: &Value, now: Timestamp) -> Option<String> {
+pub(crate) fn staleness(
+    cluster: &ClusterResource,
+    lease: &Value,
+    now: Timestamp,
+) -> Option<String> {
     let renewed = lease["spec"]["renewTime"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
-    if let Some(renewed) = renewed.filter(|it| now.duration_since(*it) > LEASE_AGE_MAX) {
-        let namespace = cluster["status"]["operator"].as_str().unwrap_or_default();
+    // The operator takes a longer Lease while the API server is slow.
+    let seconds = lease["spec"]["leaseDurationSeconds"].as_i64().unwrap_or(0);
+    if let Some(renewed) = renewed
+        && now.duration_since(renewed).as_secs() - LEASE_MARGIN_SECONDS > seconds
+    {
+        let namespace = cluster.status.operator.as_deref().unwrap_or_default();
         return Some(format!(
             "the operator in the namespace {namespace} has not renewed its Lease since {renewed:.0}"
         ));
     }
-    let generation = cluster["metadata"]["generation"].as_i64()?;
-    (cluster["status"]["observedGeneration"].as_i64() < Some(generation))
+    let generation = cluster.metadata.generation?;
+    (cluster.status.observed_generation < Some(generation))
         .then(|| format!("no operator has processed generation {generation} of the spec"))
 }
 
-pub(super) fn check(cluster: &Value, lease: &Value, now: Timestamp, report: &mut DoctorReport) {
-    let subject = crate::target::name(cluster);
+pub(super) fn check(
+    cluster: &ClusterResource,
+    lease: &Value,
+    now: Timestamp,
+    report: &mut DoctorReport,
+) {
+    let subject = cluster.name();
     // One cause often sets several conditions.
     let mut reasons = BTreeSet::new();
     for condition in &Condition::all_of(cluster) {

@@ -2,7 +2,7 @@
 
 use super::facts::{EnsembleFacts, MemberFacts, SkipReason};
 use crate::process::{Exit, Failure};
-use crate::target::{Kubernetes, MemberAddress, Target, TargetError};
+use crate::target::{ClusterResource, Kubernetes, MemberAddress, Target, TargetError};
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -13,9 +13,9 @@ use std::{fs, io};
 /// The Lease of the cluster's operator. Null if the status names no operator.
 pub(crate) async fn operator_lease(
     cluster: &Kubernetes,
-    resource: &Value,
+    resource: &ClusterResource,
 ) -> Result<Value, TargetError> {
-    let Some(namespace) = resource["status"]["operator"].as_str() else {
+    let Some(namespace) = &resource.status.operator else {
         return Ok(Value::Null);
     };
     cluster.kubectl.in_namespace(namespace).get(&["lease/zabra-operator"]).await

@@ -1,10 +1,12 @@
 //! Checks of a ZooKeeperCluster: settings that the API server accepts, but that are a risk, and
-//! the warnings in its status.
+//! the warnings in its status. The spec stays JSON here, because a file may have an invalid one.
 
 use super::checks;
 use super::report::Severity::{Error, Warning};
 use super::report::{Check, DoctorReport};
 use serde_json::Value;
+use zabra_api::ZooKeeperClusterStatus;
+use zabra_api::reasons::WarningReason;
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
@@ -62,19 +64,20 @@ fn names_hostname(rules: &Value) -> bool {
 }
 
 /// Reports the operator's warnings. Only the operator knows the zones of the nodes.
-pub(super) fn check_status(cluster: &Value, report: &mut DoctorReport) {
-    for warning in cluster["status"]["warnings"].as_array().into_iter().flatten() {
-        let [reason, message] =
-            ["reason", "message"].map(|key| warning[key].as_str().unwrap_or_default());
-        let (check, advice) = match reason {
-            "SingleFailureDomain" => (
+pub(super) fn check_status(status: &ZooKeeperClusterStatus, report: &mut DoctorReport) {
+    use WarningReason::*;
+    for warning in status.warnings.iter().flatten() {
+        let (reason, message) = (&warning.reason, &warning.message);
+        let (check, advice) = match WarningReason::parse(reason) {
+            Some(SingleFailureDomain) => (
                 Check::Placement,
                 "Spread the voters so that a majority remains without any one node or zone: see \
                  spec.pod.affinity and spec.pod.topologySpreadConstraints.",
             ),
             // Other checks find these.
-            "EphemeralStorage" | "EvenVoters" | "DiskFillingUp" | "SettingMissing"
-            | "PrincipalsMissing" => continue,
+            Some(
+                EphemeralStorage | EvenVoters | DiskFillingUp | SettingMissing | PrincipalsMissing,
+            ) => continue,
             _ => (Check::Operator, "Follow the warning."),
         };
         report.add(Warning, check, format!("The operator warns ({reason}): {message}."), advice);

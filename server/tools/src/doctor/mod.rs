@@ -25,7 +25,7 @@ pub(crate) use report::Severity;
 
 use crate::arguments::{Output, Printing};
 use crate::process::{Exit, Failure, print, run};
-use crate::target::{Location, Target, TargetOptions, elements};
+use crate::target::{Location, Target, TargetOptions};
 use crate::terminal::has_colour;
 use crate::text::json_line;
 use clap::Args;
@@ -111,7 +111,7 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
         if let Some(file) = &self.manifest {
             report.subject = file.display().to_string();
             for cluster in gather::manifest(file)? {
-                conditions::check(&cluster, &Value::Null, Timestamp::now(), report);
+                conditions::check(&cluster.clone().into(), &Value::Null, Timestamp::now(), report);
                 manifest::check_plan(&cluster, report);
                 manifest::check_settings(&cluster, report);
             }
@@ -138,10 +138,9 @@ async fn examine_ensemble(
         // Few users may read the operator's namespace.
         let lease = operator_lease(cluster, &cluster.resource).await.unwrap_or_default();
         conditions::check(&cluster.resource, &lease, Timestamp::now(), report);
-        manifest::check_settings(&cluster.resource, report);
-        manifest::check_status(&cluster.resource, report);
-        let listed = elements(&cluster.resource["status"]["kerberosPrincipals"]);
-        principals.extend(listed.iter().filter_map(Value::as_str).map(str::to_owned));
+        manifest::check_settings(&cluster.resource.json, report);
+        manifest::check_status(&cluster.resource.status, report);
+        principals.extend(cluster.resource.status.kerberos_principals.iter().flatten().cloned());
     }
     let facts = gather::ensemble(target).await;
     match &facts {

@@ -1,7 +1,9 @@
 //! A ZooKeeperCluster, reached by running kubectl. So every kubeconfig and login method works, and
 //! the plugin needs no Kubernetes client.
 
-use super::{Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with};
+use super::{
+    ClusterResource, Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with,
+};
 use crate::process::Exit;
 use crate::text::printable;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -17,7 +19,9 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
-use zk_admin_api::api_group::{CLUSTERS, GROUP};
+use zabra_api::names::LABEL_CLUSTER;
+use zabra_api::status::MemberRole;
+use zk_admin_api::api_group::CLUSTERS;
 use zk_auth::Credentials;
 use zk_client::{Login, within};
 use zk_protocol::server_list::HostPort;
@@ -60,7 +64,7 @@ impl KubectlOptions {
             Some(name) => kubectl.get(&[CLUSTERS, name.trim_start_matches("zk/")]).await?,
             None => only_cluster(&kubectl, &kubectl.get(&[CLUSTERS]).await?)?,
         };
-        Ok(kubectl.into_target(resource, timeout))
+        Ok(kubectl.into_target(resource.into(), timeout))
     }
 
     /// Reads the object `KIND/NAME`.
@@ -145,16 +149,13 @@ pub(crate) fn name(object: &Value) -> &str {
 
 pub(super) fn members(
     from: &Kubernetes,
-    cluster: &Value,
+    cluster: &ClusterResource,
 ) -> Result<Vec<MemberAddress>, TargetError> {
     from.require_started(cluster)?;
-    let members: Vec<_> = elements(&cluster["status"]["members"])
-        .iter()
-        .filter_map(|member| member["pod"].as_str())
-        .map(MemberAddress::of_pod)
-        .collect();
+    let members: Vec<_> =
+        cluster.members().iter().map(|member| MemberAddress::of_pod(&member.pod)).collect();
     if members.is_empty() {
-        let name = name(cluster);
+        let name = cluster.name();
         let status = from.kubectl.advice(&["zk", "status", name]);
         let text = format!("{name} has no members yet; to see why: {status}");
         return Err(TargetError::Kubernetes(Exit::Unavailable, text));
@@ -167,7 +168,7 @@ type ForwarderSlot = Arc<tokio::sync::Mutex<Option<Forwarder>>>;
 
 pub(crate) struct Kubernetes {
     /// The ZooKeeperCluster at the start of the program.
-    pub(crate) resource: Value,
+    pub(crate) resource: ClusterResource,
     pub(crate) kubectl: Kubectl,
     /// By pod and port.
     forwarders: Mutex<HashMap<HostPort, ForwarderSlot>>,
@@ -175,20 +176,20 @@ pub(crate) struct Kubernetes {
 
 impl Kubernetes {
     pub(crate) fn name(&self) -> &str {
-        name(&self.resource)
+        self.resource.name()
     }
 
     pub(crate) fn namespace(&self) -> &str {
-        text(&self.resource["metadata"]["namespace"])
+        self.resource.namespace()
     }
 
     /// `resource` may be newer than `self.resource`.
-    pub(crate) fn require_started(&self, resource: &Value) -> Result<(), TargetError> {
-        if resource["spec"]["replicas"] != 0 {
+    pub(crate) fn require_started(&self, resource: &ClusterResource) -> Result<(), TargetError> {
+        if resource.spec.replicas != 0 {
             return Ok(());
         }
-        let members = elements(&resource["status"]["members"]).iter();
-        let former = members.filter(|member| member["role"] == "Voter").count();
+        let members = resource.members().iter();
+        let former = members.filter(|member| member.role == MemberRole::Voter).count();
         let voters = if former == 0 { 3 } else { former };
         let start = self.command("scale", &["--replicas", &voters.to_string()]);
         let text = format!("{} is stopped. To start it:\n  {start}", self.name());
@@ -196,13 +197,17 @@ impl Kubernetes {
     }
 
     pub(crate) async fn pods(&self) -> Result<Vec<Value>, TargetError> {
-        let selector = format!("--selector={GROUP}/cluster={}", self.name());
+        let selector = format!("--selector={LABEL_CLUSTER}={}", self.name());
         let list = self.kubectl.get(&["pods", &selector]).await?;
         Ok(elements(&list["items"]).to_vec())
     }
 
     pub(super) async fn read_members(&self) -> Result<Vec<MemberAddress>, TargetError> {
-        members(self, &self.kubectl.get(&[CLUSTERS, self.name()]).await?)
+        members(self, &self.read_again().await?)
+    }
+
+    pub(crate) async fn read_again(&self) -> Result<ClusterResource, TargetError> {
+        Ok(self.kubectl.get(&[CLUSTERS, self.name()]).await?.into())
     }
 
     /// The Kubernetes user. `None` if kubectl or the API server can't tell, as before version 1.27.
@@ -212,18 +217,21 @@ impl Kubernetes {
     }
 
     async fn password(&self, user: &str) -> Result<String, TargetError> {
-        let (cluster, auth) = (self.name(), &self.resource["spec"]["auth"]);
-        let mut users = elements(&auth["users"]).iter();
-        let (spec, generated) = match users.find(|spec| spec["name"] == user) {
-            Some(spec) => (spec, format!("{cluster}-user-{user}")),
-            None if user == SUPERUSER => (&auth["superuser"], format!("{cluster}-superuser")),
+        let (cluster, auth) = (self.name(), self.resource.spec.auth.clone().unwrap_or_default());
+        let mut users = auth.users.into_iter().flatten();
+        let (named, generated) = match users.find(|spec| spec.name == user) {
+            Some(spec) => (spec.password_secret_ref, format!("{cluster}-user-{user}")),
+            None if user == SUPERUSER => (
+                auth.superuser.and_then(|spec| spec.password_secret_ref),
+                format!("{cluster}-superuser"),
+            ),
             None => {
                 let text = format!("{cluster} has no user {user} in spec.auth.users");
                 return Err(TargetError::Kubernetes(Exit::Denied, text));
             }
         };
-        let name = spec["passwordSecretRef"]["name"].as_str().unwrap_or(&generated);
-        let key = spec["passwordSecretRef"]["key"].as_str().unwrap_or("password");
+        let name = named.as_ref().map_or(&generated, |secret| &secret.name);
+        let key = named.as_ref().and_then(|secret| secret.key.as_deref()).unwrap_or("password");
         // In this form, kubectl can't take a name from the spec for an option.
         let secret = self.kubectl.get(&[&format!("secret/{name}")]).await?;
         secret["data"][key]
@@ -285,8 +293,8 @@ pub(crate) struct Kubectl {
 
 impl Kubectl {
     /// A cluster that this kubectl has read, without a login.
-    pub(crate) fn into_target(mut self, resource: Value, timeout: Duration) -> Target {
-        self.namespace.get_or_insert_with(|| text(&resource["metadata"]["namespace"]).to_owned());
+    pub(crate) fn into_target(mut self, resource: ClusterResource, timeout: Duration) -> Target {
+        self.namespace.get_or_insert_with(|| resource.namespace().to_owned());
         self.timeout = Some(timeout);
         let selection = self.selection();
         let cluster = Kubernetes { resource, kubectl: self, forwarders: Mutex::default() };

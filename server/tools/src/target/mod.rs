@@ -8,6 +8,7 @@ mod kubernetes;
 mod local;
 mod options;
 mod proof;
+mod resource;
 mod session;
 mod tls;
 
@@ -19,6 +20,7 @@ pub(crate) use kubernetes::{
 pub use local::{FindMember, LocalMember};
 pub use options::{AddressOptions, Location};
 pub(crate) use options::{ConnectString, TargetOptions};
+pub(crate) use resource::{BackupResource, ClusterResource};
 pub use tls::{ClientTls, Connection};
 
 use crate::process::{Exit, Failure};

@@ -117,8 +117,8 @@ fn flood(
 
 /// `limit.NAME` that neither the members nor the spec have.
 fn unused_name(target: &Target, live: &Settings, user: &str) -> Option<String> {
-    let spec = target.kubernetes().and_then(|it| it.resource["spec"]["config"].as_object());
-    let keys = || live.keys().chain(spec.into_iter().flat_map(Map::keys));
+    let spec = target.kubernetes().and_then(|cluster| cluster.resource.spec.config.as_ref());
+    let keys = || live.keys().chain(spec.into_iter().flat_map(|config| config.keys()));
     let user = user.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
     let mut names = (1..=keys().count() + 1).map(|number| format!("{PREFIX}{user:.48}-{number}"));
     names.find(|limit| !keys().any(|key| belongs_to(key, limit)))

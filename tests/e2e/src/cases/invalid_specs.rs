@@ -18,10 +18,10 @@ const INVALID: &str = r#"
 {"replicas": 3, "firstServerId": 254} => lower firstServerId
 {"replicas": 3, "observers": {"replicas": 3}, "firstServerId": 154} => lower firstServerId
 {"replicas": 3, "observers": {"replicas": -1}} => spec.observers.replicas in body should be greater than or equal to 0
-{"replicas": 3, "storage": {"data": {"size": 0}}} => write the size as a Kubernetes quantity above zero
-{"replicas": 3, "storage": {"data": {"size": "lots"}}} => write the size as a Kubernetes quantity above zero
-{"replicas": 3, "storage": {"data": {"size": "0"}}} => write the size as a Kubernetes quantity above zero
-{"replicas": 3, "storage": {"data": {"size": "-1Gi"}}} => write the size as a Kubernetes quantity above zero
+{"replicas": 3, "storage": {"data": {"size": 0}}} => write the size as a Kubernetes quantity of at least 1Mi
+{"replicas": 3, "storage": {"data": {"size": "lots"}}} => write the size as a Kubernetes quantity of at least 1Mi
+{"replicas": 3, "storage": {"data": {"size": "0"}}} => write the size as a Kubernetes quantity of at least 1Mi
+{"replicas": 3, "storage": {"data": {"size": "-1Gi"}}} => write the size as a Kubernetes quantity of at least 1Mi
 {"replicas": 3, "storage": {"type": "Ephemeral", "data": {"size": "1Gi"}}} => data kept in the pods has no volumes
 {"replicas": 3, "config": {"clientPort": 2182}} => remove this key from config
 {"replicas": 3, "config": {"dataDir": "/tmp"}} => remove this key from config
@@ -55,6 +55,23 @@ const INVALID: &str = r#"
 {"replicas": 3, "backup": {"destination": {"url": "s3://a"}}, "restoreFrom": {"archive": {"url": "s3://a"}}} => choose a backup.destination other than
 {"replicas": 3, "restoreFrom": {"archive": {"url": "s3://a"}, "at": "yesterday"}} => set restoreFrom.at to latest
 {"replicas": 3, "restoreFrom": {"backupRef": {"name": "a"}, "at": "latest"}} => set either restoreFrom.archive, or
+{"replicas": 3, "storage": {"data": {"size": "100m"}}} => write the size as a Kubernetes quantity of at least 1Mi
+{"replicas": 3, "pod": {"resources": {"limits": {"memory": "1GB"}}}} => spec.pod.resources.limits.memory
+{"replicas": 3, "backup": {"destination": {"url": "s3://a"}, "schedule": "99 99 * * *"}} => write backup.schedule as minute
+{"replicas": 3, "backup": {"destination": {"url": "s3://a"}, "schedule": "nightly"}} => write backup.schedule as minute
+{"replicas": 3, "services": {"client": {"loadBalancerSourceRanges": ["nonsense"]}}} => must be of type cidr
+{"replicas": 3, "metadata": {"labels": {"a b": "c"}}} => write the keys and values of metadata.labels
+{"replicas": 3, "pod": {"labels": {"team": "a b"}}} => write the keys and values of pod.labels
+{"replicas": 3, "config": {"snapCount": "many"}} => config.snapCount must be a whole number
+{"replicas": 3, "config": {"a b": 1}} => write the keys of config
+{"replicas": 3, "pod": {"labels": {"Example.com/a": "b"}}} => a lower-case prefix
+{"replicas": 3, "pod": {"resources": {"limits": {"memory": "512m"}}}} => half a byte
+{"replicas": 3, "pod": {"resources": {"limits": {"cpu": 1}, "requests": {"cpu": "1500m"}}}} => at most its limit
+{"replicas": 3, "services": {"alias": {"port": 2281}}} => choose another port
+{"replicas": 3, "services": {"members": {"loadBalancerSourceRanges": ["::/0"]}}} => type to LoadBalancer
+{"replicas": 3, "compatibility": {"volumes": {"dataSubPath": "../x"}}} => as a relative path
+{"replicas": 3, "backup": {"destination": {"url": "s3://a"}, "schedule": "*/0 * * * *"}} => write backup.schedule as minute
+{"replicas": 3, "restoreFrom": {"archive": {"url": "s3://a"}, "at": "2026-99-01T00:00:00Z"}} => set restoreFrom.at to latest
 {"replicas": 3, "replcias": 5} => unknown field "spec.replcias"
 {} => spec.replicas: Required value
 "#;
@@ -62,8 +79,9 @@ const INVALID: &str = r#"
 /// Each line has an invalid change of the small example's spec and a part of the error message.
 const INVALID_CHANGES: &str = r#"
 {"storage": {"type": "Ephemeral"}} => storage.type is immutable
-{"restoreFrom": {"archive": {"url": "s3://a"}}} => restoreFrom cannot be added
 {"firstServerId": 10} => firstServerId is immutable
+{"compatibility": {"volumes": {"dataSubPath": "data"}}} => compatibility.volumes is immutable
+{"adopt": {"statefulSetRef": {"name": "demo"}}} => adopt cannot be added
 "#;
 
 const CREATE: [&str; 3] = ["create", "--dry-run=server", "--filename=-"];
@@ -77,6 +95,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
         kube.expect_rejection(&CREATE, &unsafe_config.to_string())
     })?;
     create_invalid(kube)?;
+    apply_empty_keys(kube)?;
     create_duplicate_key(kube)?;
     make_invalid_changes(kube)?;
     create_two_spellings(kube)
@@ -113,8 +132,23 @@ fn create_invalid(kube: &Kube) -> Outcome {
     let config =
         json!({"tickTime": "3000", "snapCount": 5, "skipACL": "No", "audit.enable": false});
     let storage = json!({"data": {"size": 1_000_000_000}});
-    let valid = manifest("valid", &json!({"replicas": 0, "config": config, "storage": storage}));
+    let backup =
+        json!({"destination": {"url": "s3://a"}, "schedule": "*/90 0-23 1,31 JAN-DEC 5#2"});
+    let metadata =
+        json!({"labels": {"helm.sh/chart": "a-1.0_b", "empty": ""}, "annotations": {"a": "b c"}});
+    let spec = json!({"replicas": 0, "config": config, "storage": storage, "backup": backup, "metadata": metadata});
+    let valid = manifest("valid", &spec);
     kube.run_with_input(&CREATE, &valid.to_string()).map(drop)
+}
+
+/// A template prints such keys. Unlike a client-side apply, a server-side one keeps them.
+fn apply_empty_keys(kube: &Kube) -> Outcome {
+    let spec = json!({
+        "replicas": 3, "config": null, "storage": null, "metadata": null, "image": null, "updatePolicy": null,
+        "compatibility": null, "services": {"client": null}, "pod": {"labels": null, "resources": {"limits": null}},
+    });
+    let apply = ["apply", "--server-side", "--dry-run=server", "--filename=-"];
+    kube.run_with_input(&apply, &manifest("empty", &spec).to_string()).map(drop)
 }
 
 /// kubectl would drop the first of two equal keys, so the request contains the text as it is.

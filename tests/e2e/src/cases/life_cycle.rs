@@ -90,7 +90,7 @@ fn move_to_other_class(suite: &Suite, before: &Ensemble) -> Outcome<Ensemble> {
     }))?;
     let old = kube.list(&["pvc"])?;
     let volume = json!({"size": "512Mi", "storageClassName": class});
-    let storage = json!({"data": volume, "log": volume, "updatePolicy": "Replace"});
+    let storage = json!({"data": volume, "log": volume, "mismatchPolicy": "Replace"});
     kube.patch_spec(NAME, &json!({"storage": storage}))?;
     let after = wait_until_replaced(kube, &before.uids())?;
     let new = kube.list(&["pvc"])?;

@@ -24,6 +24,7 @@ mod options;
 mod policies;
 mod quorum_recovery;
 mod reapply;
+mod rebuild;
 mod reinstall;
 mod rights;
 mod roles;
@@ -110,6 +111,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
     (
         "after_faults_of_the_archive_and_an_accident_an_ensemble_and_a_subtree_are_restored",
         InLane(First, backup::run),
+    ),
+    (
+        "the_same_manifests_rebuild_a_shared_ensemble_that_has_lost_its_namespace",
+        InLane(First, rebuild::run),
     ),
     (
         "voters_are_spread_evicted_and_restarted_regardless_of_observers_and_a_shared_node_is_reported",

@@ -55,7 +55,7 @@ const CHANGES: [(&str, &str, &str); 14] = [
     ("services", "{members: {host: bank.test}}", SECRETS),
     ("services", "{members: {host: bank.test}}", CERTIFICATES),
     ("tls", "{clients: {issuerRef: {kind: ClusterIssuer}}}", CERTIFICATES),
-    ("storage", "{updatePolicy: Replace}", DATA),
+    ("storage", "{mismatchPolicy: Replace}", DATA),
     ("networkPolicy", "null", NETWORK),
 ];
 

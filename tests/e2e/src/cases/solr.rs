@@ -31,7 +31,9 @@ fn serve(suite: &Suite) -> Outcome {
     // To the garbage collector, any owner is as good as a SolrCloud.
     kube.run(&["create", "configmap", CLOUD])?;
     create_resource(kube)?;
-    wait_for_accepted(kube, "ignores spec.image, spec.probes")?;
+    let accepted =
+        condition(&kube.get(&[PRAVEGA, NAME])?, "Accepted").ok_or("Accepted is missing")?;
+    ensure(accepted.reason == "AllFieldsUsed", || accepted.message)?;
     super::rights::check_pravega(kube)?;
     run_solr(suite)?;
 
@@ -45,12 +47,13 @@ fn serve(suite: &Suite) -> Outcome {
         ensure(follows && spec["logLevel"] == "Warn", || spec.to_string())
     })?;
     kube.patch(PRAVEGA, NAME, &json!({"spec": {"storageType": "persistence"}}))?;
-    wait_for_accepted(kube, "immutable")?;
+    wait_for_event(kube, CLOUD, "ignores spec.storageType")?;
 
     // As `helm uninstall` of pravega's operator does.
     let uid = || kube.run(&["get", "zk", NAME, "--output=jsonpath={.metadata.uid}"]);
     let before = uid()?;
     kube.run(&["delete", "crd", PRAVEGA])?;
+    wait_for_event(kube, NAME, "the ensemble and its volumes stay")?;
     create_resource(kube)?;
     ensure(uid()? == before, || "the ensemble was deleted with the definition".to_owned())?;
 
@@ -82,11 +85,12 @@ fn create_resource(kube: &Kube) -> Outcome {
     })
 }
 
-fn wait_for_accepted(kube: &Kube, text: &str) -> Outcome {
-    wait_until(&format!("the condition Accepted says '{text}'"), READY_TIMEOUT, || {
-        let accepted =
-            condition(&kube.get(&[PRAVEGA, NAME])?, "Accepted").ok_or("it is missing")?;
-        ensure(accepted.message.contains(text), || accepted.message)
+fn wait_for_event(kube: &Kube, object: &str, text: &str) -> Outcome {
+    let selector = format!("--field-selector=involvedObject.name={object}");
+    wait_until(&format!("an Event of {object} says '{text}'"), READY_TIMEOUT, || {
+        let messages =
+            kube.run(&["get", "events", &selector, "--output=jsonpath={.items[*].message}"])?;
+        ensure(messages.contains(text), || messages)
     })
 }
 

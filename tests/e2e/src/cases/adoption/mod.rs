@@ -152,6 +152,8 @@ impl<'a> Test<'a> {
             let report = member_report(&member.uid)?;
             ensure(report["peerTls"] == "required", || format!("TLS is not required: {report}"))?;
         }
+        let spec = self.resource()?["spec"].take();
+        ensure(spec["adopt"].is_null() || self.source.is_pravega(), || spec.to_string())?;
         let mut warnings = warning_events(&self.suite.kube)?;
         // The question about access lists.
         warnings.retain(|warning| !warning.contains("skipACL"));

@@ -1,8 +1,9 @@
 //! `spec.adopt` and `status.adoption`. The doc comments are what `kubectl explain` prints.
 
-use super::common::NameRef;
+use crate::common::{NameRef, any_object};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// A running ensemble of Apache ZooKeeper to take over.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
@@ -37,9 +38,9 @@ pub enum AdoptionGoal {
     Finish,
 }
 
-/// Required if the source has `skipACL=yes`, which stays until the adoption is finished. Enforce:
-/// access lists are checked from then on. Ignore: every client can still read and change every node,
-/// and the membership. Defaults to the choice at the end of the adoption.
+/// Enforce: members check access lists. Ignore: every client can read and change every node, and the
+/// membership. The adoption of a source with `skipACL=yes` requires a choice, which applies once it is
+/// finished. Defaults to Enforce otherwise.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
 pub enum AccessLists {
     /// Check them.
@@ -63,6 +64,23 @@ pub struct AdoptionStatus {
     pub plan: String,
     /// Number of members whose pods run Zabra.
     pub moved_members: i32,
+    /// Why the goal cannot be reached. The plan repeats their messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacles: Option<Vec<Obstacle>>,
+    /// Once the adoption is finished: the spec without `adopt` that describes the same ensemble.
+    /// `kubectl zk adopt` prints it as a manifest.
+    #[schemars(schema_with = "any_object")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plain_spec: Option<Value>,
+}
+
+/// Why an adoption cannot reach its goal.
+#[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
+pub struct Obstacle {
+    /// Kind of the obstacle, such as SourceUnsupported.
+    pub reason: String,
+    /// What is in the way, and what to do.
+    pub message: String,
 }
 
 /// The phase of an adoption.

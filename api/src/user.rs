@@ -3,9 +3,9 @@
 // The derive macros generate private copies of these public types.
 #![allow(unreachable_pub)]
 
-use super::common::{Metadata, conditions};
-use super::rules;
-use super::status::Binding;
+use crate::common::{Metadata, conditions};
+use crate::rules;
+use crate::status::Binding;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::KubeSchema;
@@ -14,8 +14,9 @@ use serde::{Deserialize, Serialize};
 use zk_admin_api::custom_resource;
 
 /// Each member keeps the grants in memory, and searches them for each request of another user.
-pub(crate) const GRANTS_MAX: usize = 16;
-pub(crate) const GRANT_PATH_LENGTH_MAX: usize = 256;
+pub const GRANTS_MAX: usize = 16;
+/// The longest path of a grant.
+pub const GRANT_PATH_LENGTH_MAX: usize = 256;
 
 custom_resource! {
     /// Login to an ensemble that teams share. Only `clusterRef` is required.

@@ -6,9 +6,9 @@
 // Clippy mistakes columns of the same type for a repeated attribute.
 #![allow(clippy::duplicated_attributes)]
 
-use super::common::{NameRef, SecretKeyRef, conditions};
-use super::rules;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use crate::common::{NameRef, SecretKeyRef, conditions};
+use crate::rules;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ use std::fmt;
 use zk_admin_api::custom_resource;
 
 /// Continuous archive of snapshots and transactions.
-#[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Backup {
     /// Where the archive is written. Each ensemble needs its own. A change restarts the members one
@@ -25,11 +25,28 @@ pub struct Backup {
     /// When a snapshot is archived, as a cron expression of five fields in UTC. Transactions are
     /// archived all the time. A change restarts no member. Defaults to `0 3 * * *`.
     #[schemars(length(min = 1, max = 128))]
+    #[x_kube(validation = rules::schedule_is_valid())]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// What the archive keeps.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: Option<ArchiveRetention>,
+    /// What a new ensemble does if the destination has data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore_policy: Option<RestorePolicy>,
+}
+
+/// What an ensemble without volumes of an earlier one does at its creation if the destination has data.
+/// Never: it does not start. IfPresent: it restores the last transaction, in place of `restoreFrom`, and
+/// continues the archive. That requires an archive of the same name and namespace that no other ensemble
+/// writes. A change restarts the members one at a time. Defaults to Never.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
+pub enum RestorePolicy {
+    /// It waits for a person.
+    #[default]
+    Never,
+    /// It restores the archive, and continues it.
+    IfPresent,
 }
 
 /// Location of an archive: `url` or `volumeClaimRef`.
@@ -114,8 +131,11 @@ pub enum RestoredVersions {
 /// Data that an ensemble was restored with.
 #[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
 pub struct RestoredFrom {
-    /// URL of the archive. `file:///restore` stands for a volume claim.
+    /// URL of the archive. `file:///restore` and `file:///archive` stand for volume claims.
     pub url: String,
+    /// Whether it was the ensemble's own archive, by `backup.restorePolicy`.
+    #[serde(rename = "rebuilt", skip_serializing_if = "Option::is_none")]
+    pub is_rebuild: Option<bool>,
     /// The requested moment.
     pub at: String,
     /// Last restored transaction.
@@ -194,7 +214,8 @@ pub struct Verification {
 }
 
 custom_resource! {
-    /// Request to archive a snapshot now.
+    /// Request to archive a snapshot now. The archive records the name, so a later resource of the same
+    /// name stands for the same moment.
     #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
     #[kube(
         version = "v1beta1",
@@ -249,6 +270,19 @@ custom_resource! {
         /// A ZooKeeperCluster with `spec.backup`, in the same namespace. Immutable.
         #[x_kube(validation = rules::cluster_of_backup_is_immutable())]
         pub cluster_ref: NameRef,
+    }
+}
+
+impl ZooKeeperBackupStatus {
+    /// Whether it describes a snapshot that an earlier resource of this name has requested.
+    pub fn is_older_than(&self, resource: &ObjectMeta) -> bool {
+        /// The times are from the clocks of a member and of the API server.
+        const CLOCK_MARGIN_SECONDS: i64 = 5;
+        let (Some(created), Some(started)) = (&resource.creation_timestamp, &self.start_time)
+        else {
+            return false;
+        };
+        created.0.as_second() - started.0.as_second() > CLOCK_MARGIN_SECONDS
     }
 }
 

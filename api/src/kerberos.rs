@@ -1,6 +1,6 @@
 //! `spec.auth.kerberos`. The doc comments are what `kubectl explain` prints.
 
-use super::common::SecretKeyRef;
+use crate::common::SecretKeyRef;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

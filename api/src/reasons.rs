@@ -5,17 +5,21 @@ macro_rules! named_enum {
     ($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $word:ident,)+ }) => {
         $(#[$about])*
         #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-        pub(crate) enum $name {
+        pub enum $name {
             $($(#[$doc])* $word,)+
         }
 
         impl $name {
             /// All variants.
-            #[cfg(test)]
-            const ALL: &[Self] = &[$(Self::$word),+];
+            pub const ALL: &[Self] = &[$(Self::$word),+];
+
+            /// The variant with this name. None for that of a later release.
+            pub fn parse(name: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|variant| variant.name() == name)
+            }
 
             /// The variant's name, as people read it.
-            pub(crate) fn name(self) -> &'static str {
+            pub fn name(self) -> &'static str {
                 match self {
                     $(Self::$word => stringify!($word),)+
                 }
@@ -129,10 +133,8 @@ named_enum! {
         InvalidSpec,
         /// A reconciliation failed.
         ReconcileFailed,
-        /// The first member cannot restore the archive.
+        /// A new ensemble cannot restore an archive, or may not start beside its own.
         RestoreFailed,
-        /// Volumes are older than the resource, so nothing is restored.
-        RestoreSkipped,
         /// Disks or memory are nearly full, so the ensemble accepts only deletes.
         WritesRefused,
         /// A member has less free disk space than its reserve.
@@ -162,13 +164,16 @@ named_enum! {
 
 /// Why a condition has its status.
 #[derive(Clone, Debug)]
-pub(crate) struct Explanation {
-    pub(crate) reason: Reason,
-    pub(crate) message: String,
+pub struct Explanation {
+    /// For programs.
+    pub reason: Reason,
+    /// For people: what has happened, and what to do.
+    pub message: String,
 }
 
 impl Reason {
-    pub(crate) fn with(self, message: impl Into<String>) -> Explanation {
+    /// Adds a message.
+    pub fn with(self, message: impl Into<String>) -> Explanation {
         Explanation { reason: self, message: message.into() }
     }
 }
@@ -214,6 +219,8 @@ named_enum! {
         RecreatingStatefulSet,
         /// The operator of another namespace is responsible for the cluster.
         ManagedByOtherOperator,
+        /// pravega's resource was deleted, and its ensemble keeps running.
+        EnsembleKept,
     }
 }
 
@@ -226,12 +233,18 @@ named_enum! {
         EvenVoters,
         /// The data is kept in the pods.
         EphemeralStorage,
+        /// An ensemble without volumes has lost all pods, and has started empty.
+        StartedEmpty,
+        /// The ensemble had data already, so `spec.restoreFrom` has no effect.
+        RestoreSkipped,
         /// A server was killed, or ended with an error.
         MemberFailed,
         /// A member is near its memory limit.
         MemoryLow,
         /// The data needs a setting that the members lack.
         SettingMissing,
+        /// The members do not know a key of `spec.config`.
+        SettingUnknown,
         /// The keytab lacks principals that clients ask for.
         PrincipalsMissing,
         /// A disk will be full within a day.
@@ -270,6 +283,26 @@ named_enum! {
         Completed,
         /// The backup failed and is not repeated.
         Failed,
+    }
+}
+
+named_enum! {
+    /// The reason of an entry of `status.adoption.obstacles`.
+    ObstacleReason {
+        /// The source is missing, or has something that this spec cannot take over.
+        SourceUnsupported,
+        /// The source's StatefulSet is no longer the approved one.
+        SourceChanged,
+        /// A member of the source does not serve, or is outdated.
+        SourceNotReady,
+        /// The spec asks for something that Apache's pods could not return from, or lacks a choice.
+        SpecConflict,
+        /// Another object has a name that the cluster needs.
+        NameConflict,
+        /// A Secret that the spec names is missing, or has no usable password.
+        PasswordUnavailable,
+        /// Apache's pods cannot return.
+        NoWayBack,
     }
 }
 
@@ -316,7 +349,7 @@ mod tests {
 
     #[test]
     fn the_status_page_explains_every_reason_and_no_other() {
-        let document = include_str!("../docs/operate/status.md");
+        let document = include_str!("../../docs/operate/status.md");
         // A table row explains the name in its first column.
         let explained: BTreeSet<&str> = document
             .lines()
@@ -331,6 +364,7 @@ mod tests {
             .chain(WarningReason::ALL.iter().map(|word| word.name()))
             .chain(BackupReason::ALL.iter().map(|word| word.name()))
             .chain(Predicate::ALL.iter().map(|word| word.name()))
+            .chain(ObstacleReason::ALL.iter().map(|word| word.name()))
             .collect();
         let missing: Vec<_> = known.difference(&explained).collect();
         assert!(missing.is_empty(), "docs/operate/status.md does not explain {missing:?}");

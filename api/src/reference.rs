@@ -1,6 +1,6 @@
 //! The fields of the resource as a Markdown page.
 
-use super::{ZooKeeperCluster, definition};
+use crate::{ZooKeeperCluster, definition};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSONSchemaProps, JSONSchemaPropsOrArray,
 };

@@ -1,20 +1,20 @@
-//! Validation of `spec.config` by the API server, as a ValidatingAdmissionPolicy.
+//! Validation of `spec.config` and of other maps by the API server, as ValidatingAdmissionPolicies.
 //!
-//! The values are strings, numbers or booleans. A CRD's schema has no type for that, and its rules
-//! cannot read a field without a type.
+//! The values of `config` are strings, numbers or booleans. A CRD's schema has no type for that, and its rules
+//! cannot read a field without a type. Nor can a schema limit the length of keys, which their cost needs.
 
-use super::names::GROUP;
-use super::protections::PROTECTIONS;
-use super::rules::{
-    CONFIG_VALUE_LENGTH_MAX, KNOWN_KEYS, NUMBER_RANGES, RESERVED_KEYS, RESERVED_PREFIXES,
-    SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES,
+use crate::names::GROUP;
+use crate::protections::PROTECTIONS;
+use crate::rules::{
+    CONFIG_VALUE_LENGTH_MAX, KNOWN_KEYS, NUMBER_RANGES, NUMERIC_KEYS, RESERVED_KEYS,
+    RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES,
 };
 use serde_json::{Value, json};
 
 const CONFIG: &str = "object.spec.config";
 
 /// A policy with the fields of `spec`, for each creation and update of a resource.
-pub(super) fn policy(name: &str, group: &str, resource: &str, mut spec: Value) -> Value {
+pub(crate) fn policy(name: &str, group: &str, resource: &str, mut spec: Value) -> Value {
     // With its defaults: the field is atomic, so a second server-side apply would conflict.
     spec["matchConstraints"] = json!({
         "matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {},
@@ -27,7 +27,7 @@ pub(super) fn policy(name: &str, group: &str, resource: &str, mut spec: Value) -
 }
 
 /// Enforces the policy of this name in all namespaces.
-pub(super) fn binding(name: &str) -> Value {
+pub(crate) fn binding(name: &str) -> Value {
     let spec = json!({"policyName": name, "validationActions": ["Deny"]});
     object("ValidatingAdmissionPolicyBinding", name, &spec)
 }
@@ -40,7 +40,7 @@ fn object(kind: &str, name: &str, spec: &Value) -> Value {
 }
 
 /// The policy for `spec.config`, and its binding.
-pub(super) fn config_policy() -> [Value; 2] {
+pub(crate) fn config_policy() -> [Value; 2] {
     let name = format!("config.{GROUP}");
     let validations = validations().into_iter();
     let validations: Vec<Value> = validations
@@ -51,13 +51,84 @@ pub(super) fn config_policy() -> [Value; 2] {
         "matchConditions": [{
             "name": "config-changed",
             "expression": format!(
-                "has({CONFIG}) && (oldObject == null || !has(oldObject.spec.config) || \
+                "object.spec.?config.orValue(null) != null && (oldObject == null || !has(oldObject.spec.config) || \
                  oldObject.spec.config != {CONFIG})"
             ),
         }],
         "validations": validations,
     });
     [policy(&name, GROUP, "zookeeperclusters", spec), binding(&name)]
+}
+
+/// The policy for the labels, annotations and resources of generated objects, and its binding.
+pub(crate) fn objects_policy() -> [Value; 2] {
+    const MAPS: [&str; 12] = [
+        "compatibility.podLabels",
+        "metadata.annotations",
+        "metadata.labels",
+        "observers.pod.annotations",
+        "observers.pod.labels",
+        "observers.pod.nodeSelector",
+        "pod.annotations",
+        "pod.labels",
+        "pod.nodeSelector",
+        "services.alias.annotations",
+        "services.client.annotations",
+        "services.members.annotations",
+    ];
+    let resources = ["pod", "observers.pod"].into_iter().flat_map(resource_validations);
+    let validations = Vec::from_iter(MAPS.map(label_validation).into_iter().chain(resources));
+    let name = format!("objects.{GROUP}");
+    [policy(&name, GROUP, "zookeeperclusters", json!({"validations": validations})), binding(&name)]
+}
+
+/// The check of this map of labels or annotations. Source: Kubernetes' `IsQualifiedName` and
+/// `IsValidLabelValue`.
+fn label_validation(field: &str) -> Value {
+    const NAME: &str = "[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?";
+    const LABEL: &str = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
+    let map = |object| format!("{object}.spec.?{}.orValue(null)", field.replace('.', ".?"));
+    let (new, old) = (map("object"), map("oldObject"));
+    let key = format!("^({LABEL}([.]{LABEL})*/)?{NAME}$");
+    let (parts, is_valid) = if field.ends_with("annotations") {
+        ("keys", format!("key.lowerAscii().matches('{key}')"))
+    } else {
+        ("keys and values", format!("key.matches('{key}') && {new}[key].matches('^({NAME})?$')"))
+    };
+
+    json!({
+        "expression": format!("{new} == null || (oldObject != null && {new} == {old}) || {new}.all(key, {is_valid})"),
+        "message": format!(
+            "write the {parts} of {field} with at most 63 letters, digits, '-', '_' and '.', which begin and \
+             end with a letter or a digit. A key may have a lower-case prefix such as example.com/"
+        ),
+    })
+}
+
+/// The checks of the `resources` in this field of the spec.
+fn resource_validations(pod: &str) -> [Value; 3] {
+    let value = |path: &str| {
+        format!(
+            "object.spec.?{}.orValue(null)",
+            format!("{pod}.resources.{path}").replace('.', ".?")
+        )
+    };
+    let is_at_least = |high: &str, low: &str| {
+        format!("{high} == null || !quantity(string({high})).isLessThan(quantity(string({low})))")
+    };
+    let covers_request = |resource| {
+        let [limit, request] =
+            ["limits", "requests"].map(|kind| value(&format!("{kind}.{resource}")));
+        json!({
+            "expression": format!("{request} == null || {}", is_at_least(&limit, &request)),
+            "message": format!("set the request for {resource} in {pod}.resources to at most its limit"),
+        })
+    };
+    let has_memory = json!({
+        "expression": is_at_least(&value("limits.memory"), "'1Mi'"),
+        "message": format!("write {pod}.resources.limits.memory with a unit such as Mi: 512m is half a byte"),
+    });
+    [has_memory, covers_request("memory"), covers_request("cpu")]
 }
 
 fn list(words: impl IntoIterator<Item = impl AsRef<str>>) -> String {
@@ -89,6 +160,10 @@ fn validations() -> Vec<(String, String)> {
                  !string({value}).matches(r'[\\n\\r\\\\]'))"
             ),
             "a zoo.cfg value is one line without a backslash, of at most 1024 characters",
+        ),
+        (
+            format!("{CONFIG}.all(key, key.matches('^[-._A-Za-z0-9]+$'))"),
+            "write the keys of config with letters, digits, '.', '_' and '-'",
         ),
         (
             none_of(&RESERVED_KEYS),
@@ -144,5 +219,11 @@ fn validations() -> Vec<(String, String)> {
         (expression, range.message())
     });
     let fixed = fixed.into_iter().map(|(expression, message)| (expression, message.to_owned()));
-    fixed.chain(protections).chain(ranges).collect()
+    let numbers = NUMERIC_KEYS.map(|key| {
+        let number = "^ *[-+]?([0-9]+|(0[xX]|#)[0-9a-fA-F]+) *$";
+        let expression =
+            format!("!('{key}' in {CONFIG}) || string({CONFIG}['{key}']).matches('{number}')");
+        (expression, format!("config.{key} must be a whole number, without a unit"))
+    });
+    fixed.chain(protections).chain(ranges).chain(numbers).collect()
 }

@@ -2,6 +2,7 @@
 //!
 //! Unlike a webhook, they work while the operator is down. Each message says what to change.
 
+use crate::names::PORT_SECURE_CLIENT;
 use kube::core::{Message, Rule};
 
 /// How long the certificates of members and users are valid by default, and at most. Members with an
@@ -83,9 +84,9 @@ pub const SECRET_PREFIXES: [&str; 2] = ["sasl.user.", "SASLAuthenticationProvide
 pub const CERT_MANAGER: &str = "cert-manager.io";
 
 /// The names of namespaces and clusters. Source: RFC 1123, label.
-pub(super) const NAME_PATTERN: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
+pub(crate) const NAME_PATTERN: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
 /// The names of other objects. Source: RFC 1123, subdomain.
-pub(super) const OBJECT_NAME_PATTERN: &str =
+pub(crate) const OBJECT_NAME_PATTERN: &str =
     r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 
 /// The most users.
@@ -117,22 +118,41 @@ pub const KNOWN_KEYS: [&str; 20] = [
     "tickTime",
 ];
 
+/// Further common keys whose value is a whole number. The members check its range.
+pub const NUMERIC_KEYS: [&str; 10] = [
+    "autopurge.snapRetainCount",
+    "cnxTimeout",
+    "globalOutstandingLimit",
+    "jute.maxbuffer",
+    "maxClientCnxns",
+    "maxCnxns",
+    "maxSessionTimeout",
+    "minSessionTimeout",
+    "preAllocSize",
+    "snapCount",
+];
+
 /// The whole numbers that a zoo.cfg key may have.
-pub(crate) struct NumberRange {
+pub struct NumberRange {
+    /// The key.
     pub key: &'static str,
+    /// The lowest value.
     pub min: u32,
+    /// The highest value.
     pub max: u32,
     meaning: &'static str,
 }
 
 impl NumberRange {
-    pub(crate) fn message(&self) -> String {
+    /// The error for a value outside of the range.
+    pub fn message(&self) -> String {
         let Self { key, min, max, meaning } = self;
         format!("config.{key} must be a whole number from {min} to {max}: it is {meaning}")
     }
 }
 
-pub(crate) const NUMBER_RANGES: [NumberRange; 3] = [
+/// The keys on which all timeouts depend.
+pub const NUMBER_RANGES: [NumberRange; 3] = [
     NumberRange {
         key: "tickTime",
         min: 100,
@@ -162,7 +182,7 @@ pub const CONFIG_VALUE_LENGTH_MAX: u32 = 1024;
 /// to 63 characters. The names of Services and pods have that limit, too, but shorter suffixes.
 pub const NAME_LENGTH_MAX: usize = 52;
 /// The longest name of a cluster with observers.
-pub(crate) const NAME_WITH_OBSERVERS_LENGTH_MAX: usize = NAME_LENGTH_MAX - "-observer".len();
+pub const NAME_WITH_OBSERVERS_LENGTH_MAX: usize = NAME_LENGTH_MAX - "-observer".len();
 
 /// The most voting members. More would only make writes slower.
 pub const REPLICAS_MAX: i32 = 15;
@@ -180,7 +200,7 @@ fn rule(expression: impl Into<String>, sentence: impl Into<String>) -> Rule {
     Rule::new(expression.into()).message(Message::Message(sentence.into()))
 }
 
-pub(super) fn cluster_name_is_valid() -> Rule {
+pub(crate) fn cluster_name_is_valid() -> Rule {
     rule(
         format!(
             "self.metadata.name.size() <= {NAME_LENGTH_MAX} && \
@@ -193,14 +213,15 @@ pub(super) fn cluster_name_is_valid() -> Rule {
     )
 }
 
-pub(crate) fn name_too_long_for_observers() -> String {
+/// The message of a rule that the operator checks, too.
+pub fn name_too_long_for_observers() -> String {
     format!(
         "remove observers, or choose a name of at most {NAME_WITH_OBSERVERS_LENGTH_MAX} characters: \
          the name of their StatefulSet would be too long"
     )
 }
 
-pub(super) fn observers_can_be_named() -> Rule {
+pub(crate) fn observers_can_be_named() -> Rule {
     rule(
         format!(
             "self.metadata.name.size() <= {NAME_WITH_OBSERVERS_LENGTH_MAX} || \
@@ -210,7 +231,7 @@ pub(super) fn observers_can_be_named() -> Rule {
     )
 }
 
-pub(super) fn user_name_is_valid() -> Rule {
+pub(crate) fn user_name_is_valid() -> Rule {
     rule(
         "self != 'super' && self.matches('^[A-Za-z0-9][A-Za-z0-9._@-]*$')",
         "choose a user name of letters, digits, '.', '_', '@' and '-' that begins with a letter or a \
@@ -218,7 +239,7 @@ pub(super) fn user_name_is_valid() -> Rule {
     )
 }
 
-pub(super) fn generated_secret_can_be_named() -> Rule {
+pub(crate) fn generated_secret_can_be_named() -> Rule {
     const LABEL: &str = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
     rule(
         format!(r"has(self.passwordSecretRef) || self.name.matches('^{LABEL}([.]{LABEL})*$')"),
@@ -228,7 +249,7 @@ pub(super) fn generated_secret_can_be_named() -> Rule {
     .field_path(".name")
 }
 
-pub(super) fn required_login_has_users() -> Rule {
+pub(crate) fn required_login_has_users() -> Rule {
     rule(
         "!(has(self.requireAuthentication) && self.requireAuthentication) || has(self.kerberos) || \
          (has(self.users) && size(self.users) > 0) || \
@@ -238,14 +259,16 @@ pub(super) fn required_login_has_users() -> Rule {
     .field_path(".requireAuthentication")
 }
 
-pub(crate) const NO_LOGINS: &str = "add users to auth.users, set auth.kerberos, or remove \
+/// The message of a rule that the operator checks, too.
+pub const NO_LOGINS: &str = "add users to auth.users, set auth.kerberos, or remove \
     auth.requireAuthentication: without users no client can log in";
 
-pub(crate) const NO_TENANT_NAMES: &str = "choose names without a dot in auth.users: with \
+/// The message of a rule that the operator checks, too.
+pub const NO_TENANT_NAMES: &str = "choose names without a dot in auth.users: with \
     auth.userNamespaces, a name like team-a.orders belongs to a ZooKeeperUser";
 
 /// The pattern matches what `Tenant::of_user` accepts.
-pub(super) fn users_are_no_tenants() -> Rule {
+pub(crate) fn users_are_no_tenants() -> Rule {
     rule(
         "!has(self.users) || !has(self.userNamespaces) || size(self.userNamespaces) == 0 || \
          self.users.all(user, !user.name.matches('^[-a-z0-9]+[.][-.a-z0-9]+$'))",
@@ -254,14 +277,15 @@ pub(super) fn users_are_no_tenants() -> Rule {
     .field_path(".users")
 }
 
-pub(crate) const ONE_CLIENT_CERTIFICATE: &str =
+/// The message of a rule that the operator checks, too.
+pub const ONE_CLIENT_CERTIFICATE: &str =
     "remove issuerRef or secretRef from tls.clients: the secure client port has one certificate";
 
-pub(super) fn one_source_of_the_client_certificate() -> Rule {
+pub(crate) fn one_source_of_the_client_certificate() -> Rule {
     rule("!(has(self.issuerRef) && has(self.secretRef))", ONE_CLIENT_CERTIFICATE)
 }
 
-pub(super) fn issuer_kind_is_known() -> Rule {
+pub(crate) fn issuer_kind_is_known() -> Rule {
     rule(
         format!(
             "(has(self.group) && self.group != '{CERT_MANAGER}') || !has(self.kind) || \
@@ -272,7 +296,7 @@ pub(super) fn issuer_kind_is_known() -> Rule {
     .field_path(".kind")
 }
 
-pub(super) fn shared_user_name_is_valid() -> Rule {
+pub(crate) fn shared_user_name_is_valid() -> Rule {
     rule(
         "self.metadata.name.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$')",
         "choose a name of at most 63 lower-case letters, digits and '-': it becomes part of the user's \
@@ -280,24 +304,25 @@ pub(super) fn shared_user_name_is_valid() -> Rule {
     )
 }
 
-pub(super) fn cluster_is_immutable() -> Rule {
+pub(crate) fn cluster_is_immutable() -> Rule {
     rule(
         "self == oldSelf",
         "clusterRef is immutable, because nodes are not moved. Set it back, or create another ZooKeeperUser",
     )
 }
 
-pub(super) fn cluster_of_backup_is_immutable() -> Rule {
+pub(crate) fn cluster_of_backup_is_immutable() -> Rule {
     rule(
         "self == oldSelf",
         "clusterRef is immutable. Set it back, or create another ZooKeeperBackup",
     )
 }
 
-pub(crate) const URL_OR_VOLUME_CLAIM: &str =
+/// The message of a rule that the operator checks, too.
+pub const URL_OR_VOLUME_CLAIM: &str =
     "set either url or volumeClaimRef; endpoint, region and credentialsSecretRef need url";
 
-pub(super) fn url_or_volume_claim() -> Rule {
+pub(crate) fn url_or_volume_claim() -> Rule {
     rule(
         "has(self.volumeClaimRef) ? !(has(self.url) || has(self.endpoint) || has(self.region) || \
          has(self.credentialsSecretRef)) : has(self.url)",
@@ -305,27 +330,31 @@ pub(super) fn url_or_volume_claim() -> Rule {
     )
 }
 
-pub(crate) const ARCHIVE_URL: &str = "write url as s3://bucket/path, gs://bucket/path or \
+/// The message of a rule that the operator checks, too.
+pub const ARCHIVE_URL: &str = "write url as s3://bucket/path, gs://bucket/path or \
     az://container/path, with letters, digits, '.', '_' and '-'";
 
-pub(super) fn archive_url_is_valid() -> Rule {
+pub(crate) fn archive_url_is_valid() -> Rule {
     rule("self.matches('^(s3|gs|az):/(/[-._A-Za-z0-9]+)+/?$')", ARCHIVE_URL)
 }
 
-pub(crate) const MOMENT: &str = "set restoreFrom.at to latest, a zxid such as \"0x1000004bb\", or a \
+/// The message of a rule that the operator checks, too.
+pub const MOMENT: &str = "set restoreFrom.at to latest, a zxid such as \"0x1000004bb\", or a \
     time with its zone such as \"2026-12-17T10:00:00Z\"";
 
-pub(super) fn moment_is_valid() -> Rule {
+pub(crate) fn moment_is_valid() -> Rule {
     rule(
-        "self.matches('^(latest|0x[0-9a-fA-F]{1,16}|[-0-9]{10}T[0-9:.]+(Z|[-+][0-9:]{5}))$')",
+        "self.matches('^(latest|0x[0-9a-fA-F]{1,16}|\
+         [0-9]{4}-(0[1-9]|1[0-2])-[0-3][0-9]T[0-2][0-9][0-9:.]*(Z|[-+][0-9:]{5}))$')",
         MOMENT,
     )
 }
 
-pub(crate) const DESTINATION_IS_SOURCE: &str = "choose a backup.destination other than \
-    restoreFrom.archive: an archive holds the history of one ensemble";
+/// The message of a rule that the operator checks, too.
+pub const DESTINATION_IS_SOURCE: &str = "choose a backup.destination other than \
+    restoreFrom.archive. To restore an archive and continue it, set backup.restorePolicy to IfPresent instead";
 
-pub(super) fn destination_is_not_the_source() -> Rule {
+pub(crate) fn destination_is_not_the_source() -> Rule {
     // The API server cannot estimate the cost of comparing optional values.
     let same =
         [("url", ""), ("endpoint", ""), ("volumeClaimRef", ".name")].map(|(field, inner)| {
@@ -343,10 +372,11 @@ pub(super) fn destination_is_not_the_source() -> Rule {
     .field_path(".backup.destination")
 }
 
-pub(crate) const BACKUP_NEEDS_TLS: &str = "remove backup, or tls.members.mode: Disabled. Members accept \
+/// The message of a rule that the operator checks, too.
+pub const BACKUP_NEEDS_TLS: &str = "remove backup, or tls.members.mode: Disabled. Members accept \
     the operator's commands for the archive only with TLS";
 
-pub(super) fn backup_has_member_tls() -> Rule {
+pub(crate) fn backup_has_member_tls() -> Rule {
     rule(
         "!has(self.backup) || self.?tls.?members.?mode.orValue('') != 'Disabled'",
         BACKUP_NEEDS_TLS,
@@ -354,51 +384,22 @@ pub(super) fn backup_has_member_tls() -> Rule {
     .field_path(".backup")
 }
 
-pub(crate) const ARCHIVE_OR_BACKUP: &str =
+/// The message of a rule that the operator checks, too.
+pub const ARCHIVE_OR_BACKUP: &str =
     "set either restoreFrom.archive, or restoreFrom.backupRef without restoreFrom.at";
 
-pub(super) fn archive_or_backup() -> Rule {
+pub(crate) fn archive_or_backup() -> Rule {
     rule(
         "has(self.backupRef) ? !has(self.archive) && !has(self.at) : has(self.archive)",
         ARCHIVE_OR_BACKUP,
     )
 }
 
-const HAD_QUORUM: &str = "has(oldSelf.status) && has(oldSelf.status.clusterId)";
-
-pub(super) fn restore_is_not_added() -> Rule {
-    rule(
-        "!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom)",
-        "restoreFrom cannot be added to an existing cluster: create another cluster with it, or \
-         restore nodes with `kubectl zk restore`",
-    )
-    .field_path(".spec.restoreFrom")
-}
-
-pub(super) fn restore_is_not_abandoned() -> Rule {
-    rule(
-        format!("has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || ({HAD_QUORUM})"),
-        "restoreFrom cannot be removed before the data is restored, because the ensemble would \
-         start empty: correct it, or delete the cluster",
-    )
-    .field_path(".spec.restoreFrom")
-}
-
-pub(super) fn completed_restore_is_immutable() -> Rule {
-    rule(
-        format!(
-            "!(has(self.spec.restoreFrom) && has(oldSelf.spec.restoreFrom) && {HAD_QUORUM}) || \
-             self.spec.restoreFrom == oldSelf.spec.restoreFrom"
-        ),
-        "restoreFrom cannot be changed after the data is restored: remove it, or create another cluster",
-    )
-    .field_path(".spec.restoreFrom")
-}
-
-pub(crate) const ADOPTION: &str = "give the resource the name of adopt.statefulSetRef, because the \
+/// The message of a rule that the operator checks, too.
+pub const ADOPTION: &str = "give the resource the name of adopt.statefulSetRef, because the \
     pods keep their names. With adopt, there can be no restoreFrom";
 
-pub(super) fn adoption_keeps_the_name() -> Rule {
+pub(crate) fn adoption_keeps_the_name() -> Rule {
     rule(
         "!has(self.spec.adopt) || \
          (self.spec.adopt.statefulSetRef.name == self.metadata.name && !has(self.spec.restoreFrom))",
@@ -407,34 +408,61 @@ pub(super) fn adoption_keeps_the_name() -> Rule {
     .field_path(".spec.adopt")
 }
 
-pub(super) fn adoption_stays() -> Rule {
+/// A request that replaces `adopt` by plain fields, or takes that back. Only the operator knows the
+/// source's values, so it checks them.
+const CHANGES_ADOPTION: &str = "has(self.adopt) != has(oldSelf.adopt)";
+
+pub(crate) fn adoption_is_not_added() -> Rule {
     rule(
-        "has(self.adopt) == has(oldSelf.adopt)",
-        "adopt can be neither added nor removed, because the layout of the volumes depends on it. To \
-         end an adoption, set adopt.goal to Revert or Finish",
+        "!has(self.adopt) || has(oldSelf.adopt) || oldSelf.?compatibility.?volumes.hasValue()",
+        "adopt cannot be added to an existing cluster: create the resource with it",
     )
     .field_path(".adopt")
+}
+
+pub(crate) fn adoption_ends_with_a_plain_spec() -> Rule {
+    rule(
+        "has(self.adopt) || !has(oldSelf.adopt) || \
+         (oldSelf.adopt.?goal.orValue('') == 'Finish' && has(self.compatibility))",
+        "to remove adopt, set adopt.goal to Finish, wait for the phase Finished, and apply the manifest that \
+         `kubectl zk adopt` prints",
+    )
+    .field_path(".adopt")
+}
+
+pub(crate) fn volume_layout_is_immutable() -> Rule {
+    let [new, old] =
+        ["self", "oldSelf"].map(|spec| format!("{spec}.?compatibility.?volumes.hasValue()"));
+    rule(
+        format!(
+            "{CHANGES_ADOPTION} || \
+             ({new} ? {old} && self.compatibility.volumes == oldSelf.compatibility.volumes : !{old})"
+        ),
+        "compatibility.volumes is immutable, because existing files would not be moved. Set it back",
+    )
+    .field_path(".compatibility.volumes")
 }
 
 fn is_ephemeral(spec: &str) -> String {
     format!("({spec}.?storage.?type.orValue('') == 'Ephemeral')")
 }
 
-pub(super) fn storage_type_is_immutable() -> Rule {
+pub(crate) fn storage_type_is_immutable() -> Rule {
     rule(
-        format!("{} == {}", is_ephemeral("self"), is_ephemeral("oldSelf")),
+        format!("{CHANGES_ADOPTION} || {} == {}", is_ephemeral("self"), is_ephemeral("oldSelf")),
         "storage.type is immutable, because existing data would not be moved. Set it back, or \
          create a second cluster",
     )
     .field_path(".storage.type")
 }
 
-pub(crate) const EPHEMERAL_HAS_NO_VOLUMES: &str = "remove the volumes, their retention and their \
-    update policy, or storage.type: data kept in the pods has no volumes";
+/// The message of a rule that the operator checks, too.
+pub const EPHEMERAL_HAS_NO_VOLUMES: &str = "remove the volumes, their retention and their \
+    mismatchPolicy, or storage.type: data kept in the pods has no volumes";
 
-pub(super) fn ephemeral_has_no_volumes() -> Rule {
+pub(crate) fn ephemeral_has_no_volumes() -> Rule {
     let fields =
-        ["data", "log", "retention", "updatePolicy"].map(|it| format!("has(self.storage.{it})"));
+        ["data", "log", "retention", "mismatchPolicy"].map(|it| format!("has(self.storage.{it})"));
     rule(
         format!(
             "!{} || !({} || self.?observers.?storage.hasValue())",
@@ -446,18 +474,20 @@ pub(super) fn ephemeral_has_no_volumes() -> Rule {
     .field_path(".storage")
 }
 
-pub(crate) const EPHEMERAL_CANNOT_STOP: &str = "with storage.type Ephemeral, 0 replicas would \
+/// The message of a rule that the operator checks, too.
+pub const EPHEMERAL_CANNOT_STOP: &str = "with storage.type Ephemeral, 0 replicas would \
     delete all data: delete the cluster instead";
 
-pub(super) fn ephemeral_is_not_stopped() -> Rule {
+pub(crate) fn ephemeral_is_not_stopped() -> Rule {
     rule(format!("self.replicas > 0 || !{}", is_ephemeral("self")), EPHEMERAL_CANNOT_STOP)
         .field_path(".replicas")
 }
 
-pub(crate) const SERVER_IDS: &str = "server ids run from 1 to 255, and those of observers begin at \
+/// The message of a rule that the operator checks, too.
+pub const SERVER_IDS: &str = "server ids run from 1 to 255, and those of observers begin at \
     firstServerId + 100: lower firstServerId";
 
-pub(super) fn server_ids_in_range() -> Rule {
+pub(crate) fn server_ids_in_range() -> Rule {
     let observers = "self.?observers.?replicas.orValue(0)";
     rule(
         format!(
@@ -469,7 +499,7 @@ pub(super) fn server_ids_in_range() -> Rule {
     .field_path(".firstServerId")
 }
 
-pub(super) fn first_server_id_is_immutable() -> Rule {
+pub(crate) fn first_server_id_is_immutable() -> Rule {
     rule(
         "self.?firstServerId.orValue(1) == oldSelf.?firstServerId.orValue(1)",
         "firstServerId is immutable, because the ids are stored on the members' disks. Set it back",
@@ -477,9 +507,70 @@ pub(super) fn first_server_id_is_immutable() -> Rule {
     .field_path(".firstServerId")
 }
 
-pub(super) fn size_is_a_quantity() -> Rule {
+pub(crate) fn size_is_a_quantity() -> Rule {
     rule(
         "type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))",
         "write the size as a Kubernetes quantity above zero, such as 10Gi",
+    )
+}
+
+/// `100m` is a tenth of a byte.
+pub(crate) fn volume_size_is_valid() -> Rule {
+    rule(
+        "type(self) == int ? self >= 1048576 : isQuantity(self) && !quantity(self).isLessThan(quantity('1Mi'))",
+        "write the size as a Kubernetes quantity of at least 1Mi, such as 10Gi",
+    )
+}
+
+/// The message of a rule that the operator checks, too.
+pub const SCHEDULE: &str =
+    "write backup.schedule as minute, hour, day, month and weekday, such as \"0 3 * * *\"";
+
+/// Checks the number of fields, and the ranges of their numbers. The operator checks the rest.
+pub(crate) fn schedule_is_valid() -> Rule {
+    let fields = [
+        ("[0-5]?[0-9]", ""),
+        ("[01]?[0-9]|2[0-3]", ""),
+        ("0?[1-9]|[12][0-9]|3[01]", "LWlw"),
+        ("0?[1-9]|1[0-2]", "A-Za-z"),
+        ("0?[0-7]", "A-Za-z#+"),
+    ];
+    // A step after a slash can have any size.
+    let fields = fields
+        .map(|(number, letters)| format!("({number})?([-*?,{letters}]({number})?|/0*[1-9][0-9]*)*"))
+        .join(" +");
+    rule(
+        format!(
+            "self.matches('^@(hourly|daily|weekly|monthly|yearly|annually)$') || \
+             (self.matches('^ *[^ ]+( +[^ ]+){{4}} *$') && self.matches('^ *{fields} *$'))"
+        ),
+        SCHEDULE,
+    )
+}
+
+pub(crate) fn alias_port_is_free() -> Rule {
+    rule(
+        format!("self != {PORT_SECURE_CLIENT}"),
+        "choose another port: the Service has this one for TLS",
+    )
+}
+
+pub(crate) fn path_stays_on_the_volume() -> Rule {
+    rule(
+        "!self.matches('^/|(^|/)[.][.](/|$)')",
+        "write dataSubPath as a relative path without '..'",
+    )
+}
+
+pub(crate) fn source_ranges_have_a_load_balancer() -> Rule {
+    let checks = ["client", "members", "alias"].map(|service| {
+        format!(
+            "(size(self.?{service}.?loadBalancerSourceRanges.orValue([])) == 0 || \
+         self.?{service}.?type.orValue('') == 'LoadBalancer')"
+        )
+    });
+    rule(
+        checks.join(" && "),
+        "set the Service's type to LoadBalancer, or remove its loadBalancerSourceRanges",
     )
 }

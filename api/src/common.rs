@@ -1,6 +1,6 @@
 //! Types that several resources use. The doc comments are what `kubectl explain` prints.
 
-use super::rules;
+use crate::rules;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -38,12 +38,12 @@ pub struct Metadata {
 }
 
 /// An object of any content, which the API server stores unchanged.
-pub(super) fn any_object(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"type": "object", "nullable": true, "x-kubernetes-preserve-unknown-fields": true})
+pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }
 
 /// Conditions, with their type as the key.
-pub(super) fn conditions(generator: &mut SchemaGenerator) -> Schema {
+pub(crate) fn conditions(generator: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
         "items": generator.subschema_for::<Condition>(),

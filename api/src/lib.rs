@@ -2,14 +2,22 @@
 //! `ZooKeeperUser`, and [`backup`] with `ZooKeeperBackup`; the API server's validation [`rules`],
 //! [`protections`] that `spec.config` cannot disable, [`names`] of labels and annotations, and
 //! the [`reference`](fn@reference) of its fields. `rights` has what the author of each field needs.
+//! [`reasons`] has those of conditions and Events.
+//!
+//! The operator and the plugin share this crate. It does no I/O.
+
+#![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 pub mod adoption;
 pub mod backup;
 pub mod common;
+pub mod compatibility;
+mod conventions;
 pub mod kerberos;
 pub mod names;
 mod policy;
 pub mod protections;
+pub mod reasons;
 mod reference;
 mod rights;
 pub mod rules;
@@ -23,11 +31,8 @@ pub use spec::{ZooKeeperCluster, ZooKeeperClusterSpec};
 pub use status::ZooKeeperClusterStatus;
 pub use user::{ZooKeeperUser, ZooKeeperUserStatus};
 
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, JSON,
-};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
-use serde_json::json;
 
 /// The operator's release.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
@@ -35,13 +40,11 @@ pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The CustomResourceDefinition of a resource.
 pub fn definition<K: CustomResourceExt>() -> CustomResourceDefinition {
     let mut definition = K::crd();
-    let schemas = definition.spec.versions.iter_mut().filter_map(|version| {
-        version.schema.as_mut()?.open_api_v3_schema.as_mut()?.properties.as_mut()?.get_mut("status")
-    });
-    for status in schemas {
-        // Helm and Flux consider a resource without a status ready (fluxcd/flux2#4346).
-        status.default = Some(JSON(json!({"observedGeneration": -1})));
-        status.nullable = None;
+    let versions = definition.spec.versions.iter_mut();
+    for schema in
+        versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
+    {
+        conventions::apply("", schema);
     }
     definition
 }
@@ -49,9 +52,12 @@ pub fn definition<K: CustomResourceExt>() -> CustomResourceDefinition {
 /// The files that define the resources, by name: YAML with a header comment.
 pub fn definitions_yaml() -> Result<[(&'static str, String); 4], serde_norway::Error> {
     const HEADER: &str =
-        "# Printed by `zabra-operator crd` from the types in src/crd; do not edit.\n";
+        "# Printed by `zabra-operator crd` from the types in api/src; do not edit.\n";
     let yaml = |definition| serde_norway::to_string(&definition);
-    let policies = policy::config_policy().into_iter().chain(rights::policies());
+    let policies = policy::config_policy()
+        .into_iter()
+        .chain(policy::objects_policy())
+        .chain(rights::policies());
     let policies: Result<Vec<_>, _> = policies.map(|it| serde_norway::to_string(&it)).collect();
     let files = [
         ("zookeeperclusters", yaml(definition::<ZooKeeperCluster>())?),

@@ -1,20 +1,20 @@
 //! The `spec` of a ZooKeeperCluster. The doc comments are what `kubectl explain` prints.
 //!
-//! Only the size of a volume has a default in the schema. Such a default is written into the user's
-//! resource, and a new release cannot change it.
+//! `conventions` has the defaults that the API server writes into a resource.
 
 // The derive macros generate private copies of these public types.
 #![allow(unreachable_pub)]
 // Clippy mistakes columns of the same type for a repeated attribute.
 #![allow(clippy::duplicated_attributes)]
 
-use super::adoption::Adopt;
-use super::backup::{Backup, RestoreFrom};
-use super::common::{Metadata, NameRef, SecretKeyRef, any_object};
-use super::kerberos::Kerberos;
-use super::rules;
-use super::status::ZooKeeperClusterStatus;
-use super::user::NamespaceQuota;
+use crate::adoption::Adopt;
+use crate::backup::{Backup, RestoreFrom};
+use crate::common::{Metadata, NameRef, SecretKeyRef, any_object};
+use crate::compatibility::Compatibility;
+use crate::kerberos::Kerberos;
+use crate::rules;
+use crate::status::ZooKeeperClusterStatus;
+use crate::user::NamespaceQuota;
 use k8s_openapi::api::core::v1::{
     Affinity, LocalObjectReference, ResourceRequirements, Toleration, TopologySpreadConstraint,
 };
@@ -107,13 +107,12 @@ custom_resource! {
         printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
         validation = rules::cluster_name_is_valid(),
         validation = rules::observers_can_be_named(),
-        validation = rules::adoption_keeps_the_name(),
-        validation = rules::restore_is_not_added(),
-        validation = rules::restore_is_not_abandoned(),
-        validation = rules::completed_restore_is_immutable()
+        validation = rules::adoption_keeps_the_name()
     )]
     #[x_kube(
-        validation = rules::adoption_stays(),
+        validation = rules::adoption_is_not_added(),
+        validation = rules::adoption_ends_with_a_plain_spec(),
+        validation = rules::volume_layout_is_immutable(),
         validation = rules::server_ids_in_range(),
         validation = rules::first_server_id_is_immutable(),
         validation = rules::storage_type_is_immutable(),
@@ -188,17 +187,23 @@ custom_resource! {
         #[serde(skip_serializing_if = "Option::is_none")]
         pub backup: Option<Backup>,
 
-        /// Creates the ensemble with the data of an archive. It cannot be added later. Until the first
-        /// quorum it can be corrected. After that it can be removed, which may restart the members one
-        /// at a time. Defaults to an empty ensemble.
+        /// Creates the ensemble with the data of an archive. It counts only for a new ensemble. Once
+        /// the ensemble has data, any change of this field restores nothing, but
+        /// may restart the members one at a time. Defaults to an empty ensemble.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub restore_from: Option<RestoreFrom>,
 
         /// Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
         /// you approve the plan in `status.adoption`. The source's volumes, settings and placement become
-        /// the defaults of this spec, so the field can be neither added nor removed. Defaults to none.
+        /// the defaults of this spec. Once the adoption is finished, `kubectl zk adopt` prints a manifest that has
+        /// them in place of this field. Defaults to none.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub adopt: Option<Adopt>,
+
+        /// What the volumes and the clients of an adopted ensemble rely on. Other clusters do not need it.
+        /// While `adopt` is set, the source's values apply instead. A change restarts the members one at a time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub compatibility: Option<Compatibility>,
 
         /// Scheduling and resources of the members' pods. A change restarts the members one at a time,
         /// the leader last.
@@ -382,12 +387,12 @@ pub struct Storage {
     pub data: Option<Volume>,
     /// Separate volume for the transaction log. Every write waits for this disk, so a fast one
     /// reduces the latency of writes. Adding it restarts the members one at a time. Removing it needs
-    /// `updatePolicy: Replace`. Defaults to none.
+    /// `mismatchPolicy: Replace`. Defaults to none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<Volume>,
     /// What happens to volumes that differ from the spec.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub update_policy: Option<VolumeUpdatePolicy>,
+    pub mismatch_policy: Option<VolumeMismatchPolicy>,
     /// What happens to volumes that are no longer used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionPolicy>,
@@ -409,7 +414,7 @@ pub enum StorageType {
 /// leader's data, which needs at least three voters. Claims that were never bound are always
 /// replaced. Defaults to Keep.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
-pub enum VolumeUpdatePolicy {
+pub enum VolumeMismatchPolicy {
     /// They stay.
     #[default]
     Keep,
@@ -424,7 +429,7 @@ pub struct Volume {
     /// Size of new volumes. Smaller ones are expanded if their storage class allows it. Defaults
     /// to 10Gi.
     #[schemars(length(max = 32), extend("default" = rules::DEFAULT_VOLUME_SIZE))]
-    #[x_kube(validation = rules::size_is_a_quantity())]
+    #[x_kube(validation = rules::volume_size_is_valid())]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<Quantity>,
     /// StorageClass of new volumes. Defaults to the cluster's default class.
@@ -507,7 +512,8 @@ pub struct PodOptions {
 }
 
 /// Services through which clients reach the ensemble.
-#[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+#[x_kube(validation = rules::source_ranges_have_a_load_balancer())]
 #[serde(rename_all = "camelCase")]
 pub struct Services {
     /// Service `<name>-client`, which routes to serving members only.
@@ -517,6 +523,23 @@ pub struct Services {
     /// this field, their addresses are also published for clients outside of Kubernetes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<MemberServices>,
+    /// Second Service for clients, which is named like the cluster, as in Bitnami's and Pinot's charts.
+    /// Defaults to none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alias: Option<AliasService>,
+}
+
+/// Service for clients that is named like the cluster.
+#[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+pub struct AliasService {
+    /// The options that it shares with `services.client`.
+    #[serde(flatten)]
+    pub options: ClientService,
+    /// Port for clients without TLS. Defaults to 2181.
+    #[schemars(range(min = 1, max = 65535))]
+    #[x_kube(validation = rules::alias_port_is_free())]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<i32>,
 }
 
 /// Services for the individual members.

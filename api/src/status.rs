@@ -1,8 +1,8 @@
 //! The `status` of a ZooKeeperCluster. The doc comments are what `kubectl explain` prints.
 
-use super::adoption::AdoptionStatus;
-use super::backup::{ArchiveStatus, RestoredFrom};
-use super::common::conditions;
+use crate::adoption::AdoptionStatus;
+use crate::backup::{ArchiveStatus, RestoredFrom};
+use crate::common::conditions;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use schemars::JsonSchema;
@@ -89,7 +89,7 @@ pub struct ZooKeeperClusterStatus {
     /// State of the archive of `spec.backup`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<ArchiveStatus>,
-    /// Result of `spec.restoreFrom`. It stays if that field is removed.
+    /// Result of `spec.restoreFrom` or `spec.backup.restorePolicy`. It stays if these are removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<RestoredFrom>,
     /// Plan and progress of `spec.adopt`.
@@ -238,5 +238,6 @@ pub enum MemberMode {
     /// It reads its disk.
     Starting,
     /// It does not answer.
+    #[serde(other)]
     Unknown,
 }

@@ -21,6 +21,8 @@ pub const LABEL_SERVES: &str = in_api_group!("serves");
 
 /// On a pod template: the archive that the server writes.
 pub const ANNOTATION_DESTINATION: &str = in_api_group!("backup-destination");
+/// On a completed backup: its zxid and its archive, as `ZXID in ARCHIVE`. A backup of Kubernetes keeps it.
+pub const ANNOTATION_TAKEN_AT: &str = in_api_group!("taken-at");
 /// On a pod: the version of the users' file that its kubelet is to mount.
 pub const ANNOTATION_USERS_VERSION: &str = in_api_group!("users-version");
 /// On a pod template: the hash of the server's zoo.cfg.

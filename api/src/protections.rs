@@ -8,7 +8,7 @@ pub struct Protection {
     /// The key.
     pub key: &'static str,
     /// The values that keep the protection on, in lower case.
-    pub(super) safe_values: &'static [&'static str],
+    pub(crate) safe_values: &'static [&'static str],
     /// What happens without the protection.
     consequence: &'static str,
 }
@@ -39,7 +39,7 @@ pub const PROTECTIONS: [Protection; 4] = [
 ];
 
 impl Protection {
-    pub(super) fn message(&self) -> String {
+    pub(crate) fn message(&self) -> String {
         format!("remove {} from config: {}", self.key, self.consequence)
     }
 }

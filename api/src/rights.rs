@@ -5,11 +5,11 @@
 //! operator passes by its own role. The right for all that shapes a pod is `create statefulsets`,
 //! because operators such as Solr's may not create pods.
 
-use super::names::{
+use crate::names::{
     ANNOTATION_ALLOW_VERSION, ANNOTATION_BOOTSTRAP, ANNOTATION_OPERATOR, ANNOTATION_RECOVER,
     ANNOTATION_ROTATE_AUTHORITIES, GROUP, LABEL_SERVES,
 };
-use super::policy::{binding, policy};
+use crate::policy::{binding, policy};
 use Field::{Annotation, Label, Path, WithIssuer};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -70,8 +70,11 @@ const CLUSTER: Rules = &[
     (Path("spec.auth"), &[READ_SECRETS]),
     // Without a Secret, an archive is reached by the pod's identity or by a volume.
     (Path("spec.backup.destination"), &[PODS, READ_SECRETS]),
+    (Path("spec.backup.restorePolicy"), &[PODS, READ_SECRETS]),
     (Path("spec.backup.retention"), &[PODS]),
     (Path("spec.backup.schedule"), &[]),
+    // It can turn off access lists.
+    (Path("spec.compatibility"), &[PODS, READ_SECRETS]),
     // Some keys name files of the pod, or a superuser.
     (Path("spec.config"), &[PODS]),
     (Path("spec.dryRunPolicy"), &[]),
@@ -107,7 +110,7 @@ const CLUSTER: Rules = &[
     (Path("spec.storage.log.storageClassName"), &[PODS]),
     (Path("spec.storage.retention"), &[DELETE_DATA, ("delete", "secrets")]),
     (Path("spec.storage.type"), &[]),
-    (Path("spec.storage.updatePolicy"), &[DELETE_DATA]),
+    (Path("spec.storage.mismatchPolicy"), &[DELETE_DATA]),
     (Path("spec.tls"), &[READ_SECRETS]),
     (Path("spec.updatePolicy"), &[]),
     (WithIssuer(ISSUER), &[CERTIFICATES]),
@@ -147,7 +150,7 @@ const PRAVEGA: Rules = &[
 
 /// The policies and their bindings. The chart binds the policy for pravega's resource, in the
 /// namespaces in which this operator serves it.
-pub(super) fn policies() -> Vec<Value> {
+pub(crate) fn policies() -> Vec<Value> {
     let name = |subject: &str| format!("rights.{subject}.{GROUP}");
     let own =
         [("zookeeperclusters", CLUSTER), ("zookeeperusers", USER), ("zookeeperbackups", BACKUP)];
@@ -214,7 +217,7 @@ impl Field {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crd::{ZooKeeperBackup, ZooKeeperCluster, ZooKeeperUser};
+    use crate::{ZooKeeperBackup, ZooKeeperCluster, ZooKeeperUser};
     use kube::CustomResourceExt;
 
     /// The fields at or below `path` that have no rule. A rule without rights covers no new reference.

@@ -1,0 +1,340 @@
+//! The data that `zabra init` gives a new ensemble.
+//!
+//! | the ensemble's own archive, `archive.url` | the ensemble starts with |
+//! | --- | --- |
+//! | is empty, or there is none | the data of `--restore-from`, or else empty |
+//! | has data | its last transaction, with `--restore-if-present`. Otherwise it does not start |
+//! | can't be read | it does not start |
+
+use super::Exit;
+use super::archive::{describe_changes, warn};
+use super::disk::{archive_exit, restore_exit};
+use clap::Args;
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use zk_archive::{Activity, Archive, ArchiveError, Location, Scope};
+use zk_config::ServerConfig;
+use zk_protocol::ids::ServerId;
+use zk_protocol::moment::{InvalidMoment, Moment, format_time};
+use zk_storage::timeline::{RestoreError, RestoreSettings, Restored, prepare_restore};
+use zk_storage::{
+    ARCHIVE_ID_FILE, Directories, StorageError, files, read_cluster_id, read_restore_record,
+    write_restore_record,
+};
+
+/// Kubernetes truncates a termination message after 4096 bytes.
+const WARNINGS_MAX: usize = 4;
+const WARNING_BYTES_MAX: usize = 400;
+
+/// In dataDir: the URL of an archive that another ensemble was seen to write. Kubernetes repeats a failed
+/// `init`, which would otherwise take the archive during that ensemble's next outage.
+const IN_USE_FILE: &str = "archive-in-use";
+
+#[derive(Args)]
+pub(super) struct RestoreOptions {
+    /// While --bootstrap is true, fill an empty disk from archive.url if that archive has data, and
+    /// let this ensemble continue it. The archive must have had no upload for a minute. The member must
+    /// be the only one in zoo.cfg. This takes precedence over --restore-from.
+    #[arg(long)]
+    restore_if_present: bool,
+    /// Fill an empty disk from this archive while --bootstrap is true. The member must be the only
+    /// one in zoo.cfg; add the others afterwards.
+    #[arg(long, value_name = "URL", requires = "restore_at")]
+    restore_from: Option<String>,
+    /// The moment to restore: a time, a zxid or `latest`.
+    #[arg(long, value_name = "MOMENT", requires = "restore_from")]
+    restore_at: Option<String>,
+    /// As --endpoint of `archive restore`.
+    #[arg(long, value_name = "URL", requires = "restore_from")]
+    restore_endpoint: Option<String>,
+    /// As --region of `archive restore`.
+    #[arg(long, value_name = "REGION", requires = "restore_from")]
+    restore_region: Option<String>,
+    /// As --credentials-dir of `archive restore`.
+    #[arg(long, value_name = "DIR", requires = "restore_from")]
+    restore_credentials_dir: Option<PathBuf>,
+    /// As --encryption-key-file of `archive restore`.
+    #[arg(long, value_name = "FILE", requires = "restore_from")]
+    restore_encryption_key_file: Option<PathBuf>,
+    /// As --keep-versions of `archive restore`.
+    #[arg(long, requires = "restore_from")]
+    restore_keep_versions: bool,
+    /// If this disk was restored, write the result and its first warnings to this file, as JSON.
+    #[arg(long, value_name = "FILE")]
+    restore_report: Option<PathBuf>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FirstDataError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("can't restore: {0}")]
+    Archive(#[from] ArchiveError),
+    #[error("can't restore: {0}")]
+    Restore(#[from] RestoreError),
+    #[error("can't restore: the moment is invalid: {0}")]
+    Moment(InvalidMoment),
+    #[error(
+        "can't restore: zoo.cfg lists other members than server.{0}; restore one member, then add the others"
+    )]
+    NotAlone(ServerId),
+    #[error(
+        "this disk was already restored with other settings ({0}); to keep its data, set them back or remove them; to restore again, delete the ensemble with its disks"
+    )]
+    AlreadyRestored(String),
+    #[error("can't restore: this disk has the data of an earlier ensemble; use an empty one")]
+    NotEmpty,
+    #[error("the ensemble is not created, because its archive may have data: {0}")]
+    UnreadableDestination(ArchiveError),
+    #[error(
+        "the ensemble is not created, because its archive {0} has data; to continue with that data, set spec.backup.restorePolicy to IfPresent (--restore-if-present); otherwise archive to an unused URL"
+    )]
+    UsedDestination(String),
+    #[error(
+        "the ensemble is not created, because its archive may be from a cluster of another name or namespace ({0}); archive to an unused URL, and use spec.restoreFrom (--restore-from) for a copy"
+    )]
+    OtherCluster(String),
+    #[error(
+        "the ensemble is not created, because another one was seen to write its archive {url}; archive to an unused URL, or stop that ensemble and then delete {marker} (on Kubernetes: this pod's volume claims and the pod)"
+    )]
+    InUse { url: String, marker: PathBuf },
+}
+
+impl FirstDataError {
+    pub(super) fn exit(&self) -> Exit {
+        match self {
+            Self::Archive(cause) | Self::UnreadableDestination(cause) => archive_exit(cause),
+            Self::Restore(cause) => restore_exit(cause),
+            _ => Exit::Failed,
+        }
+    }
+}
+
+/// What to restore.
+struct Source {
+    location: Location,
+    moment: Moment,
+    request: Request,
+}
+
+/// The options that decide which data is restored.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Request {
+    url: String,
+    endpoint: Option<String>,
+    at: String,
+    keeps_versions: bool,
+    /// Whether the source is the ensemble's own archive.
+    #[serde(rename = "rebuilt")]
+    is_rebuild: bool,
+}
+
+impl Request {
+    /// The first of its options that `other` does not have.
+    fn difference_from(&self, other: &Self) -> Option<String> {
+        if (&self.url, &self.endpoint) != (&other.url, &other.endpoint) {
+            Some(format!(
+                "url: {:?}, endpoint: {:?}",
+                self.url,
+                self.endpoint.as_deref().unwrap_or_default()
+            ))
+        } else if self.at != other.at {
+            Some(format!("at: {:?}", self.at))
+        } else if self.keeps_versions != other.keeps_versions {
+            Some(format!("versions: {}", if self.keeps_versions { "Keep" } else { "Raise" }))
+        } else {
+            None
+        }
+    }
+}
+
+/// What a restored disk records, and what becomes `status.restoredFrom`.
+#[derive(Serialize, Deserialize)]
+struct Record {
+    #[serde(flatten)]
+    request: Request,
+    zxid: String,
+    time: String,
+    warnings: Option<Vec<String>>,
+}
+
+impl RestoreOptions {
+    /// Fills the empty disk of a new ensemble's member. `None` if the ensemble starts empty.
+    pub(super) fn fill(
+        &self,
+        id: ServerId,
+        config: &ServerConfig,
+        target: &Directories,
+    ) -> Result<Option<Restored>, FirstDataError> {
+        // An interrupted rebuild leaves it, and this attempt may give the disk another history.
+        for proof in files::list_with_prefix(&target.snapshots(), ARCHIVE_ID_FILE)? {
+            files::remove(&proof)?;
+        }
+        let Some(source) = self.choose_source(config)? else {
+            return Ok(None);
+        };
+        // Members that each restore from a growing archive would have different trees at one zxid.
+        if config.ensemble.members.keys().any(|member| *member != id) {
+            return Err(FirstDataError::NotAlone(id));
+        }
+
+        let mut archive = Archive::open(&source.location)?;
+        if source.request.is_rebuild {
+            check_abandoned(&mut archive, &source.location.url, config)?;
+        }
+        self.restore(archive, source, target).map(Some)
+    }
+
+    fn choose_source(&self, config: &ServerConfig) -> Result<Option<Source>, FirstDataError> {
+        if let Some(own) = Location::of(&config.archive)
+            && Archive::is_used(&own).map_err(FirstDataError::UnreadableDestination)?
+        {
+            if !self.restore_if_present {
+                return Err(FirstDataError::UsedDestination(own.url));
+            }
+            let request = Request {
+                url: own.url.clone(),
+                endpoint: own.endpoint.clone(),
+                at: "latest".to_owned(),
+                keeps_versions: false,
+                is_rebuild: true,
+            };
+            return Ok(Some(Source { location: own, moment: Moment::Latest, request }));
+        }
+
+        let Some(request) = self.request() else {
+            return Ok(None);
+        };
+        let location = Location {
+            url: request.url.clone(),
+            endpoint: self.restore_endpoint.clone(),
+            region: self.restore_region.clone(),
+            credentials_dir: self.restore_credentials_dir.clone(),
+            encryption_key_file: self.restore_encryption_key_file.clone(),
+        };
+        // Parsed only here, so that an invalid moment never stops a member that has data.
+        let moment = zk_tools::arguments::moment(&request.at).map_err(FirstDataError::Moment)?;
+        Ok(Some(Source { location, moment, request }))
+    }
+
+    /// That of `--restore-from`.
+    fn request(&self) -> Option<Request> {
+        Some(Request {
+            url: self.restore_from.clone()?,
+            endpoint: self.restore_endpoint.clone(),
+            at: self.restore_at.clone()?,
+            keeps_versions: self.restore_keep_versions,
+            is_rebuild: false,
+        })
+    }
+
+    fn restore(
+        &self,
+        archive: Archive,
+        Source { location, moment, request }: Source,
+        target: &Directories,
+    ) -> Result<Restored, FirstDataError> {
+        let warnings = RefCell::new(Vec::<String>::new());
+        let shorten = |text: &str| text[..text.floor_char_boundary(WARNING_BYTES_MAX)].to_owned();
+        let note = |problem: String| {
+            let mut warnings = warnings.borrow_mut();
+            if warnings.len() < WARNINGS_MAX {
+                warnings.push(shorten(&problem));
+            }
+            warn(problem);
+        };
+        archive.doubt_about_origin().into_iter().for_each(&note);
+        archive.listed_damage(Scope::Newest).iter().for_each(|damage| note(damage.to_string()));
+
+        let settings =
+            RestoreSettings { keeps_versions: request.keeps_versions, ignores_digest: false };
+        let prepared = prepare_restore(&archive, moment, target, settings, &note)?;
+        // Never dropped. The running member reports missing settings, until they are set.
+        for change in describe_changes(&prepared.restored) {
+            warnings.borrow_mut().push(shorten(&change));
+            warn(change);
+        }
+
+        // The data comes last, so that the next attempt repeats all that a crash has interrupted.
+        if request.is_rebuild {
+            archive.take_over(&location, &prepared, &target.snapshots())?;
+        }
+        let record = Record {
+            request,
+            zxid: prepared.restored.position.zxid.to_string(),
+            time: format_time(prepared.restored.position.time),
+            warnings: Some(warnings.take()).filter(|all| !all.is_empty()),
+        };
+        let text = serde_json::json!(record).to_string();
+        write_restore_record(target.data_dir(), &text)?;
+        let restored = prepared.publish()?;
+        self.report(&text);
+        Ok(restored)
+    }
+
+    /// Reports the restore that has filled this disk. While the ensemble `is_new`, it fails if the
+    /// options ask for other data. A damaged record does not stop a member.
+    pub(super) fn report_earlier(
+        &self,
+        data_dir: &Path,
+        is_new: bool,
+    ) -> Result<(), FirstDataError> {
+        let wanted = if is_new { self.request() } else { None };
+        let text = match read_restore_record(data_dir) {
+            Ok(None) if wanted.is_some() => return Err(FirstDataError::NotEmpty),
+            text => text.ok().flatten().unwrap_or_default(),
+        };
+        let Ok(Record { request, .. }) = serde_json::from_str(&text) else {
+            return Ok(());
+        };
+
+        if !request.is_rebuild
+            && let Some(option) = wanted.and_then(|wanted| request.difference_from(&wanted))
+        {
+            return Err(FirstDataError::AlreadyRestored(option));
+        }
+        self.report(&text);
+        Ok(())
+    }
+
+    fn report(&self, record: &str) {
+        if let Some(path) = &self.restore_report
+            && let Err(error) = fs::write(path, record)
+        {
+            warn(format!("can't write {}: {error}", path.display()));
+        }
+    }
+}
+
+/// Fails unless the archive is that of a predecessor which has stopped writing it.
+fn check_abandoned(
+    archive: &mut Archive,
+    url: &str,
+    config: &ServerConfig,
+) -> Result<(), FirstDataError> {
+    // A copy of the manifest in another namespace must not take the archive of a stopped ensemble.
+    match archive.origin() {
+        Some(origin) if origin.cluster_id == read_cluster_id(&config.data_dir)? => {}
+        Some(origin) => return Err(FirstDataError::OtherCluster(origin.to_string())),
+        None => {
+            return Err(FirstDataError::OtherCluster(
+                "its inventory is missing or damaged".to_owned(),
+            ));
+        }
+    }
+
+    let marker = config.data_dir.join(IN_USE_FILE);
+    if files::read_text(&marker)?.as_deref() != Some(url) {
+        println!("checking that no other ensemble writes {url}; this takes up to two minutes");
+        let interval = Duration::from_millis(config.archive.interval_ms.into());
+        match archive.watch(interval)? {
+            Activity::Abandoned => return Ok(()),
+            Activity::InUse => files::replace(&marker, url.as_bytes())?,
+        }
+    }
+    Err(FirstDataError::InUse { url: url.to_owned(), marker })
+}
