@@ -4,7 +4,7 @@
 //! stored membership stays as it is: missing members never scale the ensemble in.
 
 use super::addresses::reported_membership;
-use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
+use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, may_restore, rebootstrap};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
 use crate::spec::{ClusterMember, ROLES, RequestedCluster, ServerId, ValidCluster};
@@ -144,9 +144,11 @@ impl Roster {
                 }
             }
         }
-        // A new claim can be bound to an old volume, whose data needs the other members.
-        if lists_no_quorum && voters.len() > 1 && is_restoring(cluster, observed) {
-            written.extend(cluster.members.iter().map(|member| (member.id, member.role)));
+        // A restore begins with one member. Its new claim can be bound to an old volume, whose data
+        // needs the other voters. By then, no empty disk may vote.
+        if lists_no_quorum && may_restore(cluster) && !may_bootstrap(cluster, observed) {
+            let needed = cluster.members.iter().filter(|member| voters.contains(&member.id));
+            written.extend(needed.map(|member| (member.id, member.role)));
         }
         Self::from_roles(cluster, &written, |role| observed.objects.pod_count(role).unwrap_or(0))
     }

@@ -255,10 +255,12 @@ async fn an_ensemble_waits_beside_its_used_archive_until_the_spec_asks_for_a_res
 async fn old_volumes_under_new_claims_get_their_members_instead_of_a_restore() {
     let old = TestCluster::ready(archived("IfPresent")).await;
     let mut new = TestCluster::new(archived("IfPresent"));
-    for path in (0..3).map(claim_path) {
-        new.state().insert(&path, old.object(&path));
-    }
     new.state().ensemble = old.state().ensemble.clone();
+    for _ in 0..10 {
+        new.run(1).await;
+        // Each new claim is bound to a volume that has the data.
+        new.state().ensemble.empty_disks.clear();
+    }
     new.settle_ready().await;
     assert_eq!(new.state().ensemble.history, old.state().ensemble.history);
 }
