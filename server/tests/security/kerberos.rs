@@ -72,7 +72,10 @@ fn start_without_kdc(config: &str) -> (Ensemble, tempfile::TempDir) {
     let dir = harness::scratch().unwrap();
     fs::write(dir.path().join("server.keytab"), testing::keytab()).unwrap();
     fs::write(dir.path().join("krb5.conf"), "").unwrap();
-    (start("S", dir.path(), "*", &format!("{SHORT_NAMES}{config}")), dir)
+    let server = start("S", dir.path(), "*", &format!("{SHORT_NAMES}{config}"));
+    // Sharing would wait for the end of an earlier session.
+    wait_for_report(&server, |report| report["sessionPasswords"] == "keyed");
+    (server, dir)
 }
 
 /// Logs in with a ticket as large as Active Directory's can be.
