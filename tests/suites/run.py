@@ -339,6 +339,10 @@ def run_curator_class(command, class_name, tests, ports, timeout, scratch):
     text = log.read_text(errors="replace")
     for failure in text.split("\nFAILED ")[1:]:
         print(f"{name}.{failure[:FAILURE_CHARACTERS_MAX]}", flush=True)
+        # The causes follow a stack trace that is longer than that.
+        for line in failure[FAILURE_CHARACTERS_MAX:].partition("\nSTARTED ")[0].splitlines():
+            if line.startswith("Caused by: "):
+                print(line, flush=True)
     if code != 0 or set(results) != set(tests):
         results["the-whole-class"] = "failed"
         print(text[-FAILURE_CHARACTERS_MAX:], flush=True)
