@@ -44,6 +44,7 @@ public class Suite {
         spec.writeFile(directory);
         makeInjectedExpiryAtomic(directory);
         countLeaseBeforeWakingTest(directory);
+        waitForQueuedCallbacks(directory);
         notifyOnlyEarlierListeners(directory);
         noticeRecreatedNodes(directory);
         if (System.getProperty("suite.server") != null) {
@@ -109,6 +110,24 @@ public class Suite {
             }
         });
         holder.writeFile(directory);
+    }
+
+    /**
+     * In testCallbackNotifyLeader, a callback queues another one on its own thread, and then wakes the test, which
+     * counts both. That is a race with any server, so this lets the test wait for that thread.
+     */
+    private static void waitForQueuedCallbacks(String directory) throws Exception {
+        var test = ClassPool.getDefault().get("org.apache.curator.framework.recipes.leader.TestLeaderLatch");
+        test.getDeclaredMethod("testCallbackNotifyLeader").instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (call.getMethodName().equals("await")) {
+                    // Javassist has no lambdas, and a plain Thread is a task that does nothing.
+                    call.replace("{ $proceed(); exec.submit((Runnable) new Thread()).get(); }");
+                }
+            }
+        });
+        test.writeFile(directory);
     }
 
     /**
