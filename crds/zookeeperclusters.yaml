@@ -161,6 +161,36 @@ spec:
                         required:
                         - name
                         type: object
+                      namespacePrincipals:
+                        description: |-
+                          Principals that the ZooKeeperUsers of a namespace may stand for. A principal belongs to at most
+                          one namespace. A change restarts no member. Defaults to none.
+                        items:
+                          description: The Kerberos principals of a team.
+                          properties:
+                            namespace:
+                              description: A namespace of `auth.userNamespaces`.
+                              maxLength: 63
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            principals:
+                              description: Whole names, such as `flink@EXAMPLE.COM`. `hbase/*@EXAMPLE.COM` stands for all hosts.
+                              items:
+                                maxLength: 256
+                                pattern: ^[^/@* ]+(/([*]|[^/@* ]+))?@[^/@* ]+$
+                                type: string
+                              maxItems: 16
+                              type: array
+                              x-kubernetes-list-type: atomic
+                          required:
+                          - namespace
+                          - principals
+                          type: object
+                        maxItems: 64
+                        nullable: true
+                        type: array
+                        x-kubernetes-list-type: atomic
                       realm:
                         description: Realm of the members' principals, and the default realm of `authToLocal`.
                         maxLength: 253
@@ -607,8 +637,8 @@ spec:
                 type: string
               metadata:
                 description: |-
-                  Labels and annotations of every generated object, including pods and volume claims. A change
-                  restarts the members one at a time. Existing claims keep a key that is removed here.
+                  Labels and annotations of every generated object, including pods and volume claims. Running
+                  pods get them without a restart. Existing claims keep a key that is removed here.
                   The labels app.kubernetes.io/name, instance and managed-by keep the operator's values. Keys by
                   which tools such as Argo CD recognise their own objects are left out.
                 nullable: true
@@ -1793,8 +1823,8 @@ spec:
                 type: boolean
               pod:
                 description: |-
-                  Scheduling and resources of the members' pods. A change restarts the members one at a time,
-                  the leader last.
+                  Scheduling and resources of the members' pods. Running pods get new labels, annotations, CPU and
+                  memory if Kubernetes can do that. Any other change restarts the members one at a time, the leader last.
                 nullable: true
                 properties:
                   affinity:

@@ -102,6 +102,18 @@ spec:
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              kerberosPrincipals:
+                description: |-
+                  Kerberos principals that log in as this user, such as `hbase/*@EXAMPLE.COM` for all hosts. The
+                  cluster's `spec.auth.kerberos.namespacePrincipals` has to allow them. Defaults to none.
+                items:
+                  maxLength: 256
+                  pattern: ^[^/@* ]+(/([*]|[^/@* ]+))?@[^/@* ]+$
+                  type: string
+                maxItems: 16
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
               metadata:
                 description: Labels and annotations of the user's Secret.
                 nullable: true

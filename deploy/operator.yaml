@@ -188,6 +188,37 @@ spec:
                         required:
                         - name
                         type: object
+                      namespacePrincipals:
+                        description: |-
+                          Principals that the ZooKeeperUsers of a namespace may stand for. A principal belongs to at most
+                          one namespace. A change restarts no member. Defaults to none.
+                        items:
+                          description: The Kerberos principals of a team.
+                          properties:
+                            namespace:
+                              description: A namespace of `auth.userNamespaces`.
+                              maxLength: 63
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                            principals:
+                              description: Whole names, such as `flink@EXAMPLE.COM`.
+                                `hbase/*@EXAMPLE.COM` stands for all hosts.
+                              items:
+                                maxLength: 256
+                                pattern: ^[^/@* ]+(/([*]|[^/@* ]+))?@[^/@* ]+$
+                                type: string
+                              maxItems: 16
+                              type: array
+                              x-kubernetes-list-type: atomic
+                          required:
+                          - namespace
+                          - principals
+                          type: object
+                        maxItems: 64
+                        nullable: true
+                        type: array
+                        x-kubernetes-list-type: atomic
                       realm:
                         description: Realm of the members' principals, and the default
                           realm of `authToLocal`.
@@ -679,8 +710,8 @@ spec:
                 type: string
               metadata:
                 description: |-
-                  Labels and annotations of every generated object, including pods and volume claims. A change
-                  restarts the members one at a time. Existing claims keep a key that is removed here.
+                  Labels and annotations of every generated object, including pods and volume claims. Running
+                  pods get them without a restart. Existing claims keep a key that is removed here.
                   The labels app.kubernetes.io/name, instance and managed-by keep the operator's values. Keys by
                   which tools such as Argo CD recognise their own objects are left out.
                 nullable: true
@@ -2582,8 +2613,8 @@ spec:
                 type: boolean
               pod:
                 description: |-
-                  Scheduling and resources of the members' pods. A change restarts the members one at a time,
-                  the leader last.
+                  Scheduling and resources of the members' pods. Running pods get new labels, annotations, CPU and
+                  memory if Kubernetes can do that. Any other change restarts the members one at a time, the leader last.
                 nullable: true
                 properties:
                   affinity:
@@ -5137,6 +5168,18 @@ spec:
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              kerberosPrincipals:
+                description: |-
+                  Kerberos principals that log in as this user, such as `hbase/*@EXAMPLE.COM` for all hosts. The
+                  cluster's `spec.auth.kerberos.namespacePrincipals` has to allow them. Defaults to none.
+                items:
+                  maxLength: 256
+                  pattern: ^[^/@* ]+(/([*]|[^/@* ]+))?@[^/@* ]+$
+                  type: string
+                maxItems: 16
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
               metadata:
                 description: Labels and annotations of the user's Secret.
                 nullable: true
@@ -5598,6 +5641,13 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, create, patch, delete]
+  # A running pod gets new labels, CPU and memory if nothing else differs from the template that it was created from.
+  - apiGroups: [apps]
+    resources: [controllerrevisions]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [pods/resize]
+    verbs: [patch]
   # An adoption removes the finalizer that would delete the volumes, and its revert restores the owner references.
   - apiGroups: [zookeeper.pravega.io]
     resources: [zookeeperclusters]
@@ -5867,11 +5917,12 @@ spec:
       'archive.region', 'archive.retaincount', 'archive.retaindays', 'archive.standby',
       'archive.url', 'clientport', 'clientportaddress', 'datadir', 'datalogdir', 'db.autocreate',
       'dynamicconfigfile', 'electionalg', 'enforce.auth.enabled', 'enforce.auth.schemes',
-      'java.security.auth.login.config', 'java.security.krb5.realm', 'kerberos.removehostfromprincipal',
-      'kerberos.removerealmfromprincipal', 'loglevel', 'metricsprovider.classname',
-      'metricsprovider.httphost', 'metricsprovider.httpport', 'peertype', 'quorumlistenonallips',
-      'reconfigenabled', 'sasl.serverconfig', 'sasl.usersfile', 'security.auth_to_local',
-      'sessionrequireclientsaslauth', 'skipreconfigacl', 'standaloneenabled']))
+      'java.security.auth.login.config', 'java.security.krb5.realm', 'kerberos.memberpattern',
+      'kerberos.removehostfromprincipal', 'kerberos.removerealmfromprincipal', 'loglevel',
+      'metricsprovider.classname', 'metricsprovider.httphost', 'metricsprovider.httpport',
+      'peertype', 'quorumlistenonallips', 'reconfigenabled', 'sasl.serverconfig',
+      'sasl.usersfile', 'security.auth_to_local', 'sessionrequireclientsaslauth',
+      'skipreconfigacl', 'standaloneenabled']))
     message: 'remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs,
       standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer
       and the metrics provider. The superuser, users, Kerberos and required logins
@@ -6445,6 +6496,7 @@ spec:
   - expression: |-
       [
       object.?spec.?grants.orValue(null) != variables.old.?spec.?grants.orValue(null) ? 'spec.grants' : '',
+      object.?spec.?kerberosPrincipals.orValue(null) != variables.old.?spec.?kerberosPrincipals.orValue(null) ? 'spec.kerberosPrincipals' : '',
       object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : ''
       ].filter(field, field != '')
     name: get_secrets

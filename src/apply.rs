@@ -20,7 +20,6 @@ use crate::observe::{Clock, Observation, api};
 use crate::plan::observed::SuperuserPassword;
 use crate::plan::restart_permit::RestartPermit;
 use crate::plan::rollout::HAND_OVER_GRACE;
-use crate::plan::scale::Change;
 use crate::plan::shared_nodes::{NodeWrite, NodesFailure, ObservedNodes};
 use crate::plan::{Action, CertificateChange, CredentialChange, HandOver, Plan, Reconfig, Restart};
 use crate::reasons::EventReason;
@@ -230,6 +229,7 @@ impl Writer {
             Action::ChangeClaims(changes) => self.change_claims(resource, changes).await,
             Action::RecreateStatefulSet(set) => self.orphan_pods(resource, cluster, set).await,
             Action::CreatePod(next) => self.create_pod(&cluster.namespace, next).await,
+            Action::PatchPod(patch) => self.patch_pod(resource, &cluster.namespace, patch).await,
             Action::HandOver(request) => self.hand_over(resource, cluster, tls, request).await,
             Action::Reconfig(reconfig) => {
                 self.reconfigure(resource, cluster, tls, superuser, reconfig).await
@@ -372,15 +372,9 @@ impl Writer {
     ) -> Result<WriteOutcome, ApplyError> {
         let what = || format!("change the membership so that {reconfig}");
         let password = required(superuser, &what())?;
-        let role = match reconfig.change {
-            Change::SetRole(role) | Change::SetAddress(role) => role,
-            Change::Remove => reconfig.member.role,
-        };
         let change = MembershipChange {
-            id: reconfig.member.id.0,
-            address: cluster.server_entry(&reconfig.member, role),
-            change: reconfig.change,
-            from_version: reconfig.from_version,
+            server_lines: reconfig.server_lines(cluster),
+            from_version: reconfig.from.version,
         };
         let sent = self.ensemble.reconfigure(&reconfig.leader_ip, tls, password, &change).await;
         match sent {

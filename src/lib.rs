@@ -10,7 +10,6 @@ pub use zabra_api as crd;
 use zabra_api::reasons;
 mod error_text;
 mod hex;
-mod quantity;
 pub mod spec;
 
 // Decisions. They are pure, except that `certificates` generates keys.

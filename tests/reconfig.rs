@@ -5,7 +5,6 @@ use harness::http::SUPER_DIGEST;
 use harness::{Ensemble, Programs};
 use zabra_operator::members::zookeeper::{EnsembleError, MembershipChange, reconfigure};
 use zabra_operator::plan::membership::Membership;
-use zabra_operator::plan::scale::Change;
 use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::server_list::Role;
 
@@ -22,10 +21,11 @@ async fn a_change_needs_the_password_the_current_version_and_a_quorum() {
         let text = String::from_utf8(data.expect("data")).expect("text");
         Membership::parse(&text).expect("a membership")
     };
+    let (listed, _) = session.data(CONFIG_NODE).await.expect("the configuration");
+    let listed = String::from_utf8(listed.expect("data")).expect("text");
+    let own_line = listed.lines().next().expect("a server line");
     let join = |role, from_version| MembershipChange {
-        id: 9,
-        address: format!("127.0.0.9:1:2:{role};3"),
-        change: Change::SetRole(role),
+        server_lines: vec![own_line.to_owned(), format!("server.9=127.0.0.9:1:2:{role};3")],
         from_version,
     };
     let first = membership().await.version;
@@ -45,10 +45,18 @@ async fn a_change_needs_the_password_the_current_version_and_a_quorum() {
     assert_eq!(reconfigure(&session, &observer).await, Ok(()));
     assert_eq!(reconfigure(&session, &observer).await, Err(EnsembleError::Outdated));
     let second = membership().await;
-    assert_eq!(second.roles.len(), 2);
+    assert_eq!((second.roles.len(), second.lists_client_ports), (2, true));
+
+    let without_port = MembershipChange {
+        server_lines: vec![own_line.to_owned(), "server.9=127.0.0.9:1:2:observer".to_owned()],
+        from_version: second.version,
+    };
+    assert_eq!(reconfigure(&session, &without_port).await, Ok(()));
+    let third = membership().await;
+    assert_eq!((third.roles.len(), third.lists_client_ports), (2, false));
 
     let leave =
-        MembershipChange { change: Change::Remove, from_version: second.version, ..observer };
+        MembershipChange { server_lines: vec![own_line.to_owned()], from_version: third.version };
     assert_eq!(reconfigure(&session, &leave).await, Ok(()));
     assert_eq!(membership().await.roles.len(), 1);
 }

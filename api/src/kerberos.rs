@@ -7,6 +7,11 @@ use serde::{Deserialize, Serialize};
 /// Realms and services become part of zoo.cfg, and of the commands that create principals.
 const NAME_PATTERN: &str = "^[A-Za-z0-9][-A-Za-z0-9._]*$";
 
+/// `NAME@REALM`, `NAME/HOST@REALM` or `NAME/*@REALM`.
+pub(crate) const PRINCIPAL_PATTERN: &str = "^[^/@* ]+(/([*]|[^/@* ]+))?@[^/@* ]+$";
+/// Members search the principals of all tenants at each login.
+pub const PRINCIPALS_MAX: usize = 16;
+
 /// Logins by Kerberos.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -32,4 +37,20 @@ pub struct Kerberos {
     /// Leaves `@REALM` out of a client's identity. Defaults to false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remove_realm_from_principal: Option<bool>,
+    /// Principals that the ZooKeeperUsers of a namespace may stand for. A principal belongs to at most
+    /// one namespace. A change restarts no member. Defaults to none.
+    #[schemars(length(max = 64))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace_principals: Option<Vec<NamespacePrincipals>>,
+}
+
+/// The Kerberos principals of a team.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
+pub struct NamespacePrincipals {
+    /// A namespace of `auth.userNamespaces`.
+    #[schemars(length(min = 1, max = 63), pattern(crate::rules::NAME_PATTERN))]
+    pub namespace: String,
+    /// Whole names, such as `flink@EXAMPLE.COM`. `hbase/*@EXAMPLE.COM` stands for all hosts.
+    #[schemars(length(max = PRINCIPALS_MAX), inner(length(max = 256), pattern(PRINCIPAL_PATTERN)))]
+    pub principals: Vec<String>,
 }

@@ -2,7 +2,7 @@
 //! `ZooKeeperUser`, and [`backup`] with `ZooKeeperBackup`; the API server's validation [`rules`],
 //! [`protections`] that `spec.config` cannot disable, [`names`] of labels and annotations, and
 //! the [`reference`](fn@reference) of its fields. `rights` has what the author of each field needs.
-//! [`reasons`] has those of conditions and Events.
+//! [`reasons`] has those of conditions and Events. [`effects`] says which changes restart members.
 //!
 //! The operator and the plugin share this crate. It does no I/O.
 
@@ -13,10 +13,12 @@ pub mod backup;
 pub mod common;
 pub mod compatibility;
 mod conventions;
+pub mod effects;
 pub mod kerberos;
 pub mod names;
 mod policy;
 pub mod protections;
+pub mod quantity;
 pub mod reasons;
 mod reference;
 mod rights;

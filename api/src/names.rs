@@ -37,6 +37,9 @@ pub const ANNOTATION_RESTARTED_AT: &str = in_api_group!("restarted-at");
 pub const ANNOTATION_REQUESTED: &str = in_api_group!("requested");
 /// On a volume claim: the UID of the cluster that deletes it when its member is removed.
 pub const ANNOTATION_DELETE_WHEN_SCALED: &str = in_api_group!("delete-when-scaled");
+/// On a pod: the hash of the template whose resources it is getting, since when, and `again` if that
+/// has replaced an unfinished resize.
+pub const ANNOTATION_RESIZING: &str = in_api_group!("resizing");
 /// On a pod: any value restarts that member, as soon as that is safe.
 pub const ANNOTATION_RESTART_POD: &str = in_api_group!("restart-pod");
 /// On a cluster: `"true"` lets members with empty disks form an ensemble although older volumes

@@ -49,6 +49,8 @@ named_enum! {
         ChangingVolumes,
         /// Running members have to apply changed settings.
         ApplyingSettings,
+        /// Running pods get new labels, annotations or resources.
+        UpdatingInPlace,
         /// `spec.replicas` is 0, and members still run.
         Stopping,
         /// `spec.replicas` is 0, and no member runs.
@@ -123,6 +125,8 @@ named_enum! {
         WrongClusterDomain,
         /// The storage class does not allow volume expansion.
         VolumeNotExpandable,
+        /// The members use too much memory for the limit in the spec.
+        MemoryLimitTooLow,
         /// A Secret that the spec names is missing, or has no usable password.
         PasswordUnavailable,
         /// The certificate for clients that the spec asks for is missing or unusable.
@@ -203,6 +207,8 @@ named_enum! {
     EventReason {
         /// A member's pod was deleted so that the member restarts.
         RestartingMember,
+        /// A member's running pod gets new resources.
+        ResizingMember,
         /// The leader was asked to hand over leadership.
         HandingOverLeadership,
         /// The ensemble changed its membership.
@@ -247,6 +253,8 @@ named_enum! {
         SettingUnknown,
         /// The keytab lacks principals that clients ask for.
         PrincipalsMissing,
+        /// Clients can log in by Kerberos without TLS.
+        ReplayPossible,
         /// A disk will be full within a day.
         DiskFillingUp,
         /// Members have deleted logs for space before `autopurge.retainHours` had passed.

@@ -128,8 +128,9 @@ const USER: Rules = &[
     (Path(OWNERS), &[("delete", USERS)]),
     // The cluster's owner consents by `spec.auth.userNamespaces`.
     (Path("spec.clusterRef"), &[]),
-    // A grant gives away what the user's Secret protects.
+    // A grant or a principal gives away what the user's Secret protects.
     (Path("spec.grants"), &[READ_SECRETS]),
+    (Path("spec.kerberosPrincipals"), &[READ_SECRETS]),
     (Path("spec.metadata"), &[READ_SECRETS, SECRETS]),
     (Path("spec.quota"), &[]),
 ];

@@ -10,7 +10,7 @@ use kube::core::{Message, Rule};
 pub const LIFETIME_DAYS_MAX: i32 = 365;
 
 /// zoo.cfg keys that the operator sets.
-pub const RESERVED_KEYS: [&str; 41] = [
+pub const RESERVED_KEYS: [&str; 42] = [
     "DigestAuthenticationProvider.digestAlg",
     "DigestAuthenticationProvider.superDigest",
     "DigestAuthenticationProvider.superDigestFile",
@@ -37,6 +37,7 @@ pub const RESERVED_KEYS: [&str; 41] = [
     "enforce.auth.schemes",
     "java.security.auth.login.config",
     "java.security.krb5.realm",
+    "kerberos.memberPattern",
     "kerberos.removeHostFromPrincipal",
     "kerberos.removeRealmFromPrincipal",
     "logLevel",

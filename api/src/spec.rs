@@ -167,8 +167,8 @@ custom_resource! {
         #[serde(skip_serializing_if = "Option::is_none")]
         pub restarted_at: Option<String>,
 
-        /// Labels and annotations of every generated object, including pods and volume claims. A change
-        /// restarts the members one at a time. Existing claims keep a key that is removed here.
+        /// Labels and annotations of every generated object, including pods and volume claims. Running
+        /// pods get them without a restart. Existing claims keep a key that is removed here.
         /// The labels app.kubernetes.io/name, instance and managed-by keep the operator's values. Keys by
         /// which tools such as Argo CD recognise their own objects are left out.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -205,8 +205,8 @@ custom_resource! {
         #[serde(skip_serializing_if = "Option::is_none")]
         pub compatibility: Option<Compatibility>,
 
-        /// Scheduling and resources of the members' pods. A change restarts the members one at a time,
-        /// the leader last.
+        /// Scheduling and resources of the members' pods. Running pods get new labels, annotations, CPU and
+        /// memory if Kubernetes can do that. Any other change restarts the members one at a time, the leader last.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub pod: Option<PodOptions>,
 

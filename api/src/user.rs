@@ -4,6 +4,7 @@
 #![allow(unreachable_pub)]
 
 use crate::common::{Metadata, conditions};
+use crate::kerberos::{PRINCIPAL_PATTERN, PRINCIPALS_MAX};
 use crate::rules;
 use crate::status::Binding;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -76,6 +77,11 @@ custom_resource! {
         #[schemars(length(max = GRANTS_MAX))]
         #[serde(skip_serializing_if = "Option::is_none")]
         pub grants: Option<Vec<UserGrant>>,
+        /// Kerberos principals that log in as this user, such as `hbase/*@EXAMPLE.COM` for all hosts. The
+        /// cluster's `spec.auth.kerberos.namespacePrincipals` has to allow them. Defaults to none.
+        #[schemars(length(max = PRINCIPALS_MAX), inner(length(max = 256), pattern(PRINCIPAL_PATTERN)))]
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub kerberos_principals: Option<Vec<String>>,
     }
 }
 

@@ -22,10 +22,11 @@ x-environment: &environment
   PATH: /
   # The first member that starts writes a random password for the superuser here.
   ZOO_SUPER_PASSWORD_FILE: /superuser/password
+  # Without `;2181`: Curator would switch to these names, which only the containers can resolve.
   ZOO_SERVERS: >-
-    server.1=zk1:2888:3888;2181
-    server.2=zk2:2888:3888;2181
-    server.3=zk3:2888:3888;2181
+    server.1=zk1:2888:3888
+    server.2=zk2:2888:3888
+    server.3=zk3:2888:3888
 
 services:
   zk1:

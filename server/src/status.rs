@@ -46,6 +46,14 @@ pub(crate) struct MemoryStatus {
     pub(crate) is_low: bool,
 }
 
+/// The process's memory without the pages of files, which the system can reclaim. The cgroup's own
+/// figure may include other programs. Source: proc_pid_status(5).
+pub(crate) fn used_memory_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let (_, rest) = status.split_once("RssAnon:")?;
+    Some(rest.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
 /// Why a leader refuses writes that add data. The default refuses nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Refusal {

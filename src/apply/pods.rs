@@ -1,13 +1,17 @@
-//! Creates a member's next pod and its claims: in dry runs, and rarely for real. Annotates pods.
+//! Creates a member's next pod and its claims: in dry runs, and rarely for real. Changes running pods.
 
 use super::{ApplyError, WriteOutcome, Writer, patch_params, write_error, write_outcome};
+use crate::crd::ZooKeeperCluster;
 use crate::crd::names::ANNOTATION_USERS_VERSION;
 use crate::plan::admission::{NextPod, exceeded_quota};
+use crate::plan::in_place::{PodPart, PodPatch};
+use crate::plan::questions::Verdict;
 use crate::plan::users::UsersRefresh;
+use crate::reasons::EventReason;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, ResourceQuota};
 use k8s_openapi::api::storage::v1::StorageClass;
-use kube::api::{Api, ListParams, Patch, PostParams};
+use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -57,6 +61,71 @@ impl Writer {
             write_outcome(annotated.map(drop))
                 .map_err(write_error(format!("annotate pod {namespace}/{name}")))?;
         }
+        Ok(())
+    }
+
+    /// Changes a running pod.
+    pub(super) async fn patch_pod(
+        &self,
+        resource: &ZooKeeperCluster,
+        namespace: &str,
+        patch: &PodPatch,
+    ) -> Result<WriteOutcome, ApplyError> {
+        let sent = self.send_pod_patch(namespace, patch, &patch_params()).await;
+        let done = write_outcome(sent)
+            .map_err(write_error(format!("update pod {namespace}/{}", patch.pod)))?;
+        if done == WriteOutcome::Written && patch.part == PodPart::Resources {
+            let note = format!("{} gets its new resources without a restart", patch.pod);
+            self.record_normal_event(resource, EventReason::ResizingMember, "Resize", note).await;
+        }
+        Ok(done)
+    }
+
+    /// Tries a change of a running pod in a dry run.
+    pub(crate) async fn try_pod_patch(
+        &self,
+        namespace: &str,
+        patch: &PodPatch,
+    ) -> Result<Verdict, ApplyError> {
+        match self.send_pod_patch(namespace, patch, &patch_params().dry_run()).await {
+            Ok(()) => Ok(Verdict::Accepted),
+            Err(kube::Error::Api(status)) => Ok(match status.code {
+                404 if patch.part == PodPart::Resources => {
+                    Verdict::Refused("this Kubernetes has no subresource pods/resize".to_owned())
+                }
+                // The pod has changed, so the pass's write to it fails too.
+                404 | 409 => Verdict::Accepted,
+                400 | 403 | 422 => Verdict::Refused(status.message),
+                _ => {
+                    tracing::warn!(
+                        namespace,
+                        pod = patch.pod,
+                        error = status.message,
+                        "cannot change the running pod now"
+                    );
+                    Verdict::Undecided
+                }
+            }),
+            Err(error) => Err(write_error(format!(
+                "try a change of the pod {namespace}/{}",
+                patch.pod
+            ))(error)),
+        }
+    }
+
+    async fn send_pod_patch(
+        &self,
+        namespace: &str,
+        PodPatch { pod, part, body }: &PodPatch,
+        params: &PatchParams,
+    ) -> Result<(), kube::Error> {
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
+        match part {
+            PodPart::Metadata => pods.patch(pod, params, &Patch::Merge(body)).await?,
+            PodPart::Resources => {
+                pods.patch_subresource("resize", pod, params, &Patch::Strategic(body)).await?
+            }
+        };
         Ok(())
     }
 

@@ -88,6 +88,10 @@ impl Operator {
                         let key = ObjectRef::from_obj(resource);
                         answers.has_update_slot = Some(self.update_limiter.try_reserve_slot(&key));
                     }
+                    Question::PodPatch(patch) => {
+                        let verdict = self.writer.try_pod_patch(&cluster.namespace, &patch).await?;
+                        answers.patches.insert((patch.pod, patch.part), verdict);
+                    }
                     Question::Admission(next) => {
                         let refusal = self.writer.try_pod(&cluster.namespace, &next).await?;
                         answers.admissions.insert(next.pod.name_any(), refusal.map_or(Ok(()), Err));
@@ -146,6 +150,7 @@ fn action_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
         | Action::ChangeClaims(_)
         | Action::RecreateStatefulSet(_)
         | Action::CreatePod(_)
+        | Action::PatchPod(_)
         | Action::HandOver(_)
         | Action::Reconfig(_)
         | Action::Restart(_)

@@ -12,7 +12,6 @@ use crate::members::tls::OperatorTls;
 use crate::objects::Password;
 use crate::plan::archive::ArchiveCommand;
 use crate::plan::observed::SuperuserPassword;
-use crate::plan::scale::Change;
 use crate::plan::shared_nodes::{NodeWrite, Znodes};
 use crate::plan::tenants::UserNodes;
 use futures::FutureExt;
@@ -61,12 +60,8 @@ pub enum EnsembleError {
 /// A membership change as it is sent to the leader.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct MembershipChange {
-    /// The member's server id.
-    pub id: u8,
-    /// The value of its `server.N`. A removal does not use it.
-    pub address: String,
-    /// The change.
-    pub change: Change,
+    /// All `server.N=…` lines of the new membership. An incremental change would need client ports.
+    pub server_lines: Vec<String>,
     /// The configuration version that the change is based on.
     pub from_version: i64,
 }
@@ -251,17 +246,10 @@ pub async fn reconfigure(
     session: &Session,
     change: &MembershipChange,
 ) -> Result<(), EnsembleError> {
-    let MembershipChange { id, address, .. } = change;
-    let (joining_servers, leaving_servers) = match change.change {
-        Change::SetRole(_) | Change::SetAddress(_) => {
-            (Some(format!("server.{id}={address}")), None)
-        }
-        Change::Remove => (None, Some(id.to_string())),
-    };
     let request = ReconfigRequest {
-        joining_servers,
-        leaving_servers,
-        new_members: None,
+        joining_servers: None,
+        leaving_servers: None,
+        new_members: Some(change.server_lines.join(",")),
         current_config_id: change.from_version,
     };
     session.reconfig(&request).await?;

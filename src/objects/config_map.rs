@@ -5,7 +5,7 @@ use super::pod::{has_memory_limits, smallest_memory_bytes};
 use super::secrets::{DIGEST_FILE, USERS_FILE};
 use super::{BuildContext, Kind, archive, kerberos, metadata};
 use crate::certificates::CertificateUse;
-use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT};
+use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_CLIENT, PORT_METRICS, PORT_SECURE_CLIENT};
 use crate::crd::spec::Plaintext;
 use crate::spec::{EffectiveCluster, ServerId};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -81,7 +81,7 @@ pub(super) fn config_map(cluster: &EffectiveCluster, context: &BuildContext<'_>)
 fn server_list(cluster: &EffectiveCluster, context: &BuildContext<'_>) -> String {
     let mut text = String::new();
     for (member, role) in context.server_list {
-        let address = cluster.server_entry(member, *role);
+        let address = cluster.server_entry(&cluster.host(member), *role);
         writeln!(text, "server.{}={address}", member.id).expect("writing to a String cannot fail");
     }
     text
@@ -101,6 +101,7 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
         line(key, value);
     }
     line("dataDir", &"/data");
+    line("clientPort", &PORT_CLIENT);
     line("admin.serverPort", &PORT_ADMIN);
     line(
         "metricsProvider.className",
@@ -134,6 +135,9 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     }
     if let Some(settings) = &cluster.kerberos {
         kerberos::write_settings(settings, &mut line);
+        if cluster.plaintext != Plaintext::Denied {
+            line("kerberos.memberPattern", &format!("{}-(observer-)?[0-9]+", cluster.name));
+        }
     }
     tls_settings(cluster, &mut line);
     shared_budgets(cluster, &mut line);

@@ -380,7 +380,16 @@ pub(crate) fn desired_objects(
     }
     let services = context.current_member_services.iter();
     let former = services.filter(|kind| listed().all(|member| Kind::service_of(member) != **kind));
-    all.extend(former.map(|kind| object(*kind, None)));
+    for &kind in former {
+        if let Kind::MemberService(role, ordinal) = kind
+            && let Some(member) = cluster.member(role, ordinal)
+        {
+            // Without the spec's patch, which may be valid only for a load balancer.
+            let body =
+                with_applied_hash(to_json(&services::former_member_service(cluster, &member)));
+            all.push(DesiredObject { body: Some(body), ..object(kind, None) });
+        }
+    }
     all
 }
 

@@ -8,9 +8,9 @@ use crate::crd::names::{
     ANNOTATION_BOOTSTRAP, ANNOTATION_DESTINATION, ANNOTATION_RESTARTED_AT, LABEL_ZONE, PORT_ADMIN,
     PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
 };
+use crate::crd::quantity::parse_bytes;
 use crate::crd::rules::OBSERVER_ID_OFFSET;
 use crate::crd::spec::{ImagePullPolicy, PodOptions};
-use crate::quantity::parse_bytes;
 use crate::spec::{DATA_VOLUME, EffectiveCluster, MemberGroup, ValidCluster};
 use k8s_openapi::api::core::v1::{
     Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource,

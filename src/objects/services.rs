@@ -139,6 +139,20 @@ pub(super) fn member_service(cluster: &ValidCluster, member: &ClusterMember) -> 
     }
 }
 
+/// Stays after a member's removal, because running applications still have its name. Kazoo would wait
+/// for the deleted address, and the clients for Go and C don't start with a name that does not resolve.
+/// It refuses connections, and costs no load balancer.
+pub(super) fn former_member_service(cluster: &ValidCluster, member: &ClusterMember) -> Service {
+    let mut service = member_service(cluster, member);
+    let spec = service.spec.get_or_insert_default();
+    if spec.type_.as_deref() == Some("LoadBalancer") {
+        (spec.type_, spec.load_balancer_source_ranges) = (Some("ClusterIP".to_owned()), None);
+        // Kubernetes refuses some annotations of load balancers on other Services.
+        service.metadata = metadata(cluster, Kind::service_of(member));
+    }
+    service
+}
+
 /// Replaces `{pod}` and `{ordinal}` in a text of the spec. Observers continue at 100, so that no two
 /// members get the same text.
 pub(crate) fn expand_placeholders(text: &str, member: &ClusterMember) -> String {

@@ -45,7 +45,8 @@ use crate::spec::{InvalidSpec, OperatorSettings, ROLES, RequestedCluster, Server
 use futures::TryFutureExt;
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
+use k8s_openapi::api::apps::v1::ControllerRevision;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodTemplateSpec, Service};
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicySpec};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::jiff::Timestamp;
@@ -160,6 +161,7 @@ pub(crate) async fn observe(
         requested.check_may_follow(rendered.spec(), rendered.inheritance())?;
     }
 
+    let revisions = read_revisions(client, cluster, &objects, &pods).await?;
     let mut tls = operator_tls(&objects, clock());
     let reports = read_reports(cluster, members, &pods, &tls).await;
     tls.accept_reported(reports.values().flatten());
@@ -188,6 +190,7 @@ pub(crate) async fn observe(
         foreign,
         isolated_pods,
         pods,
+        revisions,
         claims,
         foreign_claims,
         reports,
@@ -209,6 +212,30 @@ pub(crate) async fn observe(
         requested
     };
     Ok(Observation { cluster, observed, tls })
+}
+
+/// Reads the templates of the pods that may be updated in place. Source: `getPatch` in Kubernetes'
+/// StatefulSet controller.
+async fn read_revisions(
+    client: &Client,
+    cluster: &ValidCluster,
+    objects: &OwnObjects,
+    pods: &BTreeMap<String, PodView>,
+) -> Result<BTreeMap<String, PodTemplateSpec>, ObserveError> {
+    let sets = || objects.stateful_sets.values();
+    let is_outdated = |pod: &&PodView| {
+        sets().any(|set| set.config_hash == pod.config_hash)
+            && sets().all(|set| set.template_hash != pod.template_hash)
+    };
+    let names: BTreeSet<_> =
+        pods.values().filter(is_outdated).filter_map(|pod| pod.revision.clone()).collect();
+    let revisions: Vec<ControllerRevision> =
+        get_existing(client, cluster, &Vec::from_iter(names), "ControllerRevision").await?;
+    let templates = revisions.into_iter().filter_map(|revision| {
+        let template = revision.data?.0.pointer("/spec/template")?.clone();
+        Some((revision.metadata.name?, serde_json::from_value(template).ok()?))
+    });
+    Ok(templates.collect())
 }
 
 fn operator_tls(objects: &OwnObjects, now: Timestamp) -> OperatorTls {

@@ -1,12 +1,12 @@
 //! Converts pods to [`PodView`]s.
 
 use crate::crd::names::{
-    ANNOTATION_CONFIG_HASH, ANNOTATION_DESTINATION, ANNOTATION_RESTART_POD,
+    ANNOTATION_CONFIG_HASH, ANNOTATION_DESTINATION, ANNOTATION_RESIZING, ANNOTATION_RESTART_POD,
     ANNOTATION_TEMPLATE_HASH, ANNOTATION_USERS_VERSION, LABEL_REVISION, SERVER_CONTAINER,
 };
 use crate::objects::INIT_CONTAINER;
 use crate::plan::admission::pod_usage;
-use crate::plan::observed::{ContainerView, Failure, PodView, RestoreView};
+use crate::plan::observed::{ContainerView, Failure, PodView, ResizeMark, ResizeView, RestoreView};
 use k8s_openapi::api::core::v1::{
     Container, ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
 };
@@ -83,6 +83,7 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
             .map(|it| it.name.clone())
             .collect(),
         priority_class: pod.spec.as_ref().and_then(|spec| spec.priority_class_name.clone()),
+        resize: resize_state(pod),
         restore: restore_state(pod),
         destination: annotation(ANNOTATION_DESTINATION),
         ready: partly_unready_since.is_none(),
@@ -93,6 +94,32 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
         unready_since,
         partly_unready_since,
         node_unready_since: partly_unready_since.filter(|_| is_node_unready),
+    }
+}
+
+/// Source: "Resize CPU and Memory Resources assigned to Containers" in Kubernetes' documentation.
+fn resize_state(pod: &Pod) -> ResizeView {
+    let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let server = containers.find(|container| container.name == SERVER_CONTAINER);
+    let mut statuses =
+        pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    let status = statuses.find(|status| status.name == SERVER_CONTAINER);
+    let unfinished = condition(pod, "PodResizePending").or(condition(pod, "PodResizeInProgress"));
+    let mark = pod.annotations().get(ANNOTATION_RESIZING).and_then(|text| {
+        let mut words = text.split(' ');
+        Some(ResizeMark {
+            template_hash: words.next()?.to_owned(),
+            since: words.next()?.parse().ok()?,
+            is_repeated: words.next().is_some(),
+        })
+    });
+    let mut policies = server.into_iter().flat_map(|server| server.resize_policy.iter().flatten());
+    ResizeView {
+        restarts_container: policies.any(|policy| policy.restart_policy != "NotRequired"),
+        requested: server.and_then(|server| server.resources.clone()).unwrap_or_default(),
+        applied: status.and_then(|status| status.resources.clone()).unwrap_or_default(),
+        problem: unfinished.and_then(|condition| condition.message.clone()),
+        mark,
     }
 }
 

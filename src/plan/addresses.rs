@@ -96,7 +96,7 @@ pub(super) fn next(
     ensemble: &Ensemble,
     blocked_by: &mut Vec<FailedPredicate>,
 ) -> Option<Action> {
-    let from_version = ensemble.membership.as_ref()?.version;
+    let from = ensemble.membership.clone()?;
     let leader = cluster.member_with_id(ensemble.leader?)?;
     let leader_ip = observed.pods.get(&leader.pod)?.ip.clone()?;
     // The leader's address changes last: the leader steps down for it.
@@ -116,5 +116,21 @@ pub(super) fn next(
             }
         }
     }
-    Some(Action::Reconfig(Reconfig { member, change, from_version, leader_ip }))
+    Some(Action::Reconfig(Reconfig { member, change, from, leader_ip }))
+}
+
+/// Removes the client ports that an adopted ensemble lists. All go in one step, because Curator would
+/// connect only to the members that still have one.
+pub(super) fn unlist_client_ports(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    ensemble: &Ensemble,
+) -> Option<Action> {
+    let from = ensemble.membership.clone()?;
+    if !from.lists_client_ports || cluster.constraints.may_run_apache {
+        return None;
+    }
+    let member = cluster.member_with_id(ensemble.leader?)?;
+    let leader_ip = observed.pods.get(&member.pod)?.ip.clone()?;
+    Some(Action::Reconfig(Reconfig { member, change: Change::Rewrite, from, leader_ip }))
 }

@@ -8,9 +8,9 @@ use super::observed::{ClaimView, Observed};
 use super::storage::requested_size;
 use super::{Action, Plan};
 use crate::crd::names::{LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_REVISION};
+use crate::crd::quantity::parse_quantity;
 use crate::crd::spec::DryRunPolicy;
 use crate::objects::claim_name;
-use crate::quantity::parse_quantity;
 use crate::spec::{ClusterMember, group_name};
 use k8s_openapi::api::core::v1::{
     Container, PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, PodSpec,

@@ -22,6 +22,8 @@ pub struct Membership {
     pub roles: BTreeMap<ServerId, Role>,
     /// Each member's host name.
     pub hosts: BTreeMap<ServerId, String>,
+    /// Whether a line has a client port, as those of an adopted ensemble do.
+    pub lists_client_ports: bool,
 }
 
 impl Membership {
@@ -40,6 +42,7 @@ impl Membership {
             let id = ServerId::from_report(server.id)?;
             membership.roles.insert(id, server.role);
             membership.hosts.insert(id, server.address().host.clone());
+            membership.lists_client_ports |= server.client.is_some();
         }
         (!membership.roles.is_empty()).then_some(membership)
     }

@@ -13,7 +13,9 @@ pub(crate) mod bootstrap;
 pub mod certificates;
 pub(crate) mod client_certificate;
 pub(crate) mod drift;
+pub(crate) mod in_place;
 pub mod membership;
+mod memory;
 mod network;
 pub mod observed;
 pub(crate) mod own_objects;
@@ -60,6 +62,8 @@ use crate::spec::{
 };
 use adoption::{Adoption, SourcePatch};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
+use in_place::{PodPatch, PodUpdate};
+use k8s_openapi::jiff::Timestamp;
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
 use questions::{Answers, Question};
@@ -98,6 +102,8 @@ pub(crate) enum Action {
     RecreateStatefulSet(DesiredObject),
     /// Create a pod and its claims in place of the StatefulSet controller.
     CreatePod(Box<admission::NextPod>),
+    /// Change a running pod.
+    PatchPod(PodPatch),
     /// Ask the leader to hand over before it is restarted or changed.
     HandOver(HandOver),
     /// Change the ensemble's membership.
@@ -134,6 +140,10 @@ pub(crate) enum Waiting {
     Stop(Vec<String>),
     /// These pods have to apply the newest settings.
     Settings(Vec<String>),
+    /// These running pods have to get their new resources or metadata.
+    InPlace(Vec<String>),
+    /// The kubelet has to resize this pod, which otherwise restarts at the deadline.
+    Resize { pod: String, problem: Option<String>, deadline: Timestamp },
     /// These pods have to serve.
     Members(Vec<String>),
     /// The failed predicates have to pass before the next restart.
@@ -179,6 +189,10 @@ pub(crate) struct Plan {
     pub blocked_by: Vec<FailedPredicate>,
     /// The pods that need a restart, each with the reason.
     pub stale: Vec<(String, RestartReason)>,
+    /// The outdated pods that need none.
+    pub in_place: Vec<PodUpdate>,
+    /// Why the spec's memory limit is not applied.
+    pub low_memory_limit: Option<String>,
     /// The ensemble, from its members' reports.
     pub ensemble: Ensemble,
     /// The members that get or keep a pod.
@@ -252,8 +266,9 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
     let ensemble = Ensemble::from_reports(requested, observed);
     let roster = Roster::new(requested, observed, &ensemble, None);
     let shared_nodes = SharedNodes::plan(requested, observed);
-    let effective =
+    let mut effective =
         effective(requested, observed, &ensemble, &roster, &shared_nodes, unsupported.as_ref());
+    let low_memory_limit = memory::hold_low_limits(&mut effective, observed);
     let reported = observed.reports.values().flatten().filter_map(|report| report.peer_tls.known());
     let changes_tls = reported.chain([effective.peer_tls]).any(|tls| tls != requested.peer_tls);
     let loss = recovery::loss(requested, observed, &ensemble);
@@ -264,7 +279,15 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
         addresses::address_changes(requested, observed, &ensemble).chain(sizes).collect();
     let differing_claims = storage::differing_claims(requested, observed);
     let replaced = storage::replaced_pods(requested, observed, &ensemble, &differing_claims);
-    let stale = stale::stale_pods(&roster, observed, &ensemble, recovery.as_ref(), &replaced);
+    let stale::OutdatedPods { stale, in_place } = stale::outdated_pods(
+        requested,
+        answers,
+        &roster,
+        observed,
+        &ensemble,
+        recovery.as_ref(),
+        &replaced,
+    );
     let (rendered, update) =
         update::choose(requested, &effective, observed, answers, unsupported.as_ref());
     let mut plan = Plan {
@@ -284,6 +307,8 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
         keytab: secrets::keytab(observed),
         foreign: ownership::foreign(requested, observed),
         stale,
+        in_place,
+        low_memory_limit,
         ensemble,
         roster,
         membership_changes,
@@ -479,6 +504,10 @@ fn change_members(
     {
         return Some(action);
     }
+    if let Some(patch) = in_place::next(observed, plan) {
+        return Some(Action::PatchPod(patch));
+    }
+    let is_resizing = in_place::is_resizing(observed, plan);
     let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
     let Plan { ensemble, roster, stale, replaced, recovery, answers, blocked_by, .. } = plan;
     let endangers_data =
@@ -486,8 +515,9 @@ fn change_members(
     let next = rollout::next(
         RestartContext { cluster: requested, observed, answers, ensemble, roster, stale, replaced },
         |member| {
-            (!is_stopped || needs_repair(observed, recovery.as_ref(), member))
-                && !endangers_data(member)
+            let may_roll = !is_stopped || needs_repair(observed, recovery.as_ref(), member);
+            let waits_for_resize = is_resizing && is_ready(observed, &member.pod);
+            may_roll && !waits_for_resize && !endangers_data(member)
         },
         blocked_by,
     );
@@ -553,6 +583,8 @@ fn remaining_step(
         Action::Wait(Waiting::Members(missing))
     } else if !plan.stale.is_empty() {
         Action::Wait(Waiting::Rollout)
+    } else if !plan.in_place.is_empty() {
+        Action::Wait(in_place::waiting(observed, &plan.in_place))
     } else if let Some(pods) = users::pods_with_old_users(observed, &plan.roster) {
         Action::Wait(Waiting::Settings(pods))
     } else if let Some(pods) = secrets::pods_with_old_keytab(observed, plan) {
@@ -570,7 +602,7 @@ fn remaining_step(
     } else if let (Some(Err(_)), Some(kerberos)) = (&observed.secrets.keytab, &cluster.kerberos) {
         Action::Wait(Waiting::Keytab(kerberos.secret.clone()))
     } else {
-        Action::Nothing
+        addresses::unlist_client_ports(cluster, observed, &plan.ensemble).unwrap_or(Action::Nothing)
     }
 }
 
@@ -622,12 +654,15 @@ fn is_update_complete(observed: &Observed, plan: &Plan) -> bool {
         && pods_not_serving(observed, plan).is_empty()
 }
 
-/// Whether every pod was created from the newest template.
+/// Whether every pod has the newest template.
 pub(crate) fn runs_newest_template(observed: &Observed, plan: &Plan) -> bool {
     let mut sets = observed.objects.stateful_sets.iter();
     let has_newest =
         sets.all(|(role, set)| set.template_hash.as_deref() == plan.rendered.template_hash(*role));
-    has_newest && observed.is_stateful_set_observed() && plan.stale.is_empty()
+    has_newest
+        && observed.is_stateful_set_observed()
+        && plan.stale.is_empty()
+        && plan.in_place.is_empty()
 }
 
 fn objects_to_write(

@@ -15,7 +15,7 @@ use crate::crd::status::UpdateState;
 use crate::objects::{Kind, Password, claim_name};
 use crate::reasons::Reason;
 use crate::spec::{ClusterMember, Keytab, ServerId, VOLUMES, ValidCluster, is_log_volume};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{PodTemplateSpec, ResourceRequirements, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::Selector;
@@ -45,6 +45,8 @@ pub(crate) struct Observed {
     pub isolated_pods: Vec<Selector>,
     /// The members' pods by name: the StatefulSets', and those that a new StatefulSet will adopt.
     pub pods: BTreeMap<String, PodView>,
+    /// The templates of outdated pods, by the names of their ControllerRevisions.
+    pub revisions: BTreeMap<String, PodTemplateSpec>,
     /// The cluster's volume claims, by name.
     pub claims: BTreeMap<String, ClaimView>,
     /// Claims that have the name of one of the cluster's claims and belong to somebody else.
@@ -294,6 +296,8 @@ pub(crate) struct PodView {
     pub template_hash: Option<String>,
     /// The version of the users' file in the pod's annotation.
     pub users_version: Option<u64>,
+    /// The server's resources, and their change in place.
+    pub resize: ResizeView,
     /// Whether an annotation requests this pod's restart.
     pub restart_requested: bool,
     /// metadata.creationTimestamp.
@@ -334,6 +338,32 @@ pub(crate) struct PodView {
     pub partly_unready_since: Option<Timestamp>,
     /// Since when the pod has been unready only because its node is. `container` is then stale.
     pub node_unready_since: Option<Timestamp>,
+}
+
+/// The resources of a pod's server.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ResizeView {
+    /// Those in the pod's spec.
+    pub requested: ResourceRequirements,
+    /// Those that the container runs with.
+    pub applied: ResourceRequirements,
+    /// The kubelet's message about a resize that it has not applied.
+    pub problem: Option<String>,
+    /// Whether its `resizePolicy` lets the kubelet restart the server.
+    pub restarts_container: bool,
+    /// The resize that the operator has begun.
+    pub mark: Option<ResizeMark>,
+}
+
+/// The annotation `resizing`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ResizeMark {
+    /// The template whose resources the pod is to get.
+    pub template_hash: String,
+    /// Whether an earlier resize was unfinished. The pod may have that one's amounts.
+    pub is_repeated: bool,
+    /// When the resize began.
+    pub since: Timestamp,
 }
 
 impl PodView {

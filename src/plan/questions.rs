@@ -4,6 +4,7 @@
 //! planning ends.
 
 use super::admission::{self, NextPod};
+use super::in_place::{PodPart, PodPatch};
 use super::own_objects::LiveObject;
 use super::{Action, Observed, Plan, Stage, Waiting, drift};
 use crate::objects::{DesiredObject, Kind};
@@ -18,6 +19,19 @@ pub(crate) enum Question {
     UpdateSlot,
     /// Would Kubernetes create this pod and its claims?
     Admission(Box<NextPod>),
+    /// Would Kubernetes accept this change of a running pod?
+    PodPatch(PodPatch),
+}
+
+/// The answer to [`Question::PodPatch`].
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Verdict {
+    /// It would.
+    Accepted,
+    /// It would not, for this reason.
+    Refused(String),
+    /// A webhook is down. That is no reason for a restart, and must not hold up repairs.
+    Undecided,
 }
 
 /// The answers that a pass has got so far.
@@ -29,9 +43,28 @@ pub(crate) struct Answers {
     pub has_update_slot: Option<bool>,
     /// The answer to each [`Question::Admission`] by the pod's name, with the reason of a refusal.
     pub admissions: BTreeMap<String, Result<(), String>>,
+    /// The answer to each [`Question::PodPatch`], by the pod's name.
+    pub patches: BTreeMap<(String, PodPart), Verdict>,
 }
 
 impl Answers {
+    fn verdicts(&self, pod: &str) -> impl Iterator<Item = &Verdict> {
+        self.patches.iter().filter(move |((name, _), _)| name == pod).map(|(_, verdict)| verdict)
+    }
+
+    /// Why Kubernetes would not change the running pod. None if it would, or was not asked.
+    pub(super) fn patch_refusal(&self, pod: &str) -> Option<String> {
+        self.verdicts(pod).find_map(|verdict| match verdict {
+            Verdict::Refused(why) => Some(why.clone()),
+            Verdict::Accepted | Verdict::Undecided => None,
+        })
+    }
+
+    /// Whether a change of the running pod has to wait for a webhook.
+    pub(crate) fn is_patch_undecided(&self, pod: &str) -> bool {
+        self.verdicts(pod).any(|verdict| *verdict == Verdict::Undecided)
+    }
+
     /// Why Kubernetes would not create the pod with this name. None if it would, or was not asked.
     pub(crate) fn refusal(&self, pod: &str) -> Option<&String> {
         self.admissions.get(pod)?.as_ref().err()
@@ -44,6 +77,10 @@ pub(super) fn open_questions(observed: &Observed, draft: &Plan) -> Vec<Question>
     let dry_runs = dry_runs(observed, draft);
     if !dry_runs.is_empty() {
         return dry_runs;
+    }
+    let patches = patches(observed, draft);
+    if !patches.is_empty() {
+        return patches;
     }
     if needs_update_slot(draft) {
         return vec![Question::UpdateSlot];
@@ -63,6 +100,19 @@ fn dry_runs(observed: &Observed, draft: &Plan) -> Vec<Question> {
     let untried =
         objects.iter().filter(|object| !draft.answers.dry_runs.contains_key(&object.kind));
     untried.filter(has_drifted).map(|object| Question::DryRun(Box::new(object.clone()))).collect()
+}
+
+/// All resizes are tried before the first begins, so that the status counts the restarts.
+fn patches(observed: &Observed, draft: &Plan) -> Vec<Question> {
+    let mut patches: Vec<PodPatch> =
+        draft.in_place.iter().filter_map(|update| update.resize_request(observed)).collect();
+    if let Action::PatchPod(next) = &draft.action
+        && next.part == PodPart::Metadata
+    {
+        patches.push(next.clone());
+    }
+    patches.retain(|patch| !draft.answers.patches.contains_key(&(patch.pod.clone(), patch.part)));
+    patches.into_iter().map(Question::PodPatch).collect()
 }
 
 /// An update waits until nothing else is to be done, so that a failing ensemble does not occupy a slot.

@@ -60,7 +60,7 @@ impl RestartPermit {
 pub(super) struct Candidate<'a> {
     pub(super) member: &'a ClusterMember,
     pub(super) pod: &'a PodView,
-    pub(super) reason: RestartReason,
+    pub(super) reason: &'a RestartReason,
 }
 
 #[derive(Clone, Copy)]
@@ -185,7 +185,7 @@ impl<'a> RestartContext<'a> {
         if !self.cluster.is_ephemeral()
             || !may_have_data
             // A person has consented to this loss.
-            || reason == RestartReason::Recovery
+            || *reason == RestartReason::Recovery
             || self.ensemble.has_quorum_without(member.id)
         {
             return Ok(());

@@ -85,7 +85,7 @@ fn next_of(
     let RestartContext { observed, ensemble, roster, stale, .. } = context;
     let mut stale = stale.iter().filter_map(|(name, why)| {
         let member = roster.members.iter().find(|member| &member.pod == name)?;
-        (member.role == role).then_some((member, *why))
+        (member.role == role).then_some((member, why))
     });
     let candidates = stale.clone().filter_map(|(member, reason)| {
         let pod = observed.pods.get(&member.pod).filter(|pod| !pod.terminating)?;
@@ -132,7 +132,7 @@ fn next_of(
         permit,
         id: first.member.id,
         role: describe_role(observed, ensemble, first.member.id),
-        reason: first.reason,
+        reason: first.reason.clone(),
     }))
 }
 

@@ -9,7 +9,7 @@ use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
 use super::rollout::{FailedPredicate, HandOver, required_hand_over};
 use crate::reasons::Predicate;
-use crate::spec::{ClusterMember, ROLES, ValidCluster};
+use crate::spec::{ClusterMember, EffectiveCluster, ROLES, ValidCluster};
 use std::fmt;
 use zk_protocol::server_list::Role;
 
@@ -22,6 +22,8 @@ pub enum Change {
     SetAddress(Role),
     /// Remove the member.
     Remove,
+    /// Change no member. Like every other change, this removes the client ports from all lines.
+    Rewrite,
 }
 
 /// A `reconfig` request.
@@ -31,11 +33,27 @@ pub(crate) struct Reconfig {
     pub member: ClusterMember,
     /// The change.
     pub change: Change,
-    /// The configuration's version at the decision. The ensemble refuses the request if it has
-    /// another version by then.
-    pub from_version: i64,
+    /// The membership at the decision. The ensemble refuses the request if it has another by then.
+    pub from: Membership,
     /// The IP address of the leader's pod, which gets the request.
     pub leader_ip: String,
+}
+
+impl Reconfig {
+    /// The `server.N` lines after the change.
+    pub(crate) fn server_lines(&self, cluster: &EffectiveCluster) -> Vec<String> {
+        let Membership { mut roles, mut hosts, .. } = self.from.clone();
+        match self.change {
+            Change::SetRole(role) | Change::SetAddress(role) => {
+                roles.insert(self.member.id, role);
+                hosts.insert(self.member.id, cluster.host(&self.member));
+            }
+            Change::Remove => drop(roles.remove(&self.member.id)),
+            Change::Rewrite => {}
+        }
+        let line = |(id, role)| format!("server.{id}={}", cluster.server_entry(&hosts[&id], role));
+        roles.into_iter().map(line).collect()
+    }
 }
 
 impl fmt::Display for Reconfig {
@@ -50,6 +68,7 @@ impl fmt::Display for Reconfig {
             }
             Change::SetAddress(_) => write!(formatter, "{pod} (server {id}) gets its new address"),
             Change::Remove => write!(formatter, "{pod} (server {id}) is removed from the ensemble"),
+            Change::Rewrite => formatter.write_str("/zookeeper/config stops listing client ports"),
         }
     }
 }
@@ -152,7 +171,8 @@ fn step(
     check_new_voters_are_quorum(ensemble, member, change)?;
     let leader = ensemble.leader.and_then(|id| cluster.member_with_id(id));
     let address = leader.as_ref().and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone());
-    let (Some(leader), Some(address)) = (leader, address) else {
+    let (Some(leader), Some(address), Some(from)) = (leader, address, ensemble.membership.clone())
+    else {
         return Ok(Step::Wait(Vec::new()));
     };
     if votes
@@ -161,13 +181,7 @@ fn step(
     {
         return Ok(Step::HandOver(request));
     }
-    let from_version = ensemble.membership.as_ref().map_or(0, |membership| membership.version);
-    Ok(Step::Reconfig(Reconfig {
-        member: member.clone(),
-        change,
-        from_version,
-        leader_ip: address,
-    }))
+    Ok(Step::Reconfig(Reconfig { member: member.clone(), change, from, leader_ip: address }))
 }
 
 /// A new pod would reuse a volume that is being deleted, and then lose it.
@@ -193,7 +207,7 @@ fn check_new_voters_are_quorum(
     match change {
         Change::SetRole(Role::Participant) => drop(voters.insert(member.id)),
         Change::SetRole(Role::Observer) | Change::Remove => drop(voters.remove(&member.id)),
-        Change::SetAddress(_) => {}
+        Change::SetAddress(_) | Change::Rewrite => {}
     }
     let synced = voters.iter().filter(|id| ensemble.acknowledging.contains(id)).count();
     if ensemble.has_quorum() && !voters.is_empty() && synced >= majority(voters.len()) {

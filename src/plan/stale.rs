@@ -1,24 +1,30 @@
-//! Finds the pods that need a restart, with the reasons.
+//! Finds the outdated pods, and which of them need a restart.
 
+use super::in_place::PodUpdate;
 use super::membership::{Membership, Roster};
 use super::observed::{Observed, PodView};
+use super::questions::Answers;
 use super::quorum::Ensemble;
 use super::recovery::Recovery;
 use super::rollout::IDLE_GRACE;
 use super::storage::can_lose_volumes;
-use crate::spec::ClusterMember;
+use crate::spec::{ClusterMember, ValidCluster};
 use std::fmt;
 use zk_admin_api::member::MemberState;
 
 /// Why a pod needs a restart.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum RestartReason {
     /// An adoption replaces Apache's server, or brings it back.
     ServerChanged,
     /// zoo.cfg has changed.
     ConfigChanged,
-    /// The operator has changed the pod template, such as the image or the resources.
+    /// The operator has changed the pod template, such as the image.
     TemplateChanged,
+    /// This label or annotation has changed, and takes effect only in a new pod.
+    MetadataChanged(String),
+    /// This keeps the running pod from getting its new resources or metadata.
+    NotInPlace(String),
     /// Somebody else has changed the pod template, as `kubectl rollout restart` does.
     RevisionChanged,
     /// An annotation of the pod requests it.
@@ -36,6 +42,12 @@ pub(crate) enum RestartReason {
 impl fmt::Display for RestartReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
+            Self::MetadataChanged(key) => {
+                return write!(formatter, "{key} changed, which needs a new pod");
+            }
+            Self::NotInPlace(why) => {
+                return write!(formatter, "it can't be changed in place ({why})");
+            }
             Self::ServerChanged => "the adoption replaces its server",
             Self::ConfigChanged => "a setting changed that needs a restart",
             Self::VolumesChanged => "it gets new volumes",
@@ -49,27 +61,55 @@ impl fmt::Display for RestartReason {
     }
 }
 
-/// The pods that need a restart, in order of their ids. `replaced` are those that get new volumes.
-pub(crate) fn stale_pods(
+/// The pods that differ from what they should be, in order of their ids.
+#[derive(Default)]
+pub(super) struct OutdatedPods {
+    /// Those that need a restart.
+    pub stale: Vec<(String, RestartReason)>,
+    /// Those that can change while they run.
+    pub in_place: Vec<PodUpdate>,
+}
+
+/// `replaced` are the pods that get new volumes.
+pub(super) fn outdated_pods(
+    cluster: &ValidCluster,
+    answers: &Answers,
     roster: &Roster,
     observed: &Observed,
     ensemble: &Ensemble,
     recovery: Option<&Recovery>,
     replaced: &[String],
-) -> Vec<(String, RestartReason)> {
+) -> OutdatedPods {
     let tls = observed.objects.config.peer_tls;
-    let why = |member: &ClusterMember, pod: &PodView| {
-        let set = observed.objects.stateful_sets.get(&member.role)?;
+    let mut outdated = OutdatedPods::default();
+    for member in roster.listed_members() {
+        let (Some(pod), Some(set)) =
+            (observed.pods.get(&member.pod), observed.objects.stateful_sets.get(&member.role))
+        else {
+            continue;
+        };
+        let update = if pod.template_hash == set.template_hash && pod.resize.mark.is_none() {
+            Ok(None)
+        } else if cluster.constraints.may_run_apache {
+            // An adoption has its own order of steps, which only restarts pods.
+            Err(RestartReason::TemplateChanged)
+        } else {
+            PodUpdate::new(observed, answers, member, pod, set).map(Some)
+        };
+
         // With the newest hash but another setting, it has read an outdated ConfigMap.
         let has_old_tls =
             observed.report(member.id).is_some_and(|report| report.peer_tls.known() != tls);
-        if pod.runs_apache() != set.runs_apache() {
+        let reason = if pod.runs_apache() != set.runs_apache() {
             Some(RestartReason::ServerChanged)
         } else if pod.config_hash != set.config_hash || (has_old_tls && !pod.runs_apache()) {
             Some(RestartReason::ConfigChanged)
-        } else if pod.template_hash != set.template_hash {
-            Some(RestartReason::TemplateChanged)
-        } else if set.update_revision.is_some() && pod.revision != set.update_revision {
+        } else if let Err(reason) = &update {
+            Some(reason.clone())
+        } else if update == Ok(None)
+            && set.update_revision.is_some()
+            && pod.revision != set.update_revision
+        {
             Some(RestartReason::RevisionChanged)
         } else if pod.restart_requested {
             Some(RestartReason::Requested)
@@ -88,15 +128,13 @@ pub(crate) fn stale_pods(
             Some(RestartReason::VolumesChanged)
         } else {
             None
+        };
+        match reason {
+            Some(reason) => outdated.stale.push((member.pod.clone(), reason)),
+            None => outdated.in_place.extend(update.ok().flatten()),
         }
-    };
-    roster
-        .listed_members()
-        .filter_map(|member| {
-            let why = why(member, observed.pods.get(&member.pod)?)?;
-            Some((member.pod.clone(), why))
-        })
-        .collect()
+    }
+    outdated
 }
 
 /// Whether a pod has to restart before it may vote in a recovery: one that started before the

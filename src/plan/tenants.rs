@@ -1,10 +1,11 @@
 //! Derives the limits and grants of a ZooKeeperUser, as the members enforce them.
 
+use crate::crd::kerberos::PRINCIPALS_MAX;
+use crate::crd::quantity::parse_bytes;
 use crate::crd::user::{
     GRANT_PATH_LENGTH_MAX, GRANTS_MAX, GrantAccess, UserGrant, ZooKeeperUserSpec,
 };
 use crate::objects::smallest_memory_bytes;
-use crate::quantity::parse_bytes;
 use crate::spec::{ValidCluster, is_user_name, parse_quota};
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -41,6 +42,19 @@ impl UserNodes {
                 )),
             }
         }
+        let mut principals = Vec::new();
+        for principal in spec.kerberos_principals.iter().flatten().take(PRINCIPALS_MAX) {
+            if cluster.kerberos.iter().any(|kerberos| kerberos.allows(tenant.namespace, principal))
+            {
+                principals.push(principal.clone());
+            } else {
+                mistakes.push(format!(
+                    "remove {principal} from spec.kerberosPrincipals, or ask the ensemble's owner to allow \
+                     it in spec.auth.kerberos.namespacePrincipals"
+                ));
+            }
+        }
+
         let quota = cluster.namespace_quota;
         let namespace = NamespaceQuota {
             bytes: quota.bytes.or_else(|| default_namespace_bytes(cluster)),
@@ -49,7 +63,7 @@ impl UserNodes {
                 .or_else(|| default_log_bytes_per_day(cluster)),
             ..quota
         };
-        let settings = TenantSettings { namespace, grants, ..own };
+        let settings = TenantSettings { namespace, grants, principals, ..own };
         let (namespace, name) = (tenant.namespace.to_owned(), tenant.name.to_owned());
         (Self { namespace, name, settings }, mistakes)
     }

@@ -84,6 +84,7 @@ impl Plan {
                 let claims = next.claims.iter().map(|claim| Write::claim(claim.name_any()));
                 claims.chain((!next.is_restart).then(|| Write::pod(next.pod.name_any()))).collect()
             }
+            Action::PatchPod(patch) => vec![Write::pod(&patch.pod)],
             Action::HandOver(_) => vec![announcement(), Write::Leadership],
             Action::Reconfig(_) => vec![Write::Membership],
             Action::Restart(restart) => {

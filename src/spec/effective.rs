@@ -56,10 +56,17 @@ impl EffectiveCluster {
         format!("{}.{}.svc.{}", member.pod, self.namespace, self.domain)
     }
 
-    /// A member's address as the value of `server.N`.
-    pub fn server_entry(&self, member: &ClusterMember, role: Role) -> String {
-        let host = self.host(member);
-        // Members bind the client port on every address, whatever their names resolve to.
-        format!("{host}:{PORT_QUORUM}:{PORT_ELECTION}:{role};0.0.0.0:{PORT_CLIENT}")
+    /// The value of `server.N` for a member at this host.
+    ///
+    /// It has no client port. Curator would replace its connect string by these hosts and that port: it
+    /// would lose TLS, a chroot or a load balancer, and keep the addresses of deleted pods. Source:
+    /// `EnsembleTracker.java`. Only Apache's server may need the port there, after an adoption's revert.
+    pub fn server_entry(&self, host: &str, role: Role) -> String {
+        let entry = format!("{host}:{PORT_QUORUM}:{PORT_ELECTION}:{role}");
+        if self.constraints.may_run_apache {
+            format!("{entry};0.0.0.0:{PORT_CLIENT}")
+        } else {
+            entry
+        }
     }
 }

@@ -1,10 +1,11 @@
 //! `spec.auth.kerberos` and its keytab. The server's own parsers check both.
 
 use super::{InvalidSpec, invalid};
-use crate::crd::kerberos::Kerberos;
+use crate::crd::kerberos::{Kerberos, NamespacePrincipals};
 use std::collections::BTreeSet;
 use std::fmt;
 use zk_kerberos::Rules;
+use zk_protocol::tenant::covers_principal;
 
 /// The keytab shares a Secret of at most 1 MiB with all passwords.
 const KEYTAB_KIB_MAX: usize = 256;
@@ -26,6 +27,40 @@ pub struct ValidKerberos {
     pub removes_host: bool,
     /// Whether identities lack the client's realm.
     pub removes_realm: bool,
+    namespace_principals: Vec<NamespacePrincipals>,
+}
+
+impl ValidKerberos {
+    /// Whether a ZooKeeperUser of the namespace may stand for a principal, or for a pattern.
+    pub(crate) fn allows(&self, namespace: &str, principal: &str) -> bool {
+        namespaces_of(&self.namespace_principals, principal).any(|allowed| allowed == namespace)
+    }
+}
+
+fn namespaces_of<'a>(
+    teams: &'a [NamespacePrincipals],
+    principal: &'a str,
+) -> impl Iterator<Item = &'a str> {
+    let covers = |pattern: &String| covers_principal(pattern, principal);
+    teams
+        .iter()
+        .filter(move |team| team.principals.iter().any(covers))
+        .map(|team| team.namespace.as_str())
+}
+
+/// Otherwise one team could lock out the clients of another, or get their data.
+fn check_teams_are_disjoint(teams: &[NamespacePrincipals]) -> Result<(), InvalidSpec> {
+    for NamespacePrincipals { namespace, principals } in teams {
+        for principal in principals {
+            if let Some(other) = namespaces_of(teams, principal).find(|other| other != namespace) {
+                return Err(invalid(format!(
+                    "auth.kerberos.namespacePrincipals gives {principal} to both {namespace} and {other}: \
+                     remove it from one"
+                )));
+            }
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn parse(given: Kerberos) -> Result<ValidKerberos, InvalidSpec> {
@@ -50,7 +85,10 @@ pub(super) fn parse(given: Kerberos) -> Result<ValidKerberos, InvalidSpec> {
         rule.parse::<Rules>()
             .map_err(|why| invalid(format!("correct auth.kerberos.authToLocal {why}")))?;
     }
+    let namespace_principals = given.namespace_principals.unwrap_or_default();
+    check_teams_are_disjoint(&namespace_principals)?;
     Ok(ValidKerberos {
+        namespace_principals,
         secret: given.keytab_ref.name,
         key: given.keytab_ref.key.unwrap_or_else(|| "keytab".to_owned()),
         realm: given.realm,

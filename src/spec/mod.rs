@@ -652,6 +652,10 @@ const DEFAULT_CONFIG: [(&str, &str); 6] = [
     ("tickTime", "2000"),
 ];
 
+/// The default of `maxSessionTimeout`. Apache's 20 ticks would silently cut the 90 s that HBase asks for,
+/// and the 60 s of Flink and Curator.
+const SESSION_TIMEOUT_MS_MAX: i64 = 120_000;
+
 fn config(spec: &ZooKeeperClusterSpec) -> Result<BTreeMap<String, String>, InvalidSpec> {
     let mut config: BTreeMap<String, String> =
         DEFAULT_CONFIG.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
@@ -724,6 +728,15 @@ fn config(spec: &ZooKeeperClusterSpec) -> Result<BTreeMap<String, String>, Inval
             return Err(invalid(range.message()));
         }
         config.insert(key.clone(), value);
+    }
+
+    // An adopted ensemble's clients keep the timeouts that they had.
+    if spec.adopt.is_none() && spec.compatibility.is_none() {
+        let number =
+            |key: &str| config.get(key).and_then(|text| text.parse::<i64>().ok()).unwrap_or(0);
+        let longest_ms =
+            SESSION_TIMEOUT_MS_MAX.max(20 * number("tickTime")).max(number("minSessionTimeout"));
+        config.entry("maxSessionTimeout".to_owned()).or_insert(longest_ms.to_string());
     }
     Ok(config)
 }

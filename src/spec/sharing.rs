@@ -1,10 +1,10 @@
 //! The settings of an ensemble that namespaces share.
 
 use super::{InvalidSpec, invalid};
+use crate::crd::quantity::parse_bytes;
 use crate::crd::rules::NO_TENANT_NAMES;
 use crate::crd::spec::Auth;
 use crate::crd::user::UserQuota;
-use crate::quantity::parse_bytes;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use std::num::NonZeroU64;
 use zk_protocol::tenant::{NamespaceQuota, Tenant, TenantSettings};

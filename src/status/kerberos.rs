@@ -1,6 +1,7 @@
 //! The principals that clients ask for, and what the keytab lacks.
 
 use super::problems::NAMED_OBJECTS_MAX;
+use crate::crd::spec::Plaintext;
 use crate::objects::Kind;
 use crate::plan::certificates::outside_hosts;
 use crate::plan::{Observed, Plan};
@@ -44,6 +45,15 @@ pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
             if count > missing.len() { " and the others" } else { "" }
         )
     })
+}
+
+/// All members have the key of the client Service, and each has its own replay cache.
+pub(super) fn replay_warning(plan: &Plan) -> Option<String> {
+    let cluster = &plan.effective;
+    (cluster.kerberos.is_some() && cluster.plaintext != Plaintext::Denied).then(|| {
+        "clients can log in by Kerberos without TLS, so somebody who records a login may replay it for \
+         five minutes: move the clients to TLS, and set tls.clients.plaintext to Denied".to_owned()
+})
 }
 
 pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {

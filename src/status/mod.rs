@@ -253,7 +253,9 @@ fn observed_fields(
             members.iter().filter(|it| it.role == role && observed.pods.contains_key(&it.pod));
         Some(count(all.filter(|member| holds(member)).count()))
     };
-    let is_updated = |member: &ClusterMember| !plan.is_stale(member);
+    let is_updated = |member: &ClusterMember| {
+        !plan.is_stale(member) && plan.in_place.iter().all(|update| update.member != *member)
+    };
     let voters = &plan.ensemble.voters;
     let ready_voters = voters.iter().filter(|id| serves(cluster, observed, plan, **id));
     ZooKeeperClusterStatus {

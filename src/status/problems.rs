@@ -742,6 +742,9 @@ fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
              the only copy of a write: set replicas to {VOTERS_TO_REPLACE_MIN}, or set the spec back"
         )));
     }
+    if let Some(problem) = &plan.low_memory_limit {
+        return Some(Reason::MemoryLimitTooLow.with(problem));
+    }
     if let Some(fixed) = plan.not_expandable() {
         let message =
             format!("{fixed}, set the size back, or set storage.mismatchPolicy to Replace");

@@ -52,13 +52,19 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
         }
         Action::CreatePod(next) => Reason::ChangingVolumes
             .with(format!("creating the pod {} with its new volume", next.pod.name_any())),
+        Action::PatchPod(patch) => {
+            Reason::UpdatingInPlace.with(format!("updating {} without a restart", patch.pod))
+        }
         Action::HandOver(request) => Reason::HandingOverLeadership
             .with(format!("asking the leader {} to hand over leadership", request.member.pod)),
+        Action::Reconfig(reconfig) if plan.membership_changes.is_empty() => {
+            Reason::ChangingMembership.with(reconfig.to_string())
+        }
         Action::Reconfig(reconfig) => {
             Reason::ChangingMembership.with(format!("{reconfig}; {}", changes_left(plan)))
         }
         Action::Restart(restart) => {
-            let (pod, reason) = (&restart.permit.target().pod, restart.reason);
+            let (pod, reason) = (&restart.permit.target().pod, &restart.reason);
             Reason::RollingRestart
                 .with(format!("{pod} restarts because {reason}; {}", restarts_left(plan)))
         }
@@ -101,11 +107,28 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
             "waiting for {} to apply the new settings, which need no restart",
             list(pods)
         )),
+        Waiting::InPlace(pods) => Reason::UpdatingInPlace.with(format!(
+            "waiting for Kubernetes to update the running pods {}, one at a time",
+            list(pods)
+        )),
+        Waiting::Resize { pod, problem, deadline } => Reason::UpdatingInPlace.with(format!(
+            "waiting for Kubernetes to resize {pod}{}. Without the resize, the pod restarts at \
+             {deadline:.0}, unless you take the change back",
+            problem.as_ref().map(|problem| format!(": {problem}")).unwrap_or_default()
+        )),
         Waiting::Members(pods) if plan.stale.is_empty() => {
             Reason::WaitingForMembers.with(format!("waiting for {} to serve", list(pods)))
         }
         Waiting::Members(_) | Waiting::Rollout => {
-            Reason::RollingRestart.with(format!("{}; {blocked}", restarts_left(plan)))
+            let why = plan
+                .stale
+                .first()
+                .map(|(pod, reason)| format!("; {pod} restarts because {reason}"));
+            Reason::RollingRestart.with(format!(
+                "{}; {blocked}{}",
+                restarts_left(plan),
+                why.unwrap_or_default()
+            ))
         }
         Waiting::Membership(pods) => {
             let (pods, left) = (list(pods), changes_left(plan));

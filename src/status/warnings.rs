@@ -38,6 +38,7 @@ pub(super) fn warnings(
         &mut certificates::warnings(cluster, observed, plan).into_iter(),
     );
     add(WarningReason::PrincipalsMissing, &mut kerberos::warning(observed, plan).into_iter());
+    add(WarningReason::ReplayPossible, &mut kerberos::replay_warning(plan).into_iter());
     add(WarningReason::DiskFillingUp, &mut disks::warning(observed, plan).into_iter());
     add(WarningReason::UndoShortened, &mut disks::undo_warning(observed, plan).into_iter());
     add(WarningReason::MemoryLow, &mut disks::memory_warning(observed, plan).into_iter());

@@ -8,16 +8,19 @@
   <artifactId>applications</artifactId>
   <version>0</version>
   <packaging>pom</packaging>
+  <properties>
+    <curator.version>5.9.0</curator.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.curator</groupId>
       <artifactId>curator-recipes</artifactId>
-      <version>5.9.0</version>
+      <version>${curator.version}</version>
     </dependency>
     <dependency>
       <groupId>org.apache.curator</groupId>
       <artifactId>curator-x-discovery</artifactId>
-      <version>5.9.0</version>
+      <version>${curator.version}</version>
     </dependency>
     <dependency>
       <groupId>org.apache.zookeeper</groupId>

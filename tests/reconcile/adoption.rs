@@ -48,6 +48,7 @@ async fn planned_with((name, manifest): Source, change: impl FnOnce(&mut Value))
     for id in 1..=cluster.pod_count() as u8 {
         let ensemble = &mut cluster.state().ensemble;
         ensemble.roles.insert(id, Role::Participant);
+        ensemble.lists_client_ports = true;
         ensemble
             .hosts
             .insert(id, format!("demo-{}.demo-headless.default.svc.cluster.local", id - 1));
@@ -142,7 +143,9 @@ impl TestCluster {
     /// What people have written of all objects but the resource.
     fn manifests(&self) -> BTreeMap<String, Value> {
         let state = self.state();
-        let objects = state.objects.iter().filter(|(path, _)| *path != CLUSTER);
+        // Kubernetes keeps the history of a StatefulSet's templates.
+        let is_manifest = |path: &str| path != CLUSTER && !path.contains("/controllerrevisions/");
+        let objects = state.objects.iter().filter(|(path, _)| is_manifest(path));
         let written = |(path, object): (&String, &Value)| {
             let metadata = ["labels", "annotations", "finalizers", "ownerReferences"].map(|key| {
                 let is_generated = key == "ownerReferences" && path.contains("/pods/");
@@ -235,6 +238,11 @@ async fn a_finished_adoption_leaves_a_plain_spec_for_the_same_ensemble_here_and_
         let unfinished = cluster.fork();
         cluster.reach("Finish", Finished).await;
         cluster.settle_ready().await;
+        assert!(
+            unfinished.state().ensemble.lists_client_ports
+                && !cluster.state().ensemble.lists_client_ports
+        );
+        assert!(!cluster.config_file("zoo.cfg").contains("maxSessionTimeout=120000"));
         let plain = cluster.adoption().plain_spec.unwrap();
         assert_eq!(plain["adopt"], Value::Null);
 

@@ -86,7 +86,7 @@ async fn members_keep_the_last_usable_keytab_and_the_status_says_what_is_wrong()
         (Some(("other", usable.clone())), "no such key"),
         (Some(("keytab", usable[..50].to_owned())), "not a complete keytab"),
         (Some(("keytab", usable.repeat(1000))), "larger than"),
-        (Some(("keytab", keytab(&principals(&cluster), 2, RC4))), "has no aes256"),
+        (Some(("keytab", keytab(&principals(&cluster), 2, RC4))), "has no AES key"),
     ] {
         match entry {
             Some((key, value)) => cluster.put_secret("keys", key, &value),
@@ -143,7 +143,20 @@ async fn the_server_reads_the_settings_and_requires_a_login_before_it_has_a_keyt
         removes_host: true,
         removes_realm: false,
     };
-    assert_eq!(config.auth.kerberos.expect("Kerberos").naming, expected);
+    let kerberos = config.auth.kerberos.expect("Kerberos");
+    assert_eq!(kerberos.naming, expected);
+    assert!(kerberos.members.is_some() && kerberos.refuses_older_logins);
+}
+
+#[tokio::test]
+async fn the_status_warns_of_replays_until_tls_is_required() {
+    let mut cluster = without_keytab().await;
+    assert!(cluster.warning("ReplayPossible").is_some());
+    cluster.set("tls", json!({"clients": {"plaintext": "Denied"}}));
+    store_keytab(&mut cluster, 1).await;
+    assert_eq!(cluster.warning("ReplayPossible"), None);
+    let kerberos = parse_config(&pod_volumes(&cluster, 1)).auth.kerberos.expect("Kerberos");
+    assert!(kerberos.members.is_none() && !kerberos.refuses_older_logins);
 }
 
 #[tokio::test]

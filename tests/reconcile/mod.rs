@@ -15,6 +15,7 @@ mod fake_api;
 mod fleet;
 mod gitops;
 mod idle;
+mod in_place;
 mod kerberos;
 mod multiple_operators;
 mod network_policy;

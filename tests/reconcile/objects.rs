@@ -30,6 +30,7 @@ async fn the_objects_are_as_recorded() {
     owned.retain(|path, _| {
         path != CLUSTER
             && !path.contains("/pods/")
+            && !path.contains("/controllerrevisions/")
             && !path.contains("/persistentvolumeclaims/")
             // They contain random values.
             && !path.ends_with("-superuser")
@@ -266,7 +267,7 @@ async fn labels_and_annotations_of_the_spec_reach_every_object_also_later() {
         cluster.set("metadata", metadata(team));
         cluster.settle_ready().await;
         let mut objects = cluster.state().objects.clone();
-        objects.remove(CLUSTER);
+        objects.retain(|path, _| path != CLUSTER && !path.contains("/controllerrevisions/"));
         assert_eq!(objects.len(), 33);
         for (path, object) in objects {
             let metadata = &object["metadata"];

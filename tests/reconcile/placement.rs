@@ -65,12 +65,10 @@ async fn the_budget_covers_voters_only_and_never_allows_more_than_the_committed_
     );
     cluster.set_spec(size(1, 0));
     cluster.settle_ready().await;
+    let may_stay =
+        |path: &str| path.contains("claims") || path.contains("/services/demo-observer-");
     assert!(
-        cluster
-            .state()
-            .objects
-            .keys()
-            .all(|path| !path.contains("observer") || path.contains("claims"))
+        cluster.state().objects.keys().all(|path| !path.contains("observer") || may_stay(path))
     );
 }
 

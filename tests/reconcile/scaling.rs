@@ -138,3 +138,24 @@ async fn a_removed_member_whose_pod_cannot_run_does_not_block_a_rollout() {
     cluster.settle_ready().await;
     assert_eq!(cluster.pod_count(), 3);
 }
+
+#[tokio::test]
+async fn a_removed_member_keeps_its_name_but_no_load_balancer_until_somebody_deletes_its_service() {
+    let members = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ["10.0.0.0/8"], "annotations": {"lb": "x"}});
+    let mut cluster =
+        TestCluster::ready(json!({"replicas": 4, "services": {"members": members}})).await;
+    cluster.set("replicas", json!(3));
+    cluster.settle_ready().await;
+    let service = cluster.object(&path("services", "demo-3"));
+    assert!(
+        service["spec"]["type"] == "ClusterIP"
+            && service["metadata"]["annotations"]["lb"].is_null()
+    );
+    assert!(!cluster.secret("demo-binding", "connectString").contains("demo-3"));
+    assert!(!cluster.state().ensemble.lists_client_ports);
+
+    cluster.state().remove_objects(&path("services", "demo-3"));
+    cluster.touch();
+    cluster.settle_ready().await;
+    assert!(cluster.object(&path("services", "demo-3")).is_null());
+}

@@ -519,3 +519,35 @@ async fn an_unreadable_user_does_not_stop_the_cluster_or_other_users() {
     provide_login(&mut cluster).await;
     assert!(has_login(&cluster));
 }
+
+#[tokio::test]
+async fn a_user_stands_only_for_the_principals_that_the_owner_allows_its_namespace() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    let allow = |team_a: &str, team_b: &str| {
+        let teams = json!([
+            {"namespace": "team-a", "principals": [team_a]},
+            {"namespace": "team-b", "principals": [team_b]},
+        ]);
+        let kerberos =
+            json!({"realm": "R", "keytabRef": {"name": "keys"}, "namespacePrincipals": teams});
+        cluster.set("auth", json!({"userNamespaces": ["team-a"], "kerberos": kerberos}));
+    };
+    let claimed = json!(["hbase/a@R", "hbase/*@R", "hbase@R", "hbase/a@OTHER", "flink@R"]);
+    cluster.edit_object(USER, |user| user["spec"]["kerberosPrincipals"] = claimed);
+
+    allow("hbase/*@R", "flink@R");
+    cluster.run(30).await;
+    assert_eq!(settings(&cluster).principals, ["hbase/a@R", "hbase/*@R"]);
+    let (reason, message) = reconcile_user(&cluster).await;
+    assert!(reason == "InvalidField" && message.contains("remove flink@R"), "{message}");
+
+    allow("hbase/a@R", "flink@R");
+    cluster.run(10).await;
+    assert_eq!(settings(&cluster).principals, ["hbase/a@R"]);
+    cluster.assert_restarts(3);
+
+    allow("hbase/a@R", "hbase/*@R");
+    cluster.run(1).await;
+    assert!(cluster.assert_degraded("InvalidSpec").contains("both team-a and team-b"));
+}

@@ -36,6 +36,8 @@ enum Event {
     ChangeTemplate {
         works: bool,
     },
+    /// The pods get a new label and more memory, which need no restart.
+    Resize,
     StallController(u8),
     /// The spec gets these numbers of voters and observers.
     Scale(u8, u8),
@@ -82,6 +84,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         1 => (1_u8..20).prop_map(Event::StallController),
         2 => (0_u8..8, 0_u8..3).prop_map(|(voters, observers)| Event::Scale(voters, observers)),
         1 => Just(Event::ShrinkVolumes),
+        2 => Just(Event::Resize),
         1 => Just(Event::RecreateObjects),
     ];
     prop::collection::vec(event, 1..120)
@@ -211,6 +214,11 @@ async fn run_history(cluster: &mut TestCluster, events: &[Event]) {
                 // No operator of the old Kubernetes writes to the new one.
                 states.clear();
             }
+            Event::Resize => cluster.edit(|resource| {
+                let memory = format!("{}Gi", resource["metadata"]["generation"]);
+                resource["spec"]["pod"]["labels"] = json!({"memory": memory});
+                resource["spec"]["pod"]["resources"] = json!({"limits": {"memory": memory}});
+            }),
             Event::ShrinkVolumes => cluster.edit(|resource| {
                 let size = 10_000 - resource["metadata"]["generation"].as_i64().expect("a number");
                 resource["spec"]["storage"]["data"] = json!({"size": format!("{size}Mi")});
@@ -454,9 +462,10 @@ async fn scale_in_removes_lost_voters_first_and_the_leader_last() {
     }
     scale(&cluster, 3, 0);
     run(&mut cluster, 200).await;
-    let mut changes = cluster.state().writes.clone();
-    changes.retain(|write| write.starts_with("reconfig"));
-    assert_eq!(changes, ["reconfig Remove 4", "reconfig Remove 5"]);
+    let history = cluster.state().ensemble.history.clone();
+    let members =
+        Vec::from_iter(history.into_iter().map(|roles| Vec::from_iter(roles.into_keys())));
+    assert_eq!(members, [vec![1, 2, 3, 4, 5], vec![1, 2, 3, 5], vec![1, 2, 3]]);
     assert_eq!(serving_count(&cluster), 2);
 }
 

@@ -1,4 +1,4 @@
-//! Downloads the jars of Apache ZooKeeper, Curator and Solr for tests.
+//! Downloads the jars of Apache ZooKeeper, Curator and applications for tests.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -41,9 +41,19 @@ pub(crate) fn curator_test_jars(project: &Project, progress: &Progress) -> Resul
     jars(project, progress, "tests/suites/curator/pom.xml", &[], "Curator's tests")
 }
 
-/// The class path of Solr.
-pub(crate) fn solr_classpath(project: &Project, progress: &Progress) -> Result<PathBuf> {
-    Ok(jars(project, progress, "tests/applications/solr/pom.xml", &[], "Solr")?.join("*"))
+/// The directory of the jars of Curator 5.2, which Hadoop 3.4 has.
+pub(crate) fn old_curator_jars(project: &Project, progress: &Progress) -> Result<PathBuf> {
+    let options = ["-Dcurator.version=5.2.0".to_owned()];
+    jars(project, progress, "tests/applications/pom.xml", &options, "Curator 5.2")
+}
+
+/// The directory of the jars of a directory in `tests/applications`, such as `solr`.
+pub(crate) fn application_jars(
+    project: &Project,
+    progress: &Progress,
+    name: &str,
+) -> Result<PathBuf> {
+    jars(project, progress, &format!("tests/applications/{name}/pom.xml"), &[], name)
 }
 
 /// The directory of the jars in a POM. Downloads them unless they are in the cache.

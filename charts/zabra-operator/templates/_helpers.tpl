@@ -134,6 +134,13 @@ annotations: {{- toYaml . | nindent 2 }}
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, create, patch, delete]
+# A running pod gets new labels, CPU and memory if nothing else differs from the template that it was created from.
+- apiGroups: [apps]
+  resources: [controllerrevisions]
+  verbs: [get]
+- apiGroups: [""]
+  resources: [pods/resize]
+  verbs: [patch]
 # An adoption removes the finalizer that would delete the volumes, and its revert restores the owner references.
 - apiGroups: [zookeeper.pravega.io]
   resources: [zookeeperclusters]

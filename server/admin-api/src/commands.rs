@@ -41,6 +41,19 @@ pub struct Diagnostics {
     pub is_root_unprotected: bool,
     /// The allowed four-letter words that list paths or sessions. Empty unless the ensemble is shared.
     pub revealing_words: Vec<String>,
+    /// `None` if every connected client got the session timeout that it asked for, or more.
+    pub cut_timeouts: Option<CutTimeouts>,
+}
+
+/// The clients whose session timeout `maxSessionTimeout` has shortened.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct CutTimeouts {
+    /// Their number.
+    pub clients: usize,
+    /// The longest timeout that one of them asked for.
+    pub requested_ms: i32,
+    /// The timeout that this client got.
+    pub granted_ms: i32,
 }
 
 /// The result of resolving a member's host name.

@@ -10,6 +10,9 @@ pub struct KerberosReport {
     pub keys: Vec<KeyReport>,
     /// Why the file could not be read again. The member keeps its previous keys.
     pub error: Option<String>,
+    /// Whether clients can log in without TLS, so that others can record their logins.
+    #[serde(default)]
+    pub accepts_plaintext: bool,
 }
 
 /// One entry of a keytab.
@@ -24,12 +27,4 @@ pub struct KeyReport {
     pub cipher: String,
     /// Whether the server implements that type.
     pub supported: bool,
-}
-
-impl KeyReport {
-    /// Whether the type is AES with SHA-2. A KDC may prefer it to the supported types beside it.
-    #[must_use]
-    pub fn is_sha2(&self) -> bool {
-        !self.supported && self.cipher.starts_with("aes")
-    }
 }

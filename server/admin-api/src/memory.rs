@@ -9,7 +9,7 @@ pub const CONNECTION_BYTES_MIN: usize = 32 << 20;
 /// The same for `watchMaxBytes`.
 pub const WATCH_BYTES_MIN: usize = 16 << 20;
 
-/// The memory of a member that has a limit.
+/// The memory of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MemoryReport {

@@ -14,6 +14,7 @@ pub const LIVE_KEYS: &[&str] = &[
     "autopurge.purgeInterval",
     "autopurge.retainHours",
     "autopurge.snapRetainCount",
+    "commitLogMaxBytes",
     "connectionMemoryMaxBytes",
     "enforceQuota",
     "globalOutstandingLimit",

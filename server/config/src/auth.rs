@@ -2,7 +2,7 @@
 
 use crate::error::ConfigError;
 use crate::jaas_file::read_jaas_file;
-use crate::kerberos::{self, KerberosConfig, KerberosKeys};
+use crate::kerberos::{self, Exposure, KerberosConfig, KerberosKeys};
 use crate::key::{computed, flag, named, number, path, protection, section, text, words, yes_no};
 use crate::peer_auth;
 use crate::peer_auth::PeerAuthConfig;
@@ -126,6 +126,7 @@ impl AuthConfig {
 pub(crate) fn read(
     settings: &mut RawSettings,
     has_tls: bool,
+    exposure: Exposure<'_>,
 ) -> Result<(AuthConfig, PeerAuthConfig)> {
     let mut auth = AuthConfig::read(settings)?;
     if auth.super_digest.is_some() || auth.super_digest_file.is_some() {
@@ -145,7 +146,7 @@ pub(crate) fn read(
     let jaas = read_jaas_file(logins.jaas_file.as_deref())?;
     // Source: `ServerCnxnFactory.java` configureSaslLogin.
     let section = jaas.iter().find(|section| section.name == logins.jaas_section);
-    auth.kerberos = kerberos::read(settings, section)?;
+    auth.kerberos = kerberos::read(settings, section, exposure)?;
     auth.sasl_users = section.map(Section::users);
     auth.sasl_enabled =
         has_provider(SASL_PROVIDER) || auth.sasl_users_file.is_some() || auth.kerberos.is_some();

@@ -6,7 +6,7 @@ use crate::settings::{RawSettings, read_file};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zk_auth::jaas::Section;
-use zk_kerberos::{Keytab, Naming};
+use zk_kerberos::{Capaths, Keytab, MemberNames, Naming};
 
 const SYSTEM_FILE: &str = "/etc/krb5.conf";
 const DEFAULT_SKEW_S: u32 = 300;
@@ -24,8 +24,17 @@ section! {
         /// Realm of the rule `DEFAULT`. Without it, `default_realm` of krb5.conf counts, and then the
         /// realm of the server's keys, if they have only one.
         realm: Option<String> = text("java.security.krb5.realm", "").optional();
-        /// File from which the server takes `default_realm` and `clockskew`.
+        /// File from which the server takes `default_realm`, `clockskew` and `[capaths]`.
         file: Option<PathBuf> = path("java.security.krb5.conf").optional().default_text(SYSTEM_FILE);
+        /// More entries of `[capaths]`, separated by spaces. Each lists the realms from a client's to
+        /// the server's, such as `SALES.ORG>CORP.COM>DATA.CORP.COM`.
+        capaths: String = text("kerberos.capaths", "").only_here();
+        /// Pattern for the first label of the members' host names, such as `zk-[0-9]+`. A member refuses
+        /// a login for another member's name if that may be a replay. For members that share a keytab.
+        member_pattern: Option<String> = text("kerberos.memberPattern", "").optional().only_here();
+        /// Refuses a login that may be a replay from before the server's start. After a restart, a client
+        /// whose clock is behind waits for as long as it is behind. Has no effect if TLS is required.
+        refuses_older_logins: bool = flag("kerberos.refuseLoginsBeforeStart", true).only_here();
     }
 }
 
@@ -40,6 +49,30 @@ pub struct KerberosConfig {
     pub naming: Naming,
     /// By how many seconds clocks may differ.
     pub skew_s: u32,
+    /// The trusted paths from other realms.
+    pub capaths: Capaths,
+    /// `None`: the member accepts tickets for all of its keys.
+    pub members: Option<MemberNames>,
+    /// Whether a client's login may be visible on the network.
+    pub accepts_plaintext: bool,
+    /// Whether logins from before the server's start are refused.
+    pub refuses_older_logins: bool,
+}
+
+/// How clients reach this member.
+#[derive(Clone, Copy)]
+pub(crate) struct Exposure<'a> {
+    /// The host in its `server.N`.
+    pub host: Option<&'a str>,
+    pub accepts_plaintext: bool,
+}
+
+/// What the server uses of krb5.conf.
+#[derive(Default)]
+struct Krb5Conf {
+    /// The first value of each key in `[libdefaults]`.
+    defaults: BTreeMap<String, String>,
+    capaths: Capaths,
 }
 
 impl KerberosConfig {
@@ -63,6 +96,7 @@ impl KerberosConfig {
 pub(crate) fn read(
     settings: &mut RawSettings,
     section: Option<&Section>,
+    exposure: Exposure<'_>,
 ) -> Result<Option<KerberosConfig>, ConfigError> {
     let keys = KerberosKeys::read(settings)?;
     let Some(section) = section.filter(|section| section.uses_kerberos()) else {
@@ -74,11 +108,20 @@ pub(crate) fn read(
     };
     let (keytab, principal) = section.keytab_and_principal().map_err(wrong)?;
     let keytab = ["FILE:", "file:"].iter().find_map(|it| keytab.strip_prefix(it)).unwrap_or(keytab);
-    let mut defaults = BTreeMap::new();
+    let mut krb5 = Krb5Conf::default();
     let file = keys.file.as_deref().unwrap_or(Path::new(SYSTEM_FILE));
     if keys.file.is_some() || file.exists() {
-        read_libdefaults(file, 0, &mut defaults)?;
+        read_krb5_conf(file, 0, &mut krb5)?;
     }
+    let Krb5Conf { mut defaults, mut capaths } = krb5;
+    add_capaths(&keys.capaths, &mut capaths)
+        .map_err(|problem| settings.wrong("kerberos.capaths", problem))?;
+    let members = keys
+        .member_pattern
+        .zip(exposure.host)
+        .map(|(pattern, host)| MemberNames::new(&pattern, host));
+    let members =
+        members.transpose().map_err(|problem| settings.wrong("kerberos.memberPattern", problem))?;
     let skew_s = defaults.get("clockskew").map_or(Some(DEFAULT_SKEW_S), |text| seconds(text));
     let skew_s = skew_s.ok_or_else(|| ConfigError::Whole {
         place: file.display().to_string(),
@@ -92,7 +135,29 @@ pub(crate) fn read(
         removes_realm: keys.removes_realm
             && is_lower_case(settings, "kerberos.removeRealmFromPrincipal"),
     };
-    Ok(Some(KerberosConfig { keytab: keytab.into(), principal: principal.into(), naming, skew_s }))
+    Ok(Some(KerberosConfig {
+        keytab: keytab.into(),
+        principal: principal.into(),
+        naming,
+        skew_s,
+        capaths,
+        members,
+        accepts_plaintext: exposure.accepts_plaintext,
+        refuses_older_logins: keys.refuses_older_logins && exposure.accepts_plaintext,
+    }))
+}
+
+fn add_capaths(text: &str, capaths: &mut Capaths) -> Result<(), String> {
+    for path in text.split_whitespace() {
+        let realms: Vec<&str> = path.split('>').collect();
+        let [client, between @ .., server] = &realms[..] else {
+            return Err(format!("write `{path}` as CLIENT.REALM>OTHER.REALM>SERVER.REALM"));
+        };
+        for realm in between.iter().chain(&["."]) {
+            capaths.add(client, server, realm);
+        }
+    }
+    Ok(())
 }
 
 /// Apache's server reads `True` as false here, and existing access lists depend on that.
@@ -111,30 +176,39 @@ fn seconds(text: &str) -> Option<u32> {
     })
 }
 
-/// Collects the section `[libdefaults]`. The first value of a key counts. Source: krb5.conf(5).
-fn read_libdefaults(
-    file: &Path,
-    depth: usize,
-    values: &mut BTreeMap<String, String>,
-) -> Result<(), ConfigError> {
-    let (mut is_inside, mut braces) = (false, 0);
-    for line in String::from_utf8_lossy(&read_file(file)?).lines().map(str::trim) {
+/// Source: krb5.conf(5). Java also accepts several realms in one line of `[capaths]`.
+fn read_krb5_conf(file: &Path, depth: usize, krb5: &mut Krb5Conf) -> Result<(), ConfigError> {
+    let text = String::from_utf8_lossy(&read_file(file)?).into_owned();
+    // The section, and the keys of the open braces in it.
+    let mut scope = Vec::new();
+    // A brace may be in the line after its key.
+    let mut pending_key = "";
+    for line in text.lines().map(str::trim) {
         match line.split_once('=').map(|(key, value)| (key.trim(), value.trim())) {
             _ if line.starts_with(['#', ';']) => {}
-            _ if line.starts_with('[') => {
-                (is_inside, braces) = (line.starts_with("[libdefaults]"), 0)
-            }
-            _ if line.ends_with('{') => braces += 1,
-            _ if line.starts_with('}') => braces -= 1,
-            Some((key, value)) if is_inside && braces == 0 => {
-                values.entry(key.to_owned()).or_insert_with(|| value.trim_matches('"').to_owned());
-            }
+            _ if line.starts_with('[') => scope = line[1..].split(']').take(1).collect(),
+            Some((key, "")) => pending_key = key,
+            pair if line.ends_with('{') => scope.push(pair.map_or(pending_key, |(key, _)| key)),
+            _ if line.starts_with('}') => drop(scope.pop()),
+            Some((key, value)) => match scope[..] {
+                ["libdefaults"] => {
+                    krb5.defaults
+                        .entry(key.to_owned())
+                        .or_insert_with(|| value.trim_matches('"').to_owned());
+                }
+                ["capaths", client] => {
+                    for realm in value.split_whitespace() {
+                        krb5.capaths.add(client, key, realm);
+                    }
+                }
+                _ => {}
+            },
             None if depth < INCLUDE_DEPTH_MAX => {
                 for file in included_files(line) {
-                    read_libdefaults(&file, depth + 1, values)?;
+                    read_krb5_conf(&file, depth + 1, krb5)?;
                 }
             }
-            _ => {}
+            None => {}
         }
     }
     Ok(())

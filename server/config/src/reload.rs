@@ -61,6 +61,10 @@ impl ServerConfig {
                 cnxns_ceiling: self.client.cnxns_ceiling,
                 ..client::read(settings, self.tick_time_ms)?
             },
+            storage: storage::StorageConfig {
+                commit_log_bytes_max: whole.storage.commit_log_bytes_max,
+                ..self.storage.clone()
+            },
             purge: storage::read_purge(settings)?,
             archive: ArchiveConfig::read(settings)?,
             audit: AuditConfig::read(settings)?,

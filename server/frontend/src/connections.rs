@@ -5,6 +5,7 @@ use crate::consensus::Activity;
 use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
 use std::sync::Arc;
+use zk_admin_api::commands::CutTimeouts;
 use zk_metrics::METRICS;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_tree::hash::HashMap;
@@ -60,6 +61,23 @@ impl Connections {
             state.is_open().then_some(state.session.id)
         };
         self.all().iter().filter_map(open_session).collect()
+    }
+
+    /// The open connections that got a shorter session timeout than they asked for.
+    pub fn cut_timeouts(&self) -> Option<CutTimeouts> {
+        let mut cut = CutTimeouts::default();
+        for connection in self.all() {
+            let state = connection.lock();
+            let (requested_ms, granted_ms) =
+                (state.session.requested_timeout_ms, state.session.timeout_ms);
+            if state.is_open() && granted_ms < requested_ms {
+                cut.clients += 1;
+                if requested_ms > cut.requested_ms {
+                    cut = CutTimeouts { requested_ms, granted_ms, ..cut };
+                }
+            }
+        }
+        (cut.clients > 0).then_some(cut)
     }
 
     /// Describes all connections, in the order of their ids. Holds no lock between two of them.

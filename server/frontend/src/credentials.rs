@@ -106,16 +106,6 @@ impl Credentials {
             None => (self.keytab.clone(), self.keytab_error.clone()),
             Some(Ok(keytab)) => {
                 info!(keys = keytab.entries.len(), "loaded the keytab");
-                if let Some(KeyReport { principal, version, cipher, .. }) =
-                    key_reports(&keytab).find(KeyReport::is_sha2)
-                {
-                    warn!(
-                        principal,
-                        version,
-                        cipher,
-                        "logins fail if the KDC chooses this unsupported key: create the keys with `-e aes256-cts-hmac-sha1-96:normal`"
-                    );
-                }
                 (keytab, None)
             }
             Some(Err(error)) => {
@@ -141,9 +131,9 @@ impl Credentials {
 
     /// `None` if clients cannot log in by Kerberos.
     #[must_use]
-    pub fn kerberos_report(&self) -> Option<KerberosReport> {
-        self.files.keytab.as_ref()?;
+    pub fn kerberos_report(&self, config: &AuthConfig) -> Option<KerberosReport> {
         Some(KerberosReport {
+            accepts_plaintext: config.kerberos.as_ref()?.accepts_plaintext,
             keys: key_reports(&self.keytab).collect(),
             error: self.keytab_error.clone(),
         })

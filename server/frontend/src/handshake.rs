@@ -33,7 +33,7 @@ impl Frontend {
         self.admission.accept(&self.connections, peer)
     }
 
-    /// Removes a connection whose task ends.
+    /// Removes a connection whose task ends, except for its watches.
     pub(crate) fn remove_connection(&self, connection: &Arc<Connection>) {
         let shares = &self.admission.shares;
         let db = shares.is_shared().then(|| self.replica.read());
@@ -60,7 +60,6 @@ impl Frontend {
         }
         self.connections.lock().remove(connection, session, timeout_ms);
         self.submit(syncs);
-        self.replica.remove_watches(connection.id);
     }
 
     /// Counts what a client without a login leaves behind as failed logins, because nothing else limits
@@ -168,6 +167,7 @@ impl Frontend {
             state.session.id = session;
             state.queue.has_passed_barrier = is_new;
             state.session.timeout_ms = timeout_ms;
+            state.session.requested_timeout_ms = request.timeout_ms;
             state.session.supports_read_only = request.read_only.is_some();
         }
         if !is_new && !(is_accepted && (is_known || is_read_only)) {

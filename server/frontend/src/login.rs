@@ -2,9 +2,7 @@
 //! `AuthenticationHelper.java`, and the providers named at each scheme.
 
 use crate::audit::{Login, Outcome};
-use crate::connection::{
-    CloseReason, ConnState, Connection, Standing, Wait, host_address, user_name,
-};
+use crate::connection::{CloseReason, ConnState, Connection, Wait, host_address, user_name};
 use crate::credentials::Credentials;
 use crate::login_limit::LoginLimit;
 use crate::request::ClientRequest;
@@ -24,6 +22,7 @@ use zk_protocol::client::reply::Frame;
 use zk_protocol::client::{ErrorCode, Id, OpCode};
 use zk_protocol::ids::{Xid, Zxid};
 use zk_protocol::jute::{Reader, Record, text};
+use zk_tree::Tenants;
 
 /// While a required login is missing, further requests of a connection count as failed logins.
 const FREE_LOGIN_REQUESTS: u8 = 16;
@@ -34,6 +33,7 @@ pub struct Logins {
     pub limit: LoginLimit,
     credentials: RwLock<Arc<Credentials>>,
     replays: ReplayCache,
+    started: Instant,
 }
 
 impl Logins {
@@ -42,6 +42,7 @@ impl Logins {
             limit: LoginLimit::new(config.failed_logins_per_second),
             credentials: RwLock::new(Arc::new(Credentials::load(config))),
             replays: ReplayCache::default(),
+            started: Instant::now(),
         }
     }
 
@@ -79,6 +80,7 @@ impl Logins {
     pub(crate) fn process(
         &self,
         config: &AuthConfig,
+        tenants: Option<&Tenants>,
         connection: &Connection,
         state: &mut ConnState,
         request: ClientRequest<'_>,
@@ -90,7 +92,7 @@ impl Logins {
         }
         let ClientRequest { xid, op, body } = request;
         match op {
-            OpCode::SASL => authenticate_sasl(config, self, connection, state, xid, body),
+            OpCode::SASL => authenticate_sasl(config, tenants, self, connection, state, xid, body),
             _ => authenticate(config, self, connection, state, xid, body),
         }
     }
@@ -283,6 +285,7 @@ fn authenticate(
 /// Processes a `sasl` request. If SASL is off, the reply has no token, as in Java.
 fn authenticate_sasl(
     config: &AuthConfig,
+    tenants: Option<&Tenants>,
     logins: &Logins,
     connection: &Connection,
     state: &mut ConnState,
@@ -298,13 +301,13 @@ fn authenticate_sasl(
         sasl_reply(state, xid, ErrorCode::OK, None);
         return None;
     };
-    let has_tenants = state.standing != Standing::Unshared;
     let verifier = Verifier {
         config,
         credentials: &credentials,
         users,
         replays: &logins.replays,
-        has_tenants,
+        started: logins.started,
+        tenants,
     };
     let exchange = match &mut state.identities.sasl {
         Some(exchange) => exchange,
@@ -322,7 +325,7 @@ fn authenticate_sasl(
             sasl_reply(state, xid, ErrorCode::OK, Some(&challenge));
             return None;
         }
-        Ok(Reply::Overloaded(reason)) => {
+        Ok(Reply::TryAgain(reason)) => {
             // Clients take a refusal as final, but after a closed connection they try another member.
             warn!(peer = %connection.peer, %reason, "a client has failed to log in by SASL");
             logins.limit.charge(connection.peer.ip());
@@ -330,6 +333,8 @@ fn authenticate_sasl(
             Outcome::Failure(reason.to_string())
         }
         Ok(Reply::Authenticated { user, principal, message }) => {
+            state.identities.principal =
+                principal.as_ref().map(|principal| principal.to_string().into());
             info!(peer = %connection.peer, session = %state.session.id, user = %user.escape_debug(),
                 principal = principal.map(tracing::field::display), "a client has logged in by SASL");
             let is_super = config.sasl_super_users.contains(&user);

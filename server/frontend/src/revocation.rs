@@ -4,7 +4,7 @@
 //! resuming a session needs no login, and a revoked client could keep its locks for ever. So on a shared
 //! ensemble, this member closes such a session once its timeout has passed.
 
-use crate::connection::{CloseReason, user_name};
+use crate::connection::{CloseReason, is_tenant_of, user_name};
 use crate::consensus::WriteRequest;
 use crate::credentials::CredentialFiles;
 use crate::frontend::Frontend;
@@ -33,14 +33,38 @@ pub async fn watch_credentials(frontend: Arc<Frontend>) {
         return;
     }
     let mut revoked_at = BTreeMap::new();
+    let mut checked_tenants = None;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let shared = Arc::clone(&frontend);
         // A panic is logged.
-        for session in spawn_blocking(move || apply_changes(&shared)).await.unwrap_or_default() {
+        let mut revoked = spawn_blocking(move || apply_changes(&shared)).await.unwrap_or_default();
+        let tenants = frontend.admission.shares.tenants();
+        if config.kerberos.is_some()
+            && tenants.as_ref().map(Arc::as_ptr) != checked_tenants.as_ref().map(Arc::as_ptr)
+        {
+            disconnect_outdated_principals(&frontend);
+            revoked.extend(frontend.admission.shares.sessions_of_dropped_principals());
+            checked_tenants = tenants;
+        }
+        for session in revoked {
             revoked_at.entry(session).or_insert_with(Instant::now);
         }
         close_revoked_sessions(&frontend, &mut revoked_at);
+    }
+}
+
+fn disconnect_outdated_principals(frontend: &Frontend) {
+    for connection in frontend.connections.all() {
+        let state = connection.lock();
+        // Read under the connection's lock, so that the settings are not older than its login.
+        let tenants = frontend.admission.shares.tenants();
+        if state.identities.has_outdated_tenant(tenants.as_deref()) {
+            info!(peer = %connection.peer, session = %state.session.id,
+                "closing a client's connection: the tenant of its principal has changed");
+            drop(state);
+            connection.close(CloseReason::AuthFailed);
+        }
     }
 }
 
@@ -86,11 +110,15 @@ fn apply_changes(frontend: &Frontend) -> Vec<SessionId> {
     let new = Arc::new(old.with_files(config, files));
     // A login holds its connection's lock. So it uses the new credentials, or the loop sees it.
     frontend.logins.set_credentials(Arc::clone(&new));
+    let tenants = frontend.admission.shares.tenants();
     let has_changed = |id: &&Id| old.secret_of(config, id) != new.secret_of(config, id);
     for connection in frontend.connections.all() {
         let state = connection.lock();
+        // A tenant's principals don't depend on its password.
+        let needs_secret =
+            |id: &&Id| !is_tenant_of(tenants.as_deref(), id, state.identities.principal_of(id));
         if state.identities.first_generation != Some(new.generation)
-            && let Some(id) = state.identities.all().iter().find(has_changed)
+            && let Some(id) = state.identities.all().iter().filter(needs_secret).find(has_changed)
         {
             info!(peer = %connection.peer, session = %state.session.id, user = %user_name(id).escape_debug(),
                 "closing a client's connection: its user was removed or has a new password");

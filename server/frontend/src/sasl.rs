@@ -2,11 +2,13 @@
 
 use crate::credentials::Credentials;
 use std::io;
+use std::time::Instant;
 use zk_auth::Users;
 use zk_auth::digest_md5::{self, CLIENT_REALM};
 use zk_config::AuthConfig;
-use zk_kerberos::{Acceptor, Principal, Refusal, ReplayCache};
+use zk_kerberos::{Acceptor, Principal, Randomness, Refusal, ReplayCache};
 use zk_protocol::tenant::Tenant;
+use zk_tree::Tenants;
 
 /// The one SASL login of a connection.
 #[derive(Debug)]
@@ -18,7 +20,7 @@ pub(crate) enum Exchange {
 pub(crate) enum Reply {
     Challenge(Vec<u8>),
     /// This member can't check the login now.
-    Overloaded(Refusal),
+    TryAgain(Refusal),
     Authenticated {
         user: String,
         principal: Option<Principal>,
@@ -32,13 +34,18 @@ pub(crate) struct Verifier<'a> {
     pub(crate) credentials: &'a Credentials,
     pub(crate) users: &'a Users,
     pub(crate) replays: &'a ReplayCache,
-    pub(crate) has_tenants: bool,
+    pub(crate) started: Instant,
+    /// `None` unless the ensemble is shared.
+    pub(crate) tenants: Option<&'a Tenants>,
 }
 
 impl Exchange {
     pub(crate) fn new(first_token: &[u8]) -> io::Result<Self> {
         Ok(match zk_kerberos::is_initial_token(first_token) {
-            true => Self::Kerberos(zk_kerberos::Exchange::new(zk_os::random_bytes()?)),
+            true => Self::Kerberos(zk_kerberos::Exchange::new(Randomness {
+                key: zk_os::random_bytes()?,
+                confounder: zk_os::random_bytes()?,
+            })),
             false => {
                 Self::Password(digest_md5::Exchange::new(CLIENT_REALM, zk_os::random_nonce()?))
             }
@@ -66,16 +73,12 @@ impl Verifier<'_> {
             },
             Exchange::Kerberos(exchange) => match exchange.respond(&self.acceptor()?, token) {
                 Ok(zk_kerberos::Reply::Challenge(challenge)) => Ok(Reply::Challenge(challenge)),
-                Ok(zk_kerberos::Reply::Authenticated { principal, identity: user }) => {
-                    if let Some(owner) = self.owner_of(&user) {
-                        return Err(format!(
-                            "reserved name: {principal} would become `{user}`, the name of {owner}"
-                        ));
-                    }
+                Ok(zk_kerberos::Reply::Authenticated { principal, identity }) => {
+                    let user = self.user_of(&principal, identity)?;
                     // Java's client waits for a reply without a token.
                     Ok(Reply::Authenticated { user, principal: Some(principal), message: None })
                 }
-                Err(full @ Refusal::ReplayCacheFull(_)) => Ok(Reply::Overloaded(full)),
+                Err(refusal) if refusal.is_temporary() => Ok(Reply::TryAgain(refusal)),
                 Err(refusal) => Err(refusal.to_string()),
             },
         }
@@ -84,13 +87,38 @@ impl Verifier<'_> {
     fn acceptor(&self) -> Result<Acceptor<'_>, &'static str> {
         let kerberos = self.config.kerberos.as_ref();
         let kerberos = kerberos.ok_or("the client uses Kerberos, but the server has no keytab")?;
+        // The clock may have been corrected since the start.
+        let now_ms = zk_os::now().0;
+        let started_ms = now_ms - self.started.elapsed().as_millis() as i64;
         Ok(Acceptor {
             keytab: &self.credentials.keytab,
             naming: &kerberos.naming,
             replays: self.replays,
-            now_s: zk_os::now().0 / 1000,
+            replays_since_ms: kerberos.refuses_older_logins.then_some(started_ms),
+            members: kerberos.members.as_ref(),
+            capaths: &kerberos.capaths,
+            now_s: now_ms / 1000,
             skew_s: kerberos.skew_s,
         })
+    }
+
+    /// The tenant that stands for a principal, or else the principal's own identity.
+    fn user_of(&self, principal: &Principal, identity: String) -> Result<String, String> {
+        let name = principal.to_string();
+        let tenants = self.tenants.into_iter().flat_map(Tenants::iter);
+        let mut tenants = tenants.filter(|(_, settings)| settings.stands_for(&name));
+        match (tenants.next(), tenants.next()) {
+            (Some((tenant, _)), None) => Ok(tenant.to_string()),
+            (Some((one, _)), Some((other, _))) => Err(format!(
+                "two tenants: {one} and {other} both stand for {principal}; remove it from one"
+            )),
+            (None, _) => match self.owner_of(&identity) {
+                None => Ok(identity),
+                Some(owner) => Err(format!(
+                    "reserved name: {principal} would become `{identity}`, the name of {owner}"
+                )),
+            },
+        }
     }
 
     /// Who else has this name. Both mechanisms give `sasl` identities, but other people choose the
@@ -101,7 +129,7 @@ impl Verifier<'_> {
         } else if name == "super" && !self.config.sasl_super_users.iter().any(|it| it == name) {
             Some("the superuser")
         } else {
-            (self.has_tenants && Tenant::of_user(name).is_some()).then_some("a tenant")
+            (self.tenants.is_some() && Tenant::of_user(name).is_some()).then_some("a tenant")
         }
     }
 }

@@ -72,6 +72,7 @@ pub struct Client {
 impl Drop for Client {
     fn drop(&mut self) {
         self.frontend.remove_connection(&self.connection);
+        self.frontend.replica.watches().remove_some(self.connection.id, usize::MAX);
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::asn1::{self, Fields, Message};
 use crate::key::{Key, Usage};
 use crate::refusal::{Refusal, Result};
-use crate::{Keytab, Naming, Principal, ReplayCache};
+use crate::{Capaths, Keytab, MemberNames, Naming, Principal, ReplayCache};
 
 pub(crate) const VERSION: u32 = 5;
 pub(crate) const FLAG_INVALID: u32 = 1 << (31 - 7);
@@ -22,10 +22,24 @@ pub struct Acceptor<'a> {
     pub naming: &'a Naming,
     /// The same for all logins.
     pub replays: &'a ReplayCache,
+    /// Since when `replays` has all logins, in milliseconds since 1970. `None` accepts older ones too.
+    pub replays_since_ms: Option<i64>,
+    /// `None` accepts tickets for other members, if the keytab has their keys.
+    pub members: Option<&'a MemberNames>,
+    /// The trusted paths from other realms.
+    pub capaths: &'a Capaths,
     /// Seconds since 1970.
     pub now_s: i64,
     /// By how much the clocks of clients and the KDC may differ from `now_s`.
     pub skew_s: u32,
+}
+
+/// Unpredictable bytes for one login.
+pub struct Randomness {
+    /// The key that the server chooses.
+    pub key: [u8; 32],
+    /// The first block of the encrypted reply.
+    pub confounder: [u8; 16],
 }
 
 /// The result of a valid request.
@@ -46,13 +60,14 @@ impl Acceptor<'_> {
     pub(crate) fn accept(
         &self,
         request: &[u8],
-        random: &[u8; 32],
+        random: &Randomness,
     ) -> Result<(Context, Option<Vec<u8>>)> {
         let request = Message::ApReq.decode(request)?;
         if (request.integer(0)?, request.integer(1)?) != (VERSION, Message::ApReq as u32) {
             return Err(Refusal::Malformed);
         }
-        let ticket = self.keytab.decrypt(&Message::Ticket.decode(request.encoded(3)?)?)?;
+        let (service, ticket) =
+            self.keytab.decrypt(&Message::Ticket.decode(request.encoded(3)?)?)?;
         let ticket = Message::EncTicketPart.decode(&ticket)?;
         let (session_key, client) = (Key::decode(&ticket, 1)?, Principal::decode(&ticket, 2)?);
 
@@ -69,13 +84,22 @@ impl Acceptor<'_> {
         let sequence = authenticator.optional(7, Fields::integer)?.unwrap_or(0);
 
         self.check_ticket(&ticket, &client, time_s)?;
+        if ticket.flags(0)? & FLAG_TRANSITED_CHECKED == 0 {
+            let checked =
+                self.capaths.check(&client.realm, &service.realm, ticket.fields(4)?.bytes(1)?);
+            checked.map_err(|realm| Refusal::Transited { client: client.to_string(), realm })?;
+        }
+
+        let time_us = time_s * US_PER_S + i64::from(micros) % US_PER_S;
+        if !is_mutual {
+            self.check_is_for_this_process(&client, service, time_us)?;
+        }
         let checksum = *encrypted.last_chunk().ok_or(Refusal::Malformed)?;
-        let entry = (time_s * US_PER_S + i64::from(micros) % US_PER_S, checksum);
         let oldest_us = (self.now_s - i64::from(self.skew_s)) * US_PER_S;
-        self.replays.insert(&client.to_string(), entry, oldest_us)?;
+        self.replays.insert(&client.to_string(), (time_us, checksum), oldest_us)?;
 
         let (key, reply) = if is_mutual {
-            let key = session_key.with_bytes(random);
+            let key = session_key.with_bytes(&random.key);
             let part = Message::EncApRepPart.encode(&[
                 (0, asn1::time(time_s)?),
                 (1, asn1::integer(micros)?),
@@ -85,7 +109,7 @@ impl Acceptor<'_> {
             let reply = Message::ApRep.encode(&[
                 (0, asn1::integer(VERSION)?),
                 (1, asn1::integer(Message::ApRep as u32)?),
-                (2, session_key.encrypt(Usage::ApRep, &part)?),
+                (2, session_key.encrypt(Usage::ApRep, &random.confounder, &part)?),
             ])?;
             (key, Some(reply))
         } else {
@@ -95,19 +119,34 @@ impl Acceptor<'_> {
         Ok((Context { client, identity, key, is_mutual, sequence }, reply))
     }
 
+    /// Refuses a login whose first use only the replay cache of another process would know.
+    fn check_is_for_this_process(
+        &self,
+        client: &Principal,
+        service: &Principal,
+        time_us: i64,
+    ) -> Result<()> {
+        if self.replays_since_ms.is_some_and(|since_ms| time_us / 1000 < since_ms) {
+            return Err(Refusal::BeforeStart(client.to_string()));
+        }
+        if self.members.is_some_and(|members| members.is_other_member(service)) {
+            return Err(Refusal::OtherMember {
+                client: client.to_string(),
+                service: service.to_string(),
+            });
+        }
+        Ok(())
+    }
+
     fn check_ticket(&self, ticket: &Fields<'_>, client: &Principal, client_s: i64) -> Result<()> {
         let (flags, skew_s) = (ticket.flags(0)?, i64::from(self.skew_s));
         let start_s = ticket.optional(6, Fields::time)?.unwrap_or(ticket.time(5)?);
-        let has_transited = !ticket.fields(4)?.bytes(1)?.is_empty();
         if ticket.time(7)? < self.now_s - skew_s {
             Err(Refusal::Expired(client.to_string()))
         } else if (client_s - self.now_s).abs() > skew_s {
             Err(Refusal::Skew(client.to_string(), client_s - self.now_s))
         } else if start_s > self.now_s + skew_s || flags & FLAG_INVALID != 0 {
             Err(Refusal::NotYetValid(client.to_string()))
-        } else if has_transited && flags & FLAG_TRANSITED_CHECKED == 0 {
-            // Otherwise one trusted realm could issue tickets for the users of another.
-            Err(Refusal::Transited(client.to_string()))
         } else if client.name == "WELLKNOWN" {
             // Anybody can get one. Source: RFC 8062.
             Err(Refusal::Unsupported("an anonymous ticket"))

@@ -10,6 +10,9 @@ impl Cipher {
     // Source: RFC 3962 section 7.
     pub(crate) const AES_128: Self = Cipher(17);
     pub(crate) const AES_256: Self = Cipher(18);
+    // Source: RFC 8009 section 7.
+    pub(crate) const AES_128_SHA2: Self = Cipher(19);
+    pub(crate) const AES_256_SHA2: Self = Cipher(20);
 }
 
 impl fmt::Display for Cipher {

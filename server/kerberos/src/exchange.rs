@@ -7,11 +7,10 @@
 //! | accepts | no token |
 
 use crate::Principal;
-use crate::acceptor::{Acceptor, Context};
+use crate::acceptor::{Acceptor, Context, Randomness};
 use crate::asn1::{self, Message};
 use crate::key::{Key, Usage};
 use crate::refusal::{Refusal, Result};
-use picky_krb::crypto::aes::AES_MAC_SIZE;
 use subtle::ConstantTimeEq;
 
 /// Active Directory's tickets have up to 64 KiB, and a client may delegate a second one.
@@ -51,7 +50,7 @@ pub enum Reply {
 pub struct Exchange(State);
 
 enum State {
-    New([u8; 32]),
+    New(Randomness),
     ServerProven(Context),
     Offered(Context),
     Finished,
@@ -64,9 +63,9 @@ impl std::fmt::Debug for Exchange {
 }
 
 impl Exchange {
-    /// Starts a login. `random` must be unpredictable and used only once.
+    /// Starts a login.
     #[must_use]
-    pub fn new(random: [u8; 32]) -> Self {
+    pub fn new(random: Randomness) -> Self {
         Exchange(State::New(random))
     }
 
@@ -136,7 +135,7 @@ pub(crate) fn wrap(
 ) -> Result<Vec<u8>> {
     let mut header = [[5, 4, flags, 0xff, 0, 0, 0, 0], u64::from(sequence).to_be_bytes()].concat();
     let checksum = key.checksum(usage, &[data, &header].concat())?;
-    header[5] = AES_MAC_SIZE as u8;
+    header[5] = checksum.len() as u8;
     Ok([&header, data, &checksum].concat())
 }
 
@@ -158,7 +157,7 @@ fn unwrap(key: &Key, token: &[u8]) -> Option<Vec<u8>> {
         return Some(padded[..padded.len().checked_sub(extra)?].to_vec());
     }
     header[4..8].fill(0);
-    let (data, checksum) = body.split_last_chunk::<AES_MAC_SIZE>()?;
+    let (data, checksum) = body.split_at(body.len().checked_sub(key.checksum_bytes().ok()?)?);
     let expected = key.checksum(Usage::InitiatorSeal, &[data, &header].concat()).ok()?;
     bool::from(expected.ct_eq(checksum)).then(|| data.to_vec())
 }

@@ -1,5 +1,6 @@
-//! Keys of the two ciphers of RFC 3962.
+//! Keys of the AES ciphers: with SHA-1 (RFC 3962), and with SHA-2 (RFC 8009).
 
+use crate::aes_sha2::{AesSha2, Confounder};
 use crate::asn1::{self, Fields};
 use crate::cipher::Cipher;
 use crate::refusal::{Refusal, Result};
@@ -8,11 +9,19 @@ use picky_krb::crypto::aes::{self, Aes128CtsHmacSha196, Aes256CtsHmacSha196, Aes
 use std::fmt;
 use subtle::ConstantTimeEq;
 
+enum Implementation {
+    Sha1(Box<dyn picky_krb::crypto::Cipher>, AesSize),
+    Sha2(AesSha2),
+}
+
 impl Cipher {
-    fn implementation(self) -> Result<(Box<dyn picky_krb::crypto::Cipher>, AesSize)> {
+    fn implementation(self) -> Result<Implementation> {
+        use Implementation::{Sha1, Sha2};
         match self {
-            Cipher::AES_128 => Ok((Box::new(Aes128CtsHmacSha196::new()), AesSize::Aes128)),
-            Cipher::AES_256 => Ok((Box::new(Aes256CtsHmacSha196::new()), AesSize::Aes256)),
+            Cipher::AES_128 => Ok(Sha1(Box::new(Aes128CtsHmacSha196::new()), AesSize::Aes128)),
+            Cipher::AES_256 => Ok(Sha1(Box::new(Aes256CtsHmacSha196::new()), AesSize::Aes256)),
+            Cipher::AES_128_SHA2 => Ok(Sha2(AesSha2::Aes128Sha256)),
+            Cipher::AES_256_SHA2 => Ok(Sha2(AesSha2::Aes256Sha384)),
             _ => Err(Refusal::UnsupportedCipher(self)),
         }
     }
@@ -49,8 +58,14 @@ impl fmt::Debug for Key {
 
 impl Key {
     pub(crate) fn new(cipher: Cipher, bytes: &[u8]) -> Result<Self> {
-        let fits = cipher.implementation()?.1.key_length() == bytes.len();
-        fits.then(|| Key { cipher, bytes: bytes.to_vec() }).ok_or(Refusal::Malformed)
+        let key_bytes = match cipher.implementation()? {
+            Implementation::Sha1(_, size) => size.key_length(),
+            Implementation::Sha2(sha2) => sha2.key_bytes(),
+        };
+        if bytes.len() != key_bytes {
+            return Err(Refusal::Malformed);
+        }
+        Ok(Key { cipher, bytes: bytes.to_vec() })
     }
 
     /// Another key of the same cipher.
@@ -68,10 +83,20 @@ impl Key {
         self.encode_with_cipher(1, &self.bytes)
     }
 
-    /// Returns an `EncryptedData`. The cipher takes its confounder from the system's random numbers.
-    pub(crate) fn encrypt(&self, usage: Usage, plain: &[u8]) -> Result<Vec<u8>> {
-        let encrypted = self.cipher.implementation()?.0.encrypt(&self.bytes, usage as i32, plain);
-        self.encode_with_cipher(2, &encrypted.map_err(|_| Refusal::Malformed)?)
+    /// Returns an `EncryptedData`. `picky-krb` takes its own confounder from the system's random numbers.
+    pub(crate) fn encrypt(
+        &self,
+        usage: Usage,
+        confounder: &Confounder,
+        plain: &[u8],
+    ) -> Result<Vec<u8>> {
+        let encrypted = match self.cipher.implementation()? {
+            Implementation::Sha1(sha1, _) => sha1.encrypt(&self.bytes, usage as i32, plain).ok(),
+            Implementation::Sha2(sha2) => {
+                sha2.encrypt(&self.bytes, usage as u32, confounder, plain)
+            }
+        };
+        self.encode_with_cipher(2, &encrypted.ok_or(Refusal::Malformed)?)
     }
 
     fn encode_with_cipher(&self, number: u32, bytes: &[u8]) -> Result<Vec<u8>> {
@@ -79,18 +104,35 @@ impl Key {
         asn1::sequence(&[(0, asn1::integer(self.cipher.0)?), (number, bytes)])
     }
 
-    /// `None` if the checksum is wrong. The crate's own `decrypt` compares it in variable time.
+    /// `None` if the checksum is wrong.
     pub(crate) fn decrypt(&self, usage: Usage, encrypted: &[u8]) -> Option<Vec<u8>> {
-        let (cipher, _) = self.cipher.implementation().ok()?;
-        let parts = cipher.decrypt_no_checksum(&self.bytes, usage as i32, encrypted).ok()?;
-        let covered = [&parts.confounder[..], &parts.plaintext].concat();
-        let expected = cipher.encryption_checksum(&self.bytes, usage as i32, &covered).ok()?;
-        bool::from(expected.ct_eq(&parts.checksum)).then_some(parts.plaintext)
+        match self.cipher.implementation().ok()? {
+            // The crate's own `decrypt` compares the checksum in variable time.
+            Implementation::Sha1(sha1, _) => {
+                let parts = sha1.decrypt_no_checksum(&self.bytes, usage as i32, encrypted).ok()?;
+                let covered = [&parts.confounder[..], &parts.plaintext].concat();
+                let expected =
+                    sha1.encryption_checksum(&self.bytes, usage as i32, &covered).ok()?;
+                bool::from(expected.ct_eq(&parts.checksum)).then_some(parts.plaintext)
+            }
+            Implementation::Sha2(sha2) => sha2.decrypt(&self.bytes, usage as u32, encrypted),
+        }
     }
 
     pub(crate) fn checksum(&self, usage: Usage, bytes: &[u8]) -> Result<Vec<u8>> {
-        let (_, size) = self.cipher.implementation()?;
-        aes::checksum_sha_aes(&self.bytes, usage as i32, bytes, &size)
-            .map_err(|_| Refusal::Malformed)
+        match self.cipher.implementation()? {
+            Implementation::Sha1(_, size) => {
+                aes::checksum_sha_aes(&self.bytes, usage as i32, bytes, &size)
+                    .map_err(|_| Refusal::Malformed)
+            }
+            Implementation::Sha2(sha2) => Ok(sha2.checksum(&self.bytes, usage as u32, bytes)),
+        }
+    }
+
+    pub(crate) fn checksum_bytes(&self) -> Result<usize> {
+        Ok(match self.cipher.implementation()? {
+            Implementation::Sha1(..) => aes::AES_MAC_SIZE,
+            Implementation::Sha2(sha2) => sha2.checksum_bytes(),
+        })
     }
 }

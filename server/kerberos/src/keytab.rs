@@ -16,7 +16,7 @@ pub enum KeytabError {
     #[error("is not a complete keytab")]
     Malformed,
     /// No login could succeed with it.
-    #[error("has no aes256-cts-hmac-sha1-96 or aes128-cts-hmac-sha1-96 key for the principal {0}")]
+    #[error("has no AES key for the principal {0}")]
     NoKey(String),
 }
 
@@ -64,12 +64,12 @@ impl Keytab {
         realms.next().filter(|first| realms.all(|realm| realm == *first))
     }
 
-    /// Returns the encrypted part of a ticket.
+    /// Returns the principal whose key decrypts a ticket, and the decrypted part.
     ///
     /// Anybody can change the name and the version in a ticket, so they only select keys. Active
     /// Directory ignores the case of names, and its keytabs often have a wrong version. An account's
     /// aliases have the same key, and Java accepts them too. Source: `ServiceCreds.java` getEKeys.
-    pub(crate) fn decrypt(&self, ticket: &Fields<'_>) -> Result<Vec<u8>, Refusal> {
+    pub(crate) fn decrypt(&self, ticket: &Fields<'_>) -> Result<(&Principal, Vec<u8>), Refusal> {
         let service = Principal::decode(ticket, 1)?.to_string();
         let part = ticket.fields(3)?;
         let (cipher, encrypted) = (Cipher(part.integer(0)?), part.bytes(2)?);
@@ -84,10 +84,9 @@ impl Keytab {
         // Old tools write only the lowest 8 bits.
         let fits = |entry: &KeytabEntry| version.is_none_or(|it| it as u8 == entry.version as u8);
         entries.sort_by_key(|entry| Reverse((fits(entry), entry.version)));
-        let decrypted = entries
-            .iter()
-            .take(KEYS_TRIED_MAX)
-            .find_map(|entry| entry.key.as_ref()?.decrypt(Usage::Ticket, encrypted));
+        let decrypted = entries.iter().take(KEYS_TRIED_MAX).find_map(|entry| {
+            Some((&entry.principal, entry.key.as_ref()?.decrypt(Usage::Ticket, encrypted)?))
+        });
         decrypted.ok_or_else(|| match (entries.first(), version) {
             _ if !is_known => Refusal::UnknownPrincipal(service),
             _ if !cipher.is_supported() => Refusal::UnsupportedCipher(cipher),

@@ -6,7 +6,8 @@
 //! | `exchange` | the messages of one login (RFC 4752 and 4121) |
 //! | `acceptor` | verifies a ticket and its authenticator (RFC 4120) |
 //! | `replay` | the authenticators that were used |
-//! | `keytab`, `key`, `cipher` | the service's keys, and the ciphers of `picky-krb` |
+//! | `transited` | the realms that a ticket may pass through |
+//! | `keytab`, `key`, `cipher`, `aes_sha2` | the service's keys, and their ciphers |
 //! | `principal`, `rules` | names, and the identities that `auth_to_local` makes of them |
 //! | `asn1` | the fields of messages |
 //! | `refusal` | why a login fails |
@@ -14,6 +15,7 @@
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod acceptor;
+mod aes_sha2;
 mod asn1;
 mod cipher;
 mod exchange;
@@ -27,12 +29,14 @@ mod rules;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod transited;
 
-pub use acceptor::Acceptor;
+pub use acceptor::{Acceptor, Randomness};
 pub use cipher::Cipher;
 pub use exchange::{Exchange, Reply, is_initial_token};
 pub use keytab::{Keytab, KeytabEntry, KeytabError};
 pub use principal::Principal;
 pub use refusal::Refusal;
-pub use replay::ReplayCache;
+pub use replay::{MemberNames, ReplayCache};
 pub use rules::{Naming, Rules};
+pub use transited::Capaths;

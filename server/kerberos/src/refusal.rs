@@ -15,10 +15,7 @@ pub enum Refusal {
          and the principal in the JAAS file"
     )]
     UnknownPrincipal(String),
-    #[error(
-        "unsupported cipher {0}: give the service principal only keys of the types \
-         aes256-cts-hmac-sha1-96 and aes128-cts-hmac-sha1-96"
-    )]
+    #[error("unsupported cipher {0}: give the service principal only AES keys")]
     UnsupportedCipher(Cipher),
     #[error("missing cipher: the keytab has no key of the type {1} for {0}; export it again")]
     MissingCipher(String, Cipher),
@@ -36,8 +33,11 @@ pub enum Refusal {
     Expired(String),
     #[error("postdated ticket of {0}: it is not valid yet")]
     NotYetValid(String),
-    #[error("unchecked path of realms in the ticket of {0}: set capaths on the KDC")]
-    Transited(String),
+    #[error(
+        "untrusted path of realms: the ticket of {client} has passed through {realm:?}; if that \
+         realm may vouch for this client, add it to the server's capaths"
+    )]
+    Transited { client: String, realm: String },
     #[error(
         "clock skew: the clock of {0} differs from that of the server by {1} s; synchronise them"
     )]
@@ -46,8 +46,20 @@ pub enum Refusal {
     Replay(String),
     #[error("replay cache full: it cannot check the login of {0}")]
     ReplayCacheFull(String),
+    #[error("possible replay: the login of {0} is older than this process, or its clock is behind")]
+    BeforeStart(String),
+    #[error("possible replay: the ticket of {client} is for another member, {service}")]
+    OtherMember { client: String, service: String },
     #[error("the login is finished; reconnect to log in again")]
     Finished,
+}
+
+impl Refusal {
+    /// Whether an honest client can succeed later, or at another member.
+    #[must_use]
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, Self::ReplayCacheFull(_) | Self::BeforeStart(_) | Self::OtherMember { .. })
+    }
 }
 
 impl From<der::Error> for Refusal {

@@ -4,7 +4,9 @@
 //! principal's authenticators of the forgotten time. So it never accepts a replay, and a flood of
 //! logins harms only its own principal.
 
+use crate::Principal;
 use crate::refusal::{Refusal, Result};
+use regex_lite::Regex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
@@ -13,6 +15,43 @@ const PRUNE_INTERVAL_US: u64 = 60_000_000;
 
 /// An authenticator's time in microseconds, and the end of its checksum.
 type Entry = (i64, [u8; 8]);
+
+/// Tells the principals of other members from those that this member answers to.
+#[derive(Clone, Debug)]
+pub struct MemberNames {
+    all: Regex,
+    own: String,
+}
+
+impl MemberNames {
+    /// `pattern` matches the first label of each member's host name, such as `zk-[0-9]+`.
+    ///
+    /// # Errors
+    /// What is wrong with the pattern.
+    pub fn new(pattern: &str, own_host: &str) -> std::result::Result<Self, String> {
+        let all = Regex::new(&format!("(?i)^(?:{pattern})$")).map_err(|error| error.to_string())?;
+        let own = first_label(own_host).to_owned();
+        if !all.is_match(&own) {
+            return Err(format!("does not match `{own}`, this member's name in its server.N"));
+        }
+        Ok(Self { all, own })
+    }
+
+    pub(crate) fn is_other_member(&self, service: &Principal) -> bool {
+        let name = service.host.as_deref().map(first_label);
+        name.is_some_and(|name| !name.eq_ignore_ascii_case(&self.own) && self.all.is_match(name))
+    }
+}
+
+impl PartialEq for MemberNames {
+    fn eq(&self, other: &Self) -> bool {
+        self.all.as_str() == other.all.as_str() && self.own == other.own
+    }
+}
+
+fn first_label(host: &str) -> &str {
+    host.split_once('.').map_or(host, |(label, _)| label)
+}
 
 /// The authenticators that this process has accepted.
 #[derive(Debug, Default)]

@@ -31,7 +31,9 @@ fn times_flags_and_names_decide_whether_a_ticket_is_valid() {
         (Client { end_s: NOW - 301, ..alice() }, "expired"),
         (Client { start_s: NOW + 301, ..alice() }, "postdated"),
         (Client { flags: FLAG_INVALID, ..alice() }, "postdated"),
-        (Client { transited: "B", ..alice() }, "unchecked path"),
+        (Client { transited: "B", ..alice() }, "untrusted path"),
+        (Client { realm: "A.B.R", transited: "B.R", ..alice() }, "alice@A.B.R"),
+        (Client { realm: "A.B.R", transited: "C.R", ..alice() }, "untrusted path"),
         (Client { transited: "B", flags: FLAG_TRANSITED_CHECKED, ..alice() }, "alice@R"),
         (Client { pac_bytes: 160 << 10, ..alice() }, "the client uses a token above"),
         (Client::new(&["WELLKNOWN", "ANONYMOUS"], NOW), "the client uses an anonymous"),
@@ -74,7 +76,7 @@ fn the_last_token_proves_the_key_and_cannot_choose_an_identity() {
 
     let header = [[5, 4, 2, 0xff, 0, 1, 0, 0], [0; 8]].concat();
     let plain = [&NO_LAYER[..], &[0xff], &header].concat();
-    let sealed = session_key().encrypt(Usage::InitiatorSeal, &plain).unwrap();
+    let sealed = session_key().encrypt(Usage::InitiatorSeal, &[0; 16], &plain).unwrap();
     let sealed = &sealed[sealed.len() - (16 + plain.len() + 12)..];
     assert_eq!(finish([&header, sealed].concat()), "alice@R");
 }

@@ -157,6 +157,9 @@ pub struct TenantSettings {
     pub namespace: NamespaceQuota,
     /// What other users may do in the tenant's subtree, if the access lists allow it too.
     pub grants: Vec<Grant>,
+    /// The Kerberos principals that log in as the tenant, as patterns for [`covers_principal`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub principals: Vec<String>,
 }
 
 /// The limits of a team. It can create more tenants, so these are the limits that protect other teams.
@@ -180,6 +183,25 @@ impl TenantSettings {
         let settings: Self = serde_json::from_slice(data).ok()?;
         settings.grants.iter().all(|it| paths::validate(&it.path).is_ok()).then_some(settings)
     }
+
+    /// Whether this Kerberos principal logs in as the tenant.
+    #[must_use]
+    pub fn stands_for(&self, principal: &str) -> bool {
+        self.principals.iter().any(|pattern| covers_principal(pattern, principal))
+    }
+}
+
+/// Whether a pattern covers a Kerberos principal, or another pattern. A pattern is a whole principal,
+/// or `NAME/*@REALM` for all hosts.
+#[must_use]
+pub fn covers_principal(pattern: &str, principal: &str) -> bool {
+    let Some(name_and_realm) = pattern.split_once("/*@") else {
+        return pattern == principal;
+    };
+    let Some((name, rest)) = principal.split_once('/') else {
+        return false;
+    };
+    rest.split_once('@').is_some_and(|(_host, realm)| (name, realm) == name_and_realm)
 }
 
 /// A part of a tenant's subtree that another user may use.

@@ -43,6 +43,7 @@ pub(super) async fn diagnostics(context: &AdminContext, recent: &Arc<RecentLooku
         without_backup_ms: last_backup.map_or(uptime_ms, |at| at.elapsed().as_millis() as u64),
         is_root_unprotected: is_root_unprotected(&context.frontend),
         revealing_words: revealing_words(&context.frontend),
+        cut_timeouts: context.frontend.connections.cut_timeouts(),
     };
     fields(json!(facts))
 }

@@ -3,7 +3,7 @@
 use super::connection::Certificates;
 use super::context::AdminContext;
 use super::version::VERSION;
-use crate::status::MemberStatus;
+use crate::status::{MemberStatus, MemoryStatus, used_memory_bytes};
 use zk_admin_api::disk::{DamageReport, DiskReport};
 use zk_admin_api::member::{CertificateReports, LearnerReport, MemberReport, SessionPasswordMode};
 use zk_admin_api::memory::MemoryReport;
@@ -52,9 +52,9 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
         plaintext_clients: frontend.stats.plaintext_clients().try_into().unwrap_or_default(),
         fault: status.fault.clone(),
         disk: disk_report(&status),
-        memory: memory_report(&status),
+        memory: Some(memory_report(&status)),
         settings: status.settings.clone(),
-        kerberos: frontend.logins.credentials().kerberos_report(),
+        kerberos: frontend.logins.credentials().kerberos_report(&frontend.config.auth),
         users_version: frontend.logins.credentials().users_version,
         session_passwords: session_passwords.into(),
         archive,
@@ -66,15 +66,18 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
     }
 }
 
-fn memory_report(status: &MemberStatus) -> Option<MemoryReport> {
+fn memory_report(status: &MemberStatus) -> MemoryReport {
     let refusing_writes = status.refusal.is_for_memory;
-    let memory = status.memory.or_else(|| refusing_writes.then(Default::default))?;
-    Some(MemoryReport {
+    // The operator checks a first limit against the used memory.
+    let without_limit =
+        || MemoryStatus { used_bytes: used_memory_bytes().unwrap_or(0), ..MemoryStatus::default() };
+    let memory = status.memory.unwrap_or_else(without_limit);
+    MemoryReport {
         used_bytes: memory.used_bytes,
         limit_bytes: memory.limit_bytes,
         low: memory.is_low,
         refusing_writes,
-    })
+    }
 }
 
 fn disk_report(status: &MemberStatus) -> Option<DiskReport> {

@@ -1,4 +1,4 @@
-//! `zabra dev`: three members on this machine, for developers of applications.
+//! `zabra dev`: three members on this machine for developers of applications, or one for their tests.
 
 use super::{Exit, block_on, fail};
 use crate::admin::client::request;
@@ -7,13 +7,15 @@ use clap::{Args, value_parser};
 use futures::future::select_all;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{self, Path, PathBuf};
 use std::process::{ExitCode, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
+use tokio::net::TcpSocket;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
 use zk_auth::password_hash::PasswordHash;
 use zk_client::http::Method;
 use zk_os::random_nonce;
@@ -26,6 +28,8 @@ const HOST: &str = DevEnsemble::HOST;
 const MEMBERS: u16 = 3;
 const PORTS: u16 = 4 * MEMBERS;
 const PASSWORD_FILE: &str = "superuser-password";
+const COMMON_CONFIG: &str = "tickTime=2000\npreAllocSize=1024\nautopurge.purgeInterval=1\n\
+                             maxClientCnxns=0\nextendedTypesEnabled=true\n4lw.commands.whitelist=*\n";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -39,6 +43,13 @@ pub(super) struct Dev {
     /// ~/.local/state/zabra/dev.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// For tests: run one server on a free port, with data that is deleted at the end. Prints only
+    /// HOST:PORT, as soon as the server serves.
+    #[arg(long, conflicts_with_all = ["port", "data_dir"])]
+    temporary: bool,
+    /// Stop when standard input closes, so that a killed test leaves nothing behind.
+    #[arg(long)]
+    exit_with_stdin: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +74,8 @@ enum DevError {
     Start(u16, String, PathBuf),
     #[error("all members have stopped; start `dev` again")]
     AllStopped,
+    #[error("the server has failed: {0}")]
+    Temporary(String),
 }
 
 type Outcome<T = ()> = Result<T, DevError>;
@@ -90,8 +103,11 @@ impl Dev {
     }
 
     async fn run(&self) -> Outcome {
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(system("handle signals"))?;
-        let mut terminate = signal(SignalKind::terminate()).map_err(system("handle signals"))?;
+        let stop = stop_request(self.exit_with_stdin)?;
+        if self.temporary {
+            return run_temporary(stop).await;
+        }
+
         let dir = match &self.data_dir {
             Some(dir) => path::absolute(dir).map_err(system("find the current directory"))?,
             None => state_dir().map_err(DevError::DefaultDirectory)?.join("dev"),
@@ -101,8 +117,7 @@ impl Dev {
         let mut members = Vec::new();
         let result = tokio::select! {
             result = self.supervise(&dir, &mut members) => result,
-            _ = interrupt.recv() => Ok(()),
-            _ = terminate.recv() => Ok(()),
+            () = stop => Ok(()),
         };
         // Acknowledged writes are durable, and no member remains to take over leadership.
         for member in &mut members {
@@ -161,9 +176,7 @@ impl Dev {
         let data_dir = home.to_string_lossy().replace('\\', r"\\");
         let mut config = format!(
             "# `zabra dev` replaces this file at each start.\n\
-             dataDir={data_dir}\ntickTime=2000\ninitLimit=30\nsyncLimit=30\n\
-             preAllocSize=1024\nautopurge.purgeInterval=1\n\
-             maxClientCnxns=0\nextendedTypesEnabled=true\n4lw.commands.whitelist=*\n\
+             {COMMON_CONFIG}dataDir={data_dir}\ninitLimit=30\nsyncLimit=30\n\
              admin.serverAddress={HOST}\nadmin.serverPort={admin_port}\n\
              DigestAuthenticationProvider.superDigest={digest}\n"
         );
@@ -178,27 +191,105 @@ impl Dev {
 
     /// Returns the leader's id.
     async fn wait_until_serving(&self, dir: &Path) -> Outcome<u16> {
-        let (deadline, mut leader) = (Instant::now() + START_TIMEOUT, 1);
+        let mut leader = 1;
         for id in 1..=MEMBERS {
             let [_, admin_port, ..] = self.ports(id);
-            let admin = HostPort::new(HOST, admin_port);
-            let state = loop {
-                match request(&AdminSecurity::default(), &admin, Method::GET, "/ready").await {
-                    Ok(page) if page.status == 200 => break page.body,
-                    _ if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
-                    page => {
-                        let state = page.map_or_else(|error| error.to_string(), |page| page.body);
-                        let reason =
-                            format!("not serving after {START_TIMEOUT:?}: {}", state.trim());
-                        return Err(DevError::Start(id, reason, log_file(dir, id)));
-                    }
-                }
-            };
+            let state = wait_until_ready(admin_port).await;
+            let state = state.map_err(|reason| DevError::Start(id, reason, log_file(dir, id)))?;
             if state.contains("leader") {
                 leader = id;
             }
         }
         Ok(leader)
+    }
+}
+
+/// Completes at SIGINT or SIGTERM, and optionally at the end of standard input.
+fn stop_request(with_stdin: bool) -> Outcome<impl Future<Output = ()>> {
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(system("handle signals"))?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(system("handle signals"))?;
+    let (report_end, has_ended) = oneshot::channel();
+    if with_stdin {
+        // Not a task, because the runtime would wait for its read.
+        std::thread::spawn(move || report_end.send(io::copy(&mut io::stdin(), &mut io::sink())));
+    }
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+            Ok(_) = has_ended => {}
+        }
+    })
+}
+
+/// Returns the text of `/ready`, or why the member does not serve.
+async fn wait_until_ready(admin_port: u16) -> Result<String, String> {
+    let (deadline, admin) = (Instant::now() + START_TIMEOUT, HostPort::new(HOST, admin_port));
+    loop {
+        match request(&AdminSecurity::default(), &admin, Method::GET, "/ready").await {
+            Ok(page) if page.status == 200 => return Ok(page.body),
+            _ if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+            page => {
+                let state = page.map_or_else(|error| error.to_string(), |page| page.body);
+                return Err(format!("not serving after {START_TIMEOUT:?}: {}", state.trim()));
+            }
+        }
+    }
+}
+
+async fn run_temporary(stop: impl Future<Output = ()>) -> Outcome {
+    let dir =
+        tempfile::TempDir::with_prefix("zabra-").map_err(system("create a temporary directory"))?;
+    // A closed terminal would otherwise leave the directory behind.
+    let mut hangup = signal(SignalKind::hangup()).map_err(system("handle signals"))?;
+    let client = FreePort::find().map_err(system("find a free port"))?;
+    let admin = FreePort::find().map_err(system("find a free port"))?;
+    let mut server =
+        start_temporary(dir.path(), client.port, admin.port).map_err(system("start the server"))?;
+
+    let announce = async {
+        wait_until_ready(admin.port).await?;
+        print(&format!("{HOST}:{}", client.port));
+        Ok(())
+    };
+    let result = tokio::select! {
+        Err(reason) = announce => Err(reason),
+        _ = hangup.recv() => Ok(()),
+        Ok(status) = server.process.wait() => Err(server.cause_of_exit(status)),
+        () = stop => Ok(()),
+    };
+    let _already_stopped = server.process.kill().await;
+    result.map_err(DevError::Temporary)
+}
+
+fn start_temporary(dir: &Path, client_port: u16, admin_port: u16) -> io::Result<MemberProcess> {
+    let home = member_dir(dir, 1);
+    let data_dir = home.to_string_lossy().replace('\\', r"\\");
+    // Tests of expiry want short sessions, and a debugger wants long ones.
+    let config = format!(
+        "{COMMON_CONFIG}dataDir={data_dir}\nforceSync=no\n\
+         minSessionTimeout=500\nmaxSessionTimeout=3600000\n\
+         clientPortAddress={HOST}\nclientPort={client_port}\n\
+         admin.serverAddress={HOST}\nadmin.serverPort={admin_port}\n"
+    );
+    fs::DirBuilder::new().mode(0o700).create(&home)?;
+    fs::write(home.join("zoo.cfg"), config)?;
+    MemberProcess::start(1, &std::env::current_exe()?, dir)
+}
+
+struct FreePort {
+    port: u16,
+    /// Linux offers a bound port to nobody else, but lets the server listen on it. macOS would not.
+    _reservation: Option<TcpSocket>,
+}
+
+impl FreePort {
+    fn find() -> io::Result<Self> {
+        let socket = TcpSocket::new_v4()?;
+        socket.set_reuseaddr(true)?;
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        let port = socket.local_addr()?.port();
+        Ok(FreePort { port, _reservation: cfg!(target_os = "linux").then_some(socket) })
     }
 }
 
@@ -220,10 +311,13 @@ impl MemberProcess {
     }
 
     fn start_error(&self, status: ExitStatus) -> DevError {
+        DevError::Start(self.id, self.cause_of_exit(status), self.log.clone())
+    }
+
+    fn cause_of_exit(&self, status: ExitStatus) -> String {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let error = log.lines().rev().find_map(|line| line.strip_prefix("zabra: "));
-        let reason = error.map_or_else(|| status.to_string(), str::to_owned);
-        DevError::Start(self.id, reason, self.log.clone())
+        error.map_or_else(|| status.to_string(), str::to_owned)
     }
 }
 

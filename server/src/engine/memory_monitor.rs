@@ -6,7 +6,7 @@
 use super::EngineEvent;
 use super::events::EventSender;
 use super::shortages::is_near;
-use crate::status::{MemoryStatus, SharedStatus};
+use crate::status::{MemoryStatus, SharedStatus, used_memory_bytes};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -36,14 +36,6 @@ impl Measurement {
         *highest_bytes = self.tree_bytes_at(6).max(*highest_bytes);
         self.tree_bytes_at(7).min(*highest_bytes)
     }
-}
-
-/// The process's memory without the pages of files, which the system can reclaim. The cgroup's own
-/// figure may include other programs. Source: proc_pid_status(5).
-fn used_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let (_, rest) = status.split_once("RssAnon:")?;
-    Some(rest.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
 pub(super) struct MemoryMonitor {
@@ -85,7 +77,7 @@ impl MemoryMonitor {
         // Kubernetes can resize a running container.
         let limit_bytes = configured.or_else(cgroup_limit_bytes).filter(|bytes| *bytes > 0)?;
         let tree_bytes = self.frontend.replica.read().tree.memory_bytes();
-        Some(Measurement { tree_bytes, used_bytes: used_bytes()?, limit_bytes })
+        Some(Measurement { tree_bytes, used_bytes: used_memory_bytes()?, limit_bytes })
     }
 
     fn update(&mut self) {

@@ -121,14 +121,22 @@ impl Engine {
         Ok(())
     }
 
+    fn apply_live_settings(&mut self) {
+        let config = self.config_changes.borrow_and_update();
+        self.writes.preparer.set_settings(settings::preparer_settings(&config));
+        if let Mode::Member(member) = &mut self.mode {
+            member.zab.set_recent_bytes_max(config.storage.commit_log_bytes_max);
+            member.peers.learners.set_queue_bytes_max(settings::learner_queue_bytes_max(&config));
+        }
+    }
+
     /// Waits for events or periodic work, and processes them.
     pub(super) fn run_batch(&mut self) -> Result<(), EngineError> {
         let wait = self.next_deadline().saturating_duration_since(Instant::now());
         let mut first = self.events.wait(wait.min(HEARTBEAT));
         self.step_down_if_lease_expired()?;
         if self.config_changes.has_changed().unwrap_or(false) {
-            let settings = settings::preparer_settings(&self.config_changes.borrow_and_update());
-            self.writes.preparer.set_settings(settings);
+            self.apply_live_settings();
         }
 
         for _ in 0..EVENTS_MAX {

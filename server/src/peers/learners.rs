@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -162,6 +162,8 @@ struct Shared {
     observer_acceptor: Acceptor,
     conns: Mutex<HashMap<LearnerConn, Conn>>,
     next_conn: AtomicU64,
+    /// The current value. `settings` has the first one.
+    queue_bytes_max: AtomicUsize,
     settings: LearnerSettings,
     security: PeerSecurity,
     sink: PeerSink,
@@ -206,6 +208,7 @@ impl LearnerNet {
                 observer_acceptor: Acceptor::default(),
                 conns: Mutex::default(),
                 next_conn: AtomicU64::new(1),
+                queue_bytes_max: AtomicUsize::new(settings.queue_bytes_max),
                 settings,
                 security,
                 sink,
@@ -231,6 +234,11 @@ impl LearnerNet {
             let timeout = self.heartbeat_timeout(&conns);
             conns.values_mut().for_each(|conn| conn.keep_alive(timeout));
         }
+    }
+
+    /// Changes [`LearnerSettings::queue_bytes_max`].
+    pub fn set_queue_bytes_max(&self, bytes: usize) {
+        self.shared.queue_bytes_max.store(bytes, Ordering::Relaxed);
     }
 
     /// Moves the quorum port to `bind`.
@@ -271,12 +279,12 @@ impl LearnerNet {
     /// The queue's limit grows by `uncommitted_bytes`. Those proposals don't show that the learner
     /// lags: on a slow network they wait for all learners, and the limits of clients bound them.
     pub fn queue(&self, conn: LearnerConn, message: FromLeader, uncommitted_bytes: usize) {
-        let settings = &self.shared.settings;
         let queued = match self.shared.conns.lock().get_mut(&conn) {
             Some(conn) => conn.push(message),
             None => return,
         };
-        let limit = settings.queue_bytes_max.saturating_add(uncommitted_bytes);
+        let limit =
+            self.shared.queue_bytes_max.load(Ordering::Relaxed).saturating_add(uncommitted_bytes);
         if queued > limit {
             self.disconnect(conn, &Disconnect::QueueFull { queued, limit });
         }

@@ -5,7 +5,7 @@ use crate::security::sasl;
 use crate::security::server::connect;
 use harness::wire::{code, op};
 use harness::{
-    Client, Encoder, Ensemble, Kdc, PATIENCE, Programs, free_ports, is_closed, wait_until,
+    Client, Connect, Encoder, Ensemble, Kdc, PATIENCE, Programs, free_ports, is_closed, wait_until,
 };
 use serde_json::Value;
 use std::fs;
@@ -78,13 +78,149 @@ fn start_without_kdc(config: &str) -> (Ensemble, tempfile::TempDir) {
     (server, dir)
 }
 
+fn login<'a>(name: &'a [&'a str]) -> testing::Client<'a> {
+    let now_ms = zk_os::now().0;
+    let mut login = testing::Client::new(name, now_ms / 1000);
+    login.micros = (now_ms % 1000 * 1000) as u32;
+    login
+}
+
+fn send_all(server: &Ensemble, tokens: &[Vec<u8>]) -> Result<Client, i32> {
+    let mut client = connect(server);
+    let mut errors = tokens.iter().map(|token| send(&mut client, token));
+    errors.find(|error| *error != code::OK).map_or(Ok(client), Err)
+}
+
 /// Logs in with a ticket as large as Active Directory's can be.
 fn log_in(server: &Ensemble, name: &str) -> Result<Client, i32> {
-    let (mut client, name) = (connect(server), [name]);
-    let mut login = testing::Client::new(&name, zk_os::now().0 / 1000);
+    let name: Vec<&str> = name.split('/').collect();
+    let mut login = login(&name);
     login.pac_bytes = 64 << 10;
-    let mut errors = login.tokens().into_iter().map(|token| send(&mut client, &token));
-    errors.find(|error| *error != code::OK).map_or(Ok(client), Err)
+    send_all(server, &login.tokens())
+}
+
+/// After a closed connection, an honest client tries again. After an error, it would give up.
+fn expect_disconnect(server: &Ensemble, token: &[u8], cause: &str) {
+    assert!(connect(server).ask(op::SASL, &Encoder::default().buffer(token).0).is_err(), "{cause}");
+    expect_cause(server, cause);
+}
+
+fn restart(server: &mut Ensemble) {
+    server.members[0].stop().unwrap();
+    server.start_all().unwrap();
+}
+
+#[test]
+fn a_recorded_login_is_refused_after_a_restart() {
+    let (mut server, _dir) = start_without_kdc("");
+    let recorded = login(&["alice"]).tokens();
+    assert!(send_all(&server, &recorded).is_ok());
+    restart(&mut server);
+    expect_disconnect(&server, &recorded[0], "older than this process");
+    assert!(log_in(&server, "alice").is_ok());
+
+    let (lenient, _dir) = start_without_kdc("kerberos.refuseLoginsBeforeStart=false");
+    assert!(send_all(&lenient, &recorded).is_ok());
+}
+
+#[test]
+fn a_login_for_another_members_key_is_refused_whatever_name_the_ticket_shows() {
+    for (host, is_accepted) in [("localhost.svc", true), ("all.svc", true), ("ZK-2.svc", false)] {
+        let dir = harness::scratch().unwrap();
+        fs::write(dir.path().join("server.keytab"), testing::keytab_of(&["zk", host])).unwrap();
+        fs::write(dir.path().join("krb5.conf"), "").unwrap();
+        let server = start("SS", dir.path(), "*", "kerberos.memberPattern=localhost|zk-[0-9]");
+        if is_accepted {
+            assert!(log_in(&server, "alice").is_ok(), "{host}");
+        } else {
+            expect_disconnect(&server, &login(&["alice"]).tokens()[0], "is for another member");
+        }
+    }
+}
+
+#[test]
+fn an_unchecked_ticket_may_pass_through_the_hierarchy_or_the_configured_paths() {
+    let (mut server, dir) = start_without_kdc("kerberos.capaths=C>HUB>R A.EU.R>R");
+    let krb5 = "[capaths]\n A = {\n R = ONE\n R = TWO\n }\n B =\n {\n R = ONE TWO\n X = HUB\n }\n";
+    fs::write(dir.path().join("krb5.conf"), krb5).unwrap();
+    restart(&mut server);
+    for (realm, transited, is_accepted) in [
+        ("EU.CORP.R", "CORP.R", true),
+        ("A", "ONE,TWO", true),
+        ("B", "ONE,TWO", true),
+        ("C", "HUB", true),
+        ("B", "HUB", false),
+        ("A.EU.R", "EU.R", false),
+    ] {
+        let mut login = login(&["alice"]);
+        (login.realm, login.transited) = (realm, transited);
+        assert_eq!(
+            send_all(&server, &login.tokens()).is_ok(),
+            is_accepted,
+            "{realm} by {transited}"
+        );
+    }
+    expect_cause(&server, "untrusted path of realms");
+}
+
+#[test]
+fn a_principal_is_a_tenant_while_exactly_one_tenant_stands_for_it() {
+    let (server, _dir) = start_without_kdc("superUser=root\nsasl.usersFile=DIR/users");
+    let mut early = log_in(&server, "hbase/early").unwrap();
+    let mut root = log_in(&server, "root").unwrap();
+    let [orders, billing] =
+        ["orders", "billing"].map(|name| format!("/zookeeper/config/tenants/a.{name}"));
+    for path in
+        ["/zookeeper/config/tenants", "/namespaces", "/namespaces/a", "/namespaces/a/orders"]
+    {
+        assert_eq!(root.create_with_acl(path, &OPEN), code::OK);
+    }
+    assert_eq!(root.create(&orders, br#"{"principals": ["hbase/*@R"]}"#, 0).unwrap(), code::OK);
+
+    assert!(is_closed(&mut early.stream).unwrap());
+
+    let [mut one, mut two] = ["hbase/one", "hbase/two"].map(|name| log_in(&server, name).unwrap());
+    assert_eq!(one.who_am_i(), ["sasl:a.orders"]);
+    assert_eq!(one.create_with_acl("/namespaces/a/orders/hbase", &OPEN), code::OK);
+    assert_eq!(one.create_with_acl("/hbase", &OPEN), code::NO_AUTH);
+    assert_eq!(log_in(&server, "hbase").unwrap().who_am_i(), ["sasl:hbase"]);
+
+    fs::write(server.members[0].dir.join("users"), "# version 1\na.orders=new\n").unwrap();
+    wait_for_report(&server, |report| report["usersVersion"] == 1);
+    let only_two = br#"{"principals": ["hbase/two@R"]}"#;
+    assert_eq!(
+        root.request(op::SET_DATA, Encoder::default().string(&orders).buffer(only_two).int(-1))
+            .error,
+        code::OK
+    );
+    assert!(is_closed(&mut one.stream).unwrap());
+    assert_eq!(root.create(&billing, only_two, 0).unwrap(), code::OK);
+    assert_eq!(log_in(&server, "hbase/two").err(), Some(code::AUTH_FAILED));
+    assert_eq!(two.who_am_i(), ["sasl:a.orders"]);
+}
+
+#[test]
+fn a_dropped_principal_cannot_keep_its_session_by_resuming_it_without_a_login() {
+    let (server, _dir) = start_without_kdc("superUser=root\nminSessionTimeout=4000");
+    let (mut root, settings) = (log_in(&server, "root").unwrap(), "/zookeeper/config/tenants/a.b");
+    assert_eq!(root.create_with_acl("/zookeeper/config/tenants", &OPEN), code::OK);
+    assert_eq!(root.create(settings, br#"{"principals": ["flink@R"]}"#, 0).unwrap(), code::OK);
+    let open = |request| {
+        Client::connect(server.members[0].client, &Connect { timeout_ms: 4000, ..request }).unwrap()
+    };
+    let mut flink = open(Connect::default());
+    for token in login(&["flink"]).tokens() {
+        assert_eq!(send(&mut flink, &token), code::OK);
+    }
+    assert_eq!(flink.who_am_i(), ["sasl:a.b"]);
+
+    let mut resumed = open(Connect::resume(&flink.session));
+    assert!(resumed.who_am_i().is_empty());
+    assert_eq!(
+        root.request(op::DELETE, Encoder::default().string(settings).int(-1)).error,
+        code::OK
+    );
+    wait_until("the session's end", PATIENCE, || resumed.ask(op::WHO_AM_I, &[]).is_err()).unwrap();
 }
 
 #[test]
@@ -101,7 +237,7 @@ fn a_principal_never_has_the_name_of_a_user_with_a_password() {
 }
 
 #[test]
-fn a_principal_is_never_a_tenant_and_a_superuser_only_if_configured() {
+fn a_principal_is_a_tenant_or_a_superuser_only_if_configured() {
     let (server, _dir) = start_without_kdc("superUser=root\nsessionRequireClientSASLAuth=true");
     assert_eq!(log_in(&server, "super").err(), Some(code::SASL_REQUIRED));
     let [mut root, mut jane] = ["root", "jane.doe"].map(|name| log_in(&server, name).unwrap());
@@ -241,28 +377,20 @@ mod full {
 
     #[test]
     #[ignore = "needs Java and a KDC: cargo xtask test full"]
-    fn in_a_realm_that_prefers_sha2_only_the_servers_keys_must_change() {
-        let kdc = start_realm(REALM, &[]);
-        let export = |keytab, ciphers, principal| {
-            kdc.administer(&["ktadd", "-k", keytab, "-e", ciphers, principal]).unwrap();
-        };
-        let preference =
-            "[libdefaults]\n permitted_enctypes = aes256-cts-hmac-sha384-192 aes256-cts aes128-cts";
-        let file = kdc.path("krb5.conf");
-        fs::write(&file, fs::read_to_string(&file).unwrap().replace("[libdefaults]", preference))
-            .unwrap();
-        let both = "aes256-sha2:normal,aes256-sha1:normal";
-        export("clients.keytab", both, "alice");
-        export("unused.keytab", both, "krbtgt/EXAMPLE.COM");
-        // First the ticket has that cipher, then only its session key.
-        for ciphers in [both, "aes256-sha1:normal,aes256-sha2:normal"] {
-            export("server.keytab", ciphers, SERVICE);
-            kdc.kinit(&[], "alice").unwrap();
-            let cause = "unsupported cipher aes256-cts-hmac-sha384-192";
-            expect_refusal(&start_in(&kdc, "S", ""), &token(&kdc, &[], "zookeeper"), cause);
+    fn both_clients_log_in_with_each_aes_cipher_as_the_only_one_of_their_realm() {
+        for cipher in
+            ["aes256-cts-hmac-sha384-192", "aes128-cts-hmac-sha256-128", "aes128-cts-hmac-sha1-96"]
+        {
+            let kdc = Kdc::start_with_cipher(REALM, cipher).unwrap();
+            kdc.add_principals("server.keytab", &[SERVICE]).unwrap();
+            kdc.add_clients(&["alice"]).unwrap();
+            let server = start_in(&kdc, "S", "");
+            wait_for_report(&server, |report| {
+                let keys = &report["kerberos"]["keys"];
+                keys[0]["cipher"] == cipher && keys[1].is_null()
+            });
+            log_in_with_both_clients(&kdc, &server);
         }
-        export("server.keytab", "aes128-sha1:normal", SERVICE);
-        log_in_with_both_clients(&kdc, &start_in(&kdc, "S", ""));
     }
 
     #[test]

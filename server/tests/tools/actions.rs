@@ -26,6 +26,7 @@ case "$*" in
 *podIP=127.0.0.1,*) echo '{"items": [{"metadata": {"namespace": "shop", "name": "job-1"}}]}'; exit ;;
 "get pods"*) advance; exec cat pods ;;
 "get zookeeperbackups"*) advance; exec cat backup ;;
+*--dry-run=server*) exec cat changed ;;
 annotate*) ! cat refusal >&2; exit ;;
 create*) exec cat > created ;;
 "patch zookeeperclusters.zookeeper.ensemble.dev demo --type merge -p "*" -n shop --context current") printf %s "$7" > patch; exit ;;
@@ -269,4 +270,41 @@ fn annotate_takes_the_release_from_the_status_and_refuses_orders_without_effect(
     cluster.write("cluster", held);
     expect(sh(&cluster, r#""$0" annotate demo --update"#), 0, "Set ");
     assert!(cluster.read("calls").contains("demo zookeeper.ensemble.dev/update=0.2.0 --overwrite"));
+}
+
+#[test]
+fn diff_says_which_changes_restart_members_and_writes_only_in_a_dry_run() {
+    let cluster = start_cluster(&json!({"config": {"tickTime": 1000}}));
+    cluster.write("changed", resource(&json!({"config": {"tickTime": 1000, "maxCnxns": 9}}), &[]));
+    expect(
+        sh(&cluster, r#""$0" diff demo -p {}"#),
+        0,
+        "spec.config.maxCnxns: unset -> 9: no restart",
+    );
+
+    cluster.write("changed", resource(&json!({}), &[]));
+    expect(sh(&cluster, r#""$0" diff demo -f changed"#), 3, "tickTime: 1000 -> unset: restarts");
+    cluster.write("changed", json!({"metadata": {"name": "other"}}));
+    expect(sh(&cluster, r#""$0" diff demo -f changed"#), 4, "no ZooKeeperCluster demo");
+
+    let calls = cluster.read("calls");
+    let mut writes =
+        calls.lines().filter(|call| call.contains("patch") || call.contains("replace"));
+    assert!(
+        writes.clone().count() == 2 && writes.all(|call| call.contains("--dry-run=server")),
+        "{calls}"
+    );
+}
+
+#[test]
+fn diff_sends_only_the_cluster_and_shows_the_warnings_of_the_api_server() {
+    let cluster = start_cluster(&json!({}));
+    cluster.write(
+        "more",
+        r#"[ "$1" = replace ] && { echo 'Warning: unknown field' >&2; tee sent; exit; }"#,
+    );
+    cluster
+        .write("all", format!("# All\n---\nkind: ConfigMap\n---\n{}\n", resource(&json!({}), &[])));
+    expect(sh(&cluster, r#""$0" diff demo -f all"#), 0, "unknown field");
+    assert!(!cluster.read("sent").contains("ConfigMap"));
 }

@@ -3,14 +3,14 @@
 use crate::tools::shell::{assert_fails, enter};
 use crate::tools::terminal::Terminal;
 use crate::tools::{PROGRAM, run, start};
-use harness::{PATIENCE, free_ports, wait_until};
+use harness::{Client, Connect, PATIENCE, free_ports, wait_until};
 use rustix::process::Signal;
 use std::fs;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 const PORTS: u16 = 12;
@@ -224,4 +224,34 @@ fn a_shell_that_outlives_dev_sends_nothing_to_the_next_server_on_its_port() {
     let mut received = Vec::new();
     stream.read_to_end(&mut received).unwrap();
     assert_eq!(received, b"");
+}
+
+#[test]
+fn temporary_servers_run_side_by_side_and_leave_nothing_behind() {
+    let developer = Developer::new();
+    let mut command = developer.zk("dev --temporary --exit-with-stdin");
+    command.env("TMPDIR", developer.home.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
+    for (mut dev, signal) in
+        [None, Some("-TERM"), Some("-HUP")].map(|signal| (command.spawn().unwrap(), signal))
+    {
+        let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
+        let address = lines.next().unwrap().unwrap().parse().unwrap();
+        let mut client = Client::connect(address, &Connect::default()).unwrap();
+        assert_eq!(client.create("/only-here", b"", 0).unwrap(), 0);
+
+        let input = dev.stdin.take();
+        match signal {
+            Some(signal) => assert!(
+                Command::new("kill")
+                    .args([signal, &dev.id().to_string()])
+                    .status()
+                    .unwrap()
+                    .success()
+            ),
+            None => drop(input),
+        }
+        assert!(dev.wait().unwrap().success());
+        assert!(lines.next().is_none() && harness::is_closed(&mut client.stream).unwrap());
+    }
+    assert_eq!(fs::read_dir(&developer.home).unwrap().count(), 0);
 }

@@ -413,3 +413,17 @@ fn risky_manifests_are_reported_and_the_examples_are_not() {
     assert!(out.contains(r"\u009b"), "{out}");
     assert_eq!([examine("kind: Secret").0, examine("a: [").0], [4, 2]);
 }
+
+#[test]
+fn a_client_whose_timeout_was_cut_is_reported() {
+    let ensemble = start("S", "");
+    let _within_the_limit = connect(&ensemble.members[0]);
+    assert_eq!(findings(&mut doctor(&ensemble), "timeouts"), "");
+    let request = Connect { timeout_ms: 900_000, ..Connect::default() };
+    let _beyond = Client::connect(ensemble.members[0].client, &request).unwrap();
+    assert_finds(
+        &mut doctor(&ensemble),
+        "timeouts",
+        "1 of its clients, such as from 900000 ms to 600000 ms",
+    );
+}

@@ -1,5 +1,5 @@
 // HBase 2.6 on an ensemble: a master and two region servers, a table written and read; then the
-// ensemble's leader is killed, and at last a region server leaves.
+// ensemble's leader is killed, each member restarts, and at last a region server leaves.
 //
 //   java -cp JARS HBase CONNECT-STRING DIRECTORY
 //
@@ -7,7 +7,6 @@
 import java.io.File;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.TimeUnit;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.hbase.HBaseConfiguration;
 import org.apache.hadoop.hbase.LocalHBaseCluster;
@@ -25,45 +24,26 @@ import org.apache.hadoop.hbase.client.TableDescriptorBuilder;
 import org.apache.hadoop.hbase.master.HMaster;
 import org.apache.hadoop.hbase.regionserver.HRegionServer;
 import org.apache.hadoop.hbase.util.Bytes;
+import org.apache.hadoop.metrics2.lib.DefaultMetricsSystem;
+import org.apache.hadoop.security.UserGroupInformation;
+import org.apache.zookeeper.ZooDefs.Perms;
+import org.apache.zookeeper.data.ACL;
+import org.apache.zookeeper.data.Id;
 
 public class HBase {
 
-    static final long PATIENCE_S = 120;
     static final int ROWS = 200;
     static final byte[] FAMILY = Bytes.toBytes("f");
 
-    interface Condition {
-        boolean holds() throws Exception;
-    }
-
-    static void await(String what, Condition condition) throws Exception {
-        long until = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
-        Exception last = null;
-        while (true) {
-            try {
-                if (condition.holds()) {
-                    return;
-                }
-            } catch (Exception e) {
-                last = e;
-            }
-            if (System.nanoTime() > until) {
-                throw new IllegalStateException("waited in vain until " + what, last);
-            }
-            Thread.sleep(200);
-        }
-    }
-
-    static Configuration configuration(String connect, File directory) {
+    static Configuration configuration(String connect, File directory) throws Exception {
         Configuration config = HBaseConfiguration.create();
         config.set("hbase.cluster.distributed", "true");
-        config.set("hbase.zookeeper.quorum", connect);
+        Program.settings("hbase", connect).forEach(config::set);
         config.set("hbase.rootdir", directory.toURI().toString());
         config.set("hbase.tmp.dir", new File(directory, "tmp").getPath());
         // On a file system that does not promise to keep what is flushed.
         config.set("hbase.unsafe.stream.capability.enforce", "false");
         config.set("hbase.wal.provider", "filesystem");
-        config.set("zookeeper.session.timeout", "10000");
         for (String port : new String[] {"hbase.master.port", "hbase.regionserver.port"}) {
             config.set(port, "0");
         }
@@ -71,6 +51,21 @@ public class HBase {
             config.set(port, "-1");
         }
         return config;
+    }
+
+    /** Uses the login of the JAAS file for HBase's RPC too. Only then does HBase give its znodes an ACL. */
+    static void secure(Configuration config) throws Exception {
+        var login = javax.security.auth.login.Configuration.getConfiguration().getAppConfigurationEntry("Client")[0];
+        String principal = login.getOptions().get("principal") + "@EXAMPLE.COM";
+        String keytab = (String) login.getOptions().get("keyTab");
+        config.set("hadoop.security.authentication", "kerberos");
+        config.set("hbase.security.authentication", "kerberos");
+        for (String role : List.of("master", "regionserver")) {
+            config.set("hbase." + role + ".kerberos.principal", principal);
+            config.set("hbase." + role + ".keytab.file", keytab);
+        }
+        UserGroupInformation.setConfiguration(config);
+        UserGroupInformation.loginUserFromKeytab(principal, keytab);
     }
 
     static void write(Connection connection, TableName name, int from) throws Exception {
@@ -114,10 +109,13 @@ public class HBase {
     }
 
     static void run(String connect, File directory) throws Exception {
+        // Otherwise the second region server in a JVM stops, because the first has its metrics' names.
+        DefaultMetricsSystem.setMiniClusterMode(true);
         Configuration config = configuration(connect, directory);
+        secure(config);
         LocalHBaseCluster cluster = new LocalHBaseCluster(config, 1, 2, HMaster.class, HRegionServer.class);
         cluster.startup();
-        await("the master serves", () -> cluster.getActiveMaster() != null && cluster.getActiveMaster().isInitialized());
+        Program.await("the master serves", () -> cluster.getActiveMaster() != null && cluster.getActiveMaster().isInitialized());
         Program.say("a master and two region servers");
         // Not closed: it ends with the program.
         Connection connection = ConnectionFactory.createConnection(config);
@@ -132,11 +130,19 @@ public class HBase {
         write(connection, second, 0);
         expect(connection, second, ROWS);
         Program.say("all of it again on another leader");
+        Program.restartEachMember();
+        write(connection, create(connection, "third"), 0);
+        var session = cluster.getActiveMaster().getZooKeeper().getRecoverableZooKeeper();
+        Program.expect("region servers", 2, cluster.getLiveRegionServers().size());
+        Program.expect("session timeout", 90_000, session.getZooKeeper().getSessionTimeout());
+        var owner = new ACL(Perms.ALL, new Id("sasl", "hbase"));
+        Program.expect("ACL of /hbase/running", List.of(owner), session.getAcl("/hbase/running", null));
+        Program.say("another table after a rolling restart");
         // Stopped, not killed: on a local file system its log would be lost with it. Its node in
         // the ensemble goes with its session, and the master moves its regions.
         cluster.getRegionServer(1).stop("the test is done with it");
-        await("one region server is left", () -> cluster.getActiveMaster().getServerManager().getOnlineServersList().size() == 1);
-        await("all rows are served again", () -> count(connection, first) == 2 * ROWS && count(connection, second) == ROWS);
+        Program.await("one region server is left", () -> cluster.getActiveMaster().getServerManager().getOnlineServersList().size() == 1);
+        Program.await("all rows are served again", () -> count(connection, first) == 2 * ROWS && count(connection, second) == ROWS);
         Program.say("a region server has left, all rows are there");
         try (Admin admin = connection.getAdmin()) {
             admin.disableTable(first);

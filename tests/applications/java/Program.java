@@ -5,6 +5,11 @@ import java.io.File;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.net.ServerSocket;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
 
 final class Program {
 
@@ -13,6 +18,7 @@ final class Program {
     }
 
     private static final BufferedReader ANSWERS = new BufferedReader(new InputStreamReader(System.in));
+    private static final long PATIENCE_S = 120;
     private static long began = System.nanoTime();
 
     private Program() {
@@ -39,10 +45,58 @@ final class Program {
 
     /** Has the ensemble's leader killed, and waits until it is back and another leads. */
     static void killTheLeader() throws IOException {
-        System.out.println("kill the leader");
+        request("kill the leader");
+    }
+
+    /** Waits for a rolling restart of the ensemble. */
+    static void restartEachMember() throws IOException {
+        request("restart each member");
+    }
+
+    private static void request(String fault) throws IOException {
+        System.out.println(fault);
         System.out.flush();
         ANSWERS.readLine();
         began = System.nanoTime();
+    }
+
+    interface Condition {
+        boolean holds() throws Exception;
+    }
+
+    static void await(String what, Condition condition) throws Exception {
+        long until = System.nanoTime() + TimeUnit.SECONDS.toNanos(PATIENCE_S);
+        Exception last = null;
+        while (true) {
+            try {
+                if (condition.holds()) {
+                    return;
+                }
+            } catch (Exception e) {
+                last = e;
+            }
+            if (System.nanoTime() > until) {
+                throw new IllegalStateException("waited in vain until " + what, last);
+            }
+            Thread.sleep(200);
+        }
+    }
+
+    static void expect(String what, Object expected, Object found) {
+        if (!expected.equals(found)) {
+            throw new IllegalStateException(what + ": " + found + " instead of " + expected);
+        }
+    }
+
+    /** The first block of properties on the application's page in the book. */
+    static Map<String, String> settings(String page, String connect) throws IOException {
+        String text = Files.readString(Path.of("../../docs/use/" + page + ".md"));
+        Map<String, String> settings = new HashMap<>();
+        for (String line : text.split("```properties\n")[1].split("\n```")[0].split("\n")) {
+            String[] pair = line.split("=|: ", 2);
+            settings.put(pair[0], pair[1].replace("CONNECT_STRING", connect));
+        }
+        return settings;
     }
 
     static int freePort() throws IOException {

@@ -1,42 +1,54 @@
 //! Applications of ZooKeeper against an ensemble of three, whose leader is killed in the meantime.
 //!
-//! `ZABRA_SERVER` names this project's binary, `APPLICATION_JARS` the directory with the jars of a
-//! `pom.xml`, and `EXAMPLE_COMMANDS` has the book's commands for `examples/`. The cases `by_hand::*`
-//! need the jars of their own POMs, and `clickhouse::*` need `S3_SERVER` and `ZOOKEEPER_CLASSPATH`.
+//! `ZABRA_SERVER` names this project's binary, and `EXAMPLE_COMMANDS` has the book's commands for
+//! `examples/`. A class such as `HBase` needs the directory with its jars in `HBASE_JARS`. `clickhouse::*`
+//! need `S3_SERVER` and `ZOOKEEPER_CLASSPATH`. `LAYOUT=JJJ` runs a case on Apache's servers instead.
 //! Paths in this package are relative to its directory.
 
 mod clickhouse;
 mod examples;
 mod process;
 
-use harness::{Context, Ensemble, Outcome, Programs, suite};
+use harness::{Context, Ensemble, Kdc, Outcome, Programs, suite};
 use libtest_mimic::{Arguments, Trial};
-use process::{Process, replace_leader, run_to_end};
+use process::{Process, replace_leader, restart_each_member, run_to_end};
 use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::{env, fs};
 
-const CONFIG: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\nadmin.enableServer=false\nextendedTypesEnabled=true\n";
-/// Hadoop uses reflection on these packages.
-const OPEN_PACKAGES: [&str; 4] = ["java.lang", "java.lang.reflect", "java.nio", "sun.nio.ch"];
+const CONFIG: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=120000\n\
+                      admin.enableServer=false\nextendedTypesEnabled=true\n";
+/// Hadoop and Flink use reflection on these packages.
+const OPEN_PACKAGES: [&str; 6] = [
+    "java.base/java.util",
+    "java.base/java.lang",
+    "java.base/java.lang.reflect",
+    "java.base/java.nio",
+    "java.base/sun.nio.ch",
+    "java.security.jgss/sun.security.krb5",
+];
 
 type Case = fn(&mut Ensemble) -> Outcome;
 
 /// Each case has a name, and the layout of its ensemble.
-const CASES: [(&str, &str, Case); 11] = [
+const CASES: [(&str, &str, Case); 14] = [
     ("recipes", "SSS", |ensemble| run_java(ensemble, "Recipes")),
     ("c_client", "SSS", run_c_client),
     ("examples", "SSS", examples::run),
+    ("test_suites", "S", |_| run_test_suites()),
     ("clickhouse::on_a_follower", "SSS", |ensemble| clickhouse::run_on(ensemble, "follower", &[])),
     ("clickhouse::on_the_leader_with_a_chroot_and_a_login", "SSS", |ensemble| {
         clickhouse::run_on(ensemble, "leader", &["--root=/team", "--identity=team:secret"])
     }),
     ("clickhouse::with_apaches_leader", "SSJ", clickhouse::run_mixed),
     ("clickhouse::with_apaches_follower", "SJS", clickhouse::run_mixed),
-    ("by_hand::kafka", "SSS", |ensemble| run_java(ensemble, "Kafka")),
-    ("by_hand::bookkeeper", "SSS", |ensemble| run_java(ensemble, "BookKeeper")),
-    ("by_hand::solr", "SSS", |ensemble| run_java(ensemble, "Solr")),
-    ("by_hand::hbase", "SSS", |ensemble| run_java(ensemble, "HBase")),
+    ("long::kafka", "SSS", |ensemble| run_java(ensemble, "Kafka")),
+    ("long::bookkeeper", "SSS", |ensemble| run_java(ensemble, "BookKeeper")),
+    ("long::solr", "SSS", |ensemble| run_java(ensemble, "Solr")),
+    ("long::hbase", "SSS", run_hbase),
+    ("long::hadoop", "SSS", |ensemble| run_java(ensemble, "Hadoop")),
+    ("long::flink", "SSS", |ensemble| run_java(ensemble, "Flink")),
 ];
 
 fn main() -> ExitCode {
@@ -52,7 +64,8 @@ fn run_case(layout: &str, case: Case) -> Outcome {
     let server = env::var("ZABRA_SERVER").context("ZABRA_SERVER")?;
     let programs =
         Programs { server: server.into(), classpath: env::var("ZOOKEEPER_CLASSPATH").ok() };
-    let mut ensemble = Ensemble::start(&programs, layout, CONFIG)?;
+    let layout = env::var("LAYOUT").unwrap_or_else(|_| layout.to_owned());
+    let mut ensemble = Ensemble::start(&programs, &layout, CONFIG)?;
     case(&mut ensemble).inspect_err(|_| {
         for member in &ensemble.members {
             eprintln!("{}", member.log_tail(20));
@@ -60,9 +73,64 @@ fn run_case(layout: &str, case: Case) -> Outcome {
     })
 }
 
-/// Runs a class in `java/`, with the connect string and a directory for its files as arguments.
 fn run_java(ensemble: &mut Ensemble, class: &str) -> Outcome {
-    let jars = env::var("APPLICATION_JARS").context("APPLICATION_JARS")?;
+    run_java_with(ensemble, class, &[])
+}
+
+/// With Kerberos, in a realm that has only the cipher that FreeIPA prefers.
+fn run_hbase(ensemble: &mut Ensemble) -> Outcome {
+    let kdc = Kdc::start_with_cipher("EXAMPLE.COM", "aes256-cts-hmac-sha384-192")?;
+    let options = |section: &str, principal: &str| -> Outcome<Vec<String>> {
+        let (keytab, jaas) =
+            (kdc.add_principals(section, &[principal])?, kdc.path(&format!("{section}.jaas")));
+        let text = format!(
+            "{section} {{ com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true \
+             storeKey=true keyTab={keytab:?} principal={principal:?}; }};"
+        );
+        fs::write(&jaas, text).context(jaas.display())?;
+        Ok(vec![
+            format!("-Djava.security.auth.login.config={}", jaas.display()),
+            format!("-Djava.security.krb5.conf={}", kdc.path("krb5.conf").display()),
+        ])
+    };
+    let server_options = options("Server", "zookeeper/localhost")?;
+    for member in &mut ensemble.members {
+        member.options.extend(server_options.clone());
+    }
+    ensemble.restart_each_with(
+        "",
+        "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
+         kerberos.removeHostFromPrincipal=true\nkerberos.removeRealmFromPrincipal=true\n\
+         sessionRequireClientSASLAuth=true\n",
+    )?;
+    run_java_with(ensemble, "HBase", &options("Client", "hbase/localhost")?)
+}
+
+/// The examples of the book's page on test suites. Each starts its own server.
+fn run_test_suites() -> Outcome {
+    let variable = |name| env::var(name).context(name);
+    let programs = Path::new(&variable("ZABRA_SERVER")?).with_file_name("");
+    let path = format!("{}:{}", programs.display(), variable("PATH")?);
+    let (jars, python) = (variable("RECIPES_JARS")? + "/*", variable("KAZOO_PYTHON")?);
+    for line in [
+        &["java", "-cp", &jars, "TestServer.java"][..],
+        &[&python, "-B", "-m", "unittest"],
+        &["go", "test", "-count=1"],
+    ] {
+        run_to_end(
+            Command::new(line[0])
+                .args(&line[1..])
+                .env("PATH", &path)
+                .current_dir("../../examples/testing"),
+        )?;
+    }
+    Ok(())
+}
+
+/// Runs a class in `java/`, with the connect string and a directory for its files as arguments.
+fn run_java_with(ensemble: &mut Ensemble, class: &str, options: &[String]) -> Outcome {
+    let variable = format!("{}_JARS", class.to_uppercase());
+    let jars = env::var(&variable).context(variable)?;
     let classes = ensemble.dir().join("classes");
     fs::create_dir(&classes).context(classes.display())?;
     let mut javac = Command::new("javac");
@@ -71,7 +139,8 @@ fn run_java(ensemble: &mut Ensemble, class: &str) -> Outcome {
     // `java/` has the settings of the logger.
     let class_path = format!("{}:{jars}/*:java", classes.display());
     let mut java = Command::new("java");
-    java.args(OPEN_PACKAGES.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")))
+    java.args(OPEN_PACKAGES.map(|package| format!("--add-opens={package}=ALL-UNNAMED")))
+        .args(options)
         .args(["-Xmx800m", "-XX:TieredStopAtLevel=1", "-cp", &class_path, class])
         .arg(ensemble.connect_string())
         .arg(ensemble.dir().join("application"));
@@ -86,20 +155,23 @@ fn run_c_client(ensemble: &mut Ensemble) -> Outcome {
     run_with_fail_overs(ensemble, Command::new(program).arg(ensemble.connect_string()))
 }
 
-/// Runs a program to its end. Whenever it prints `kill the leader`, the leader is replaced, and then
-/// the program receives an empty line.
+/// Runs a program to its end. Whenever it prints the name of a fault, that fault happens, and then the
+/// program receives an empty line.
 fn run_with_fail_overs(ensemble: &mut Ensemble, command: &mut Command) -> Outcome {
     let mut process = Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
     let mut input = process.child.stdin.take().expect("a pipe");
     let output = process.child.stdout.take().expect("a pipe");
     for line in BufReader::new(output).lines() {
         let line = line.context("read the program's output")?;
-        if line.trim() == "kill the leader" {
-            replace_leader(ensemble)?;
-            writeln!(input).context("answer the program")?;
-        } else {
-            println!("  {line}");
+        match line.trim() {
+            "kill the leader" => replace_leader(ensemble)?,
+            "restart each member" => restart_each_member(ensemble)?,
+            _ => {
+                println!("  {line}");
+                continue;
+            }
         }
+        writeln!(input).context("answer the program")?;
     }
     process.wait_for_success()
 }

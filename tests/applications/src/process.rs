@@ -2,7 +2,7 @@
 
 use harness::{Context, Ensemble, Outcome, PATIENCE, wait_for};
 use std::process::{Child, Command, ExitStatus};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// A process that is killed when it is dropped.
 pub(crate) struct Process {
@@ -45,4 +45,15 @@ pub(crate) fn replace_leader(ensemble: &mut Ensemble) -> Outcome {
     ensemble.leader()?;
     println!("  the leader was killed; a new one serves after {:.1?}", begun.elapsed());
     ensemble.start_all()
+}
+
+/// A rolling restart in the operator's order. Each member first serves for as long as a pod's preStop hook.
+pub(crate) fn restart_each_member(ensemble: &mut Ensemble) -> Outcome {
+    let leader = ensemble.leader()?;
+    for index in ensemble.followers().into_iter().chain([leader]) {
+        std::thread::sleep(Duration::from_secs(4));
+        ensemble.members[index].stop()?;
+        ensemble.start_all()?;
+    }
+    Ok(())
 }

@@ -1,4 +1,4 @@
-"""Keeps idle sessions of kazoo open: sessions.py HOSTS COUNT FILE. See ../src/cases/clients.rs."""
+"""Keeps idle sessions of kazoo open: sessions.py DIRECTORY HOSTS... See ../src/cases/clients.rs."""
 
 import os
 import sys
@@ -7,17 +7,20 @@ import time
 from kazoo.client import KazooClient
 
 
-def main(hosts, count, file):
+def main(directory, *strings):
     sessions = []
-    for _ in range(int(count)):
-        client = KazooClient(hosts)
+    for hosts in strings:
+        client = KazooClient(hosts, use_ssl=":2281" in hosts, ca=f"{directory}/ca.crt")
         client.start()
-        sessions.append((client, client.create("/kazoo-", ephemeral=True, sequence=True)))
+        sessions.append((hosts, client, client.create("/kazoo-", ephemeral=True, sequence=True)))
     print("connected", flush=True)
-    while not os.path.exists(file):
+    while not os.path.exists(f"{directory}/changed"):
         time.sleep(0.1)
-    for client, node in sessions:
+    for hosts, client, node in sessions:
+        print(hosts, flush=True)
         client.set(node, b"")
+        client.restart()
+        client.create(node, ephemeral=True)
         client.stop()
 
 

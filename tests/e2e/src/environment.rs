@@ -24,6 +24,8 @@ pub(crate) struct Environment {
     pub(crate) classpath: Outcome<String>,
     /// The class path of Curator.
     pub(crate) curator_classpath: Outcome<String>,
+    /// The class path of the Curator that Hadoop has.
+    pub(crate) old_curator_classpath: Outcome<String>,
     /// The directory with the Go programs of `sessions/`.
     pub(crate) go_clients: Outcome<PathBuf>,
     /// The directory with cert-manager's program and its resource definitions.
@@ -64,6 +66,7 @@ impl Environment {
             python: variable("E2E_PYTHON")?.into(),
             classpath: variable("ZOOKEEPER_CLASSPATH"),
             curator_classpath: variable("E2E_CURATOR_CLASSPATH"),
+            old_curator_classpath: variable("E2E_OLD_CURATOR_CLASSPATH"),
             go_clients: variable("E2E_GO_CLIENTS").map(PathBuf::from),
             cert_manager: variable("E2E_CERT_MANAGER").map(PathBuf::from),
             solr_classpath: variable("E2E_SOLR_CLASSPATH"),

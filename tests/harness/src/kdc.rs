@@ -1,6 +1,6 @@
 //! MIT's Kerberos KDC in a temporary directory, and clients that log in with its tickets.
 
-use crate::{Context, Outcome, PATIENCE, scratch, wait_until};
+use crate::{Context, Outcome, PATIENCE, free_ports, scratch, wait_until};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,6 +18,21 @@ pub struct Kdc {
 impl Kdc {
     /// Starts a realm without principals. `wrapper` starts the KDC, such as `ip netns exec NAME`.
     pub fn start_at(realm: &str, address: SocketAddr, wrapper: &[&str]) -> Outcome<Self> {
+        Self::start(realm, address, wrapper, "")
+    }
+
+    /// Starts a realm on a free port. Its keys and its clients have only this encryption type.
+    pub fn start_with_cipher(realm: &str, cipher: &str) -> Outcome<Self> {
+        let settings = format!(
+            "[libdefaults]\n permitted_enctypes = {cipher}\n\
+             [realms]\n {realm} = {{\n  supported_enctypes = {cipher}:normal\n  \
+             master_key_type = {cipher}\n }}\n"
+        );
+        Self::start(realm, ([127, 0, 0, 1], free_ports(1)[0]).into(), &[], &settings)
+    }
+
+    /// `settings` are more sections of krb5.conf.
+    fn start(realm: &str, address: SocketAddr, wrapper: &[&str], settings: &str) -> Outcome<Self> {
         let mut kdc = Kdc { dir: scratch().context("create a directory")?, child: None };
         let dir = kdc.dir.path().display();
         let configuration = format!(
@@ -27,7 +42,7 @@ impl Kdc {
              [realms]\n {realm} = {{\n  kdc = {address}\n  kdc_listen = {address}\n  \
              kdc_tcp_listen = {address}\n  database_name = {dir}/database\n  \
              key_stash_file = {dir}/stash\n }}\n\
-             [logging]\n default = FILE:{dir}/log\n"
+             [logging]\n default = FILE:{dir}/log\n{settings}"
         );
         kdc.write("krb5.conf", &configuration)?;
         output(kdc.command(&["/usr/sbin/kdb5_util", "create", "-s", "-P", "master"]))?;

@@ -23,7 +23,6 @@ use zabra_operator::plan::Write;
 use zabra_operator::plan::archive::ArchiveCommand;
 use zabra_operator::plan::membership::Membership;
 use zabra_operator::plan::observed::ReportError;
-use zabra_operator::plan::scale::Change;
 use zabra_operator::plan::shared_nodes::{NodeWrite, Znodes};
 use zabra_operator::plan::tenants::UserNodes;
 use zabra_operator::spec::{ClusterMember, ServerId};
@@ -44,6 +43,8 @@ pub(crate) struct Ensemble {
     pub(crate) roles: BTreeMap<u8, Role>,
     /// Host names in the committed membership.
     pub(crate) hosts: BTreeMap<u8, String>,
+    /// Whether the committed membership has client ports.
+    pub(crate) lists_client_ports: bool,
     /// The version of the committed membership.
     pub(crate) version: i64,
     /// All committed memberships, in order.
@@ -86,7 +87,8 @@ impl Ensemble {
         let mut text = String::new();
         for (id, role) in &self.roles {
             let host = &self.hosts[id];
-            text += &format!("server.{id}={host}:2888:3888:{role};0.0.0.0:2181\n");
+            let client = if self.lists_client_ports { ";0.0.0.0:2181" } else { "" };
+            text += &format!("server.{id}={host}:2888:3888:{role}{client}\n");
         }
         text + &format!("version={:x}", self.version)
     }
@@ -162,6 +164,7 @@ impl State {
 
     /// Runs the StatefulSet controller, the kubelets and the members once.
     pub(crate) fn run_controllers(&mut self) {
+        self.run_resizes();
         if self.delays.is_some() {
             return self.advance_delays();
         }
@@ -196,6 +199,22 @@ impl State {
             "updateRevision": annotations[ANNOTATION_TEMPLATE_HASH].as_str().unwrap_or("apache"),
         });
         let set = set.clone();
+        let revision = set["status"]["updateRevision"].as_str().expect("a name");
+        let stored =
+            STATEFUL_SET.replace("statefulsets/demo", &format!("controllerrevisions/{revision}"));
+        let owner = json!({
+            "apiVersion": "apps/v1",
+            "kind": "StatefulSet",
+            "name": set["metadata"]["name"],
+            "uid": set["metadata"]["uid"],
+        });
+        self.objects.entry(stored).or_insert_with(|| {
+            json!({
+                "metadata": {"name": revision, "ownerReferences": [owner]},
+                "revision": 1,
+                "data": {"spec": {"template": set["spec"]["template"]}},
+            })
+        });
         let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
         let mut has_failed = false;
         for ordinal in first..first + replicas {
@@ -238,6 +257,7 @@ impl State {
         if electing.len() > others.len() {
             self.ensemble.history.push(listed.clone());
             self.ensemble.roles = listed;
+            self.ensemble.lists_client_ports = self.server_list().lists_client_ports;
             let hosts = self.server_list().hosts.into_iter();
             self.ensemble.hosts = hosts.map(|(id, host)| (id.0, host)).collect();
         }
@@ -346,6 +366,7 @@ impl State {
         // Tests find the server at index 0.
         let containers = pod["spec"]["containers"].as_array_mut().expect("containers");
         containers.sort_by_key(|container| container["name"] != "zookeeper");
+        containers.iter_mut().for_each(super::resize::default_requests);
         self.init_member(server_id(ordinal));
         pod["metadata"]["name"] = json!(pod_name(ordinal));
         pod["metadata"]["namespace"] = json!("default");
@@ -393,7 +414,7 @@ impl State {
             };
             let ready = state["running"].is_object() && (!is_server || is_ready);
             statuses.push(json!({"name": container["name"], "ready": ready, "restartCount": 0,
-                "image": "", "imageID": "", "state": state}));
+                "image": "", "imageID": "", "state": state, "resources": container["resources"]}));
         }
         let ready =
             if statuses.iter().all(|status| status["ready"] == true) { "True" } else { "False" };
@@ -419,13 +440,18 @@ impl State {
         self.remove_objects("/pods/");
     }
 
-    /// Removes an owner from its pods, as the garbage collector does if a StatefulSet is deleted
-    /// without them. The next StatefulSet adopts them.
-    /// Returns whether there were any.
+    /// Removes an owner from its pods and revisions, as the garbage collector does if a StatefulSet
+    /// is deleted without them. The next StatefulSet adopts the pods.
+    /// Returns whether there were any pods.
     pub(super) fn orphan_pods(&mut self, owner: &Value) -> bool {
-        let all = self.objects.values_mut();
-        let pods = all.filter(|pod| pod["metadata"]["ownerReferences"][0]["uid"] == *owner);
-        pods.map(|pod| pod["metadata"]["ownerReferences"] = json!([])).count() > 0
+        let mut had_pods = false;
+        for (path, object) in &mut self.objects {
+            if object["metadata"]["ownerReferences"][0]["uid"] == *owner {
+                object["metadata"]["ownerReferences"] = json!([]);
+                had_pods |= path.contains("/pods/");
+            }
+        }
+        had_pods
     }
 
     /// Panics unless the spec asks for the deletion, and a majority of the voters keeps its data.
@@ -606,7 +632,7 @@ impl State {
                 cipher: it.cipher.to_string(),
                 supported: it.cipher.is_supported(),
             });
-        Some(KerberosReport { keys: keys.collect(), error: None })
+        Some(KerberosReport { keys: keys.collect(), ..KerberosReport::default() })
     }
 
     fn settings(&self, id: u8) -> SettingsReport {
@@ -717,7 +743,7 @@ impl State {
         change: &MembershipChange,
     ) -> Result<(), EnsembleError> {
         self.accept_admin_request()?;
-        self.writes.push(format!("reconfig {:?} {}", change.change, change.id));
+        self.writes.push(format!("reconfig {:?}", change.server_lines));
         let (serving, leader) = self.serving();
         if leader.map(pod_ip).as_deref() != Some(leader_ip) {
             return Err(EnsembleError::Unconfirmed("not the leader".to_owned()));
@@ -729,14 +755,15 @@ impl State {
             return Err(EnsembleError::Outdated);
         }
         let mut changed = self.ensemble.clone();
-        let host = change.address.split(':').next().unwrap_or_default();
-        changed.hosts.insert(change.id, host.to_owned());
-        match change.change {
-            Change::SetRole(role) | Change::SetAddress(role) => {
-                changed.roles.insert(change.id, role);
-            }
-            Change::Remove => drop(changed.roles.remove(&change.id)),
-        }
+        let next = Membership::parse(&change.server_lines.join("\n")).expect("a membership");
+        changed.roles = next.roles.into_iter().map(|(id, role)| (id.0, role)).collect();
+        changed.hosts = next.hosts.into_iter().map(|(id, host)| (id.0, host)).collect();
+        changed.lists_client_ports = next.lists_client_ports;
+        let differs = |id: &u8| {
+            changed.roles.get(id) != self.ensemble.roles.get(id)
+                || changed.hosts.get(id) != self.ensemble.hosts.get(id)
+        };
+        assert!((0..=u8::MAX).filter(differs).count() <= 1, "several members change: {change:?}");
         let acknowledges =
             |id: &&u8| serving.contains(id) && self.ensemble.roles.get(id) != Some(&Role::Observer);
         let voters = changed.voters();

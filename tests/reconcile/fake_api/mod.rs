@@ -7,6 +7,7 @@
 mod delays;
 mod ensemble;
 pub(crate) mod fleet;
+mod resize;
 mod role;
 mod znodes;
 
@@ -127,6 +128,10 @@ pub(crate) struct State {
     pub(crate) hides_pods: bool,
     /// Whether pods cannot be patched.
     pub(crate) refuses_pod_patches: bool,
+    /// Whether pods lack the subresource `resize`, as in Kubernetes 1.32.
+    pub(crate) has_no_resize: bool,
+    /// Why kubelets apply no resize: `Deferred` or `Infeasible`.
+    pub(crate) pending_resizes: Option<&'static str>,
     /// Whether no object can be created for another reason, such as a quota.
     pub(crate) creation_forbidden: bool,
     /// Path and content of an object that another client writes just before the operator does.
@@ -194,6 +199,18 @@ impl State {
         if *method == Method::POST && is_dry_run && self.accepts_request(false) {
             return self.try_create(path, body);
         }
+        let resized = path.strip_suffix("/resize");
+        if let Some(pod) = resized
+            && is_dry_run
+            && self.accepts_request(false)
+        {
+            return self.clone().resize(pod, body);
+        }
+        let is_pod_patch = *method == Method::PATCH && path.contains("/pods/");
+        if is_pod_patch && is_dry_run && !self.refuses_pod_patches && self.accepts_request(false) {
+            return self.clone().merge(path, body);
+        }
+        let path = resized.unwrap_or(path);
         let is_write = *method != Method::GET;
         let name = body["metadata"]["name"].as_str().unwrap_or_default();
         let new_path = format!("{path}/{name}");
@@ -248,6 +265,7 @@ impl State {
             mutate(body);
         }
         match *method {
+            Method::PATCH if resized.is_some() => self.resize(path, body),
             Method::PATCH if is_dry_run => self.clone().apply(path, body),
             Method::GET => self.as_read().get(path, query),
             Method::PATCH if content_type.contains("apply-patch") => self.apply(path, body),
@@ -495,7 +513,8 @@ impl State {
     }
 }
 
-fn merge(into: &mut Value, patch: &Value) {
+/// Applies a JSON merge patch.
+pub(crate) fn merge(into: &mut Value, patch: &Value) {
     match (into, patch) {
         (Value::Object(into), Value::Object(patch)) => {
             for (key, value) in patch {

@@ -342,9 +342,10 @@ impl Session<'_> {
             debian("mvn", "maven"),
             debian("cc", "gcc"),
             debian("/usr/include/zookeeper/zookeeper.h", "libzookeeper-mt-dev"),
+            GO,
         ])?;
         // This installs Python's module venv, which the commands of the examples use.
-        python::create_environment(self.project, self.progress)?;
+        let python = python::create_environment(self.project, self.progress)?;
         let jars = java::curator_jars(self.project, self.progress)?;
         let target = pages::examples_build_directory(self.project);
         let mut examples = self.cargo(&["build", "--package", "examples", "--locked"]);
@@ -353,14 +354,26 @@ impl Session<'_> {
         let mut tests = Command::new(nextest::program(self.project, "applications::applications")?);
         self.configure(&mut tests);
         tests
-            .args(["--ignored", "--skip=by_hand::"])
+            .arg("--ignored")
             .current_dir(self.project.root.join("tests/applications"))
-            .env("APPLICATION_JARS", jars)
+            .env("RECIPES_JARS", jars)
+            .env("KAZOO_PYTHON", python)
             .env("CLICKHOUSE_PYTHON", python::install_clickhouse(self.project, self.progress)?)
             .env("S3_SERVER", S3_SERVER.install(self.project, self.progress)?)
             .env("ZOOKEEPER_CLASSPATH", java::classpath(self.project, self.progress)?)
             .env("EXAMPLE_COMMANDS", commands.join("\n"))
             .env("CARGO_TARGET_DIR", target);
+        if self.form == Form::Long {
+            self.install_kerberos()?;
+            for name in ["bookkeeper", "flink", "hadoop", "hbase", "kafka", "solr"] {
+                tests.env(
+                    format!("{}_JARS", name.to_uppercase()),
+                    java::application_jars(self.project, self.progress, name)?,
+                );
+            }
+        } else {
+            tests.arg("--skip=long::");
+        }
         command::run_logged(&mut tests, log)
     }
 
@@ -467,7 +480,14 @@ impl Session<'_> {
             tests
                 .env("E2E_GO_CLIENTS", go_clients)
                 .env("E2E_CURATOR_CLASSPATH", java::curator_jars(project, progress)?.join("*"))
-                .env("E2E_SOLR_CLASSPATH", java::solr_classpath(project, progress)?)
+                .env(
+                    "E2E_SOLR_CLASSPATH",
+                    java::application_jars(project, progress, "solr")?.join("*"),
+                )
+                .env(
+                    "E2E_OLD_CURATOR_CLASSPATH",
+                    java::old_curator_jars(project, progress)?.join("*"),
+                )
                 .env("E2E_CERT_MANAGER", cert_manager::build(project, progress, log)?)
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)
                 .env("ZABRA_SERVER", image::build_server(project, progress)?);

@@ -9,6 +9,7 @@ use crate::auth::AuthConfig;
 use crate::client::ClientConfig;
 use crate::dynamic::{DynamicConfig, DynamicKeys};
 use crate::error::ConfigError;
+use crate::kerberos::Exposure;
 use crate::key::{KeyInfo, choice, computed, flag, number, path, section};
 use crate::peer_auth::PeerAuthConfig;
 use crate::quorum::QuorumConfig;
@@ -208,7 +209,11 @@ pub(crate) fn build(
     config.peer_tls = tls::read_peers(s, &config.admin)?;
     let lists_tls = config.ensemble.members.values().any(|member| member.secure_client.is_some());
     let has_tls = secure_port || lists_tls || config.tls.client_port_unification;
-    (config.auth, config.peer_auth) = auth::read(s, has_tls)?;
+    let exposure = Exposure {
+        host: config.own.as_ref().map(|own| own.address().host.as_str()),
+        accepts_plaintext: config.client.address.is_some() && !config.client.require_tls,
+    };
+    (config.auth, config.peer_auth) = auth::read(s, has_tls, exposure)?;
     let keys = all_keys();
     config.unknown_keys = ignored::check(s, &keys)?;
     if file.is_some() {

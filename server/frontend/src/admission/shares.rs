@@ -8,6 +8,7 @@ use super::FAILOVER_FACTOR;
 use super::newcomers::{Newcomers, Stage};
 use crate::connection::{
     Budget, CloseReason, ConnState, Connection, Namespace, Rates, Share, Standing, Total,
+    is_tenant_of,
 };
 use crate::connections::Connections;
 use parking_lot::Mutex;
@@ -57,6 +58,8 @@ struct Table {
 /// The login that a session belongs to.
 struct Owner {
     id: Id,
+    /// `None` unless the login was by Kerberos.
+    principal: Option<Box<str>>,
     /// Of the credentials that it was checked against.
     generation: Option<u32>,
 }
@@ -89,6 +92,11 @@ impl Shares {
     #[inline]
     pub(crate) fn is_shared(&self) -> bool {
         self.is_shared.load(Relaxed)
+    }
+
+    /// The settings in effect. `None` unless the ensemble is shared.
+    pub(crate) fn tenants(&self) -> Option<Arc<Tenants>> {
+        self.table.lock().tenants.clone()
     }
 
     /// Applies the tenants' settings, if they have changed.
@@ -160,7 +168,9 @@ impl Shares {
         let login = match Principal::of(state.identities.all()) {
             Principal::Superuser => None,
             // The client has logged in before the ensemble was shared.
-            Principal::Tenant(tenant) if state.identities.is_from_kerberos(&tenant.to_string()) => {
+            Principal::Tenant(_)
+                if state.identities.has_outdated_tenant(self.tenants().as_deref()) =>
+            {
                 report(connection, "its Kerberos identity is the name of a tenant");
                 return state.abort(CloseReason::AuthFailed);
             }
@@ -211,9 +221,13 @@ impl Shares {
         table.newcomers.remove((connection.peer.ip(), connection.id));
         if let Some(id) = login_of(state.identities.all()) {
             let owners = table.owners.entry(state.session.id).or_default();
-            if owners.iter().all(|owner| owner.id != *id) {
-                owners
-                    .push(Owner { id: id.clone(), generation: state.identities.first_generation });
+            let principal = state.identities.principal_of(id).map(Box::from);
+            if owners.iter().all(|owner| owner.id != *id || owner.principal != principal) {
+                owners.push(Owner {
+                    id: id.clone(),
+                    principal,
+                    generation: state.identities.first_generation,
+                });
             }
         }
         state.standing = Standing::Admitted;
@@ -257,14 +271,35 @@ impl Shares {
         is_revoked: impl Fn(&Id) -> bool,
     ) -> Vec<SessionId> {
         let table = self.table.lock();
-        let has_ended =
-            |owner: &Owner| owner.generation != Some(generation) && is_revoked(&owner.id);
-        let revoked = table.owners.iter().filter(|(_, owners)| owners.iter().any(has_ended));
-        revoked.map(|(session, _)| *session).collect()
+        let has_ended = |owner: &Owner| {
+            owner.generation != Some(generation)
+                && is_revoked(&owner.id)
+                && !table.stands_for(owner)
+        };
+        table.sessions_of(has_ended)
+    }
+
+    /// The sessions of principals that their tenant no longer stands for.
+    pub(crate) fn sessions_of_dropped_principals(&self) -> Vec<SessionId> {
+        let table = self.table.lock();
+        table.sessions_of(|owner| {
+            owner.principal.is_some()
+                && Tenant::of_user(&owner.id.id).is_some()
+                && !table.stands_for(owner)
+        })
     }
 }
 
 impl Table {
+    fn stands_for(&self, owner: &Owner) -> bool {
+        is_tenant_of(self.tenants.as_deref(), &owner.id, owner.principal.as_deref())
+    }
+
+    fn sessions_of(&self, matches: impl Fn(&Owner) -> bool) -> Vec<SessionId> {
+        let found = self.owners.iter().filter(|(_, owners)| owners.iter().any(&matches));
+        found.map(|(session, _)| *session).collect()
+    }
+
     #[cold]
     fn set_tenants(&mut self, tenants: Option<&Arc<Tenants>>) {
         let Some(tenants) = tenants else {

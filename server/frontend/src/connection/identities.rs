@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use zk_protocol::client::Id;
-use zk_protocol::tenant::Principal;
+use zk_protocol::tenant::{Principal, Tenant};
+use zk_tree::Tenants;
 
 /// Anybody can add `digest` identities, so the session journal has only this many of a connection.
 const JOURNAL_DIGESTS_MAX: usize = 3;
@@ -19,6 +20,8 @@ pub(crate) struct Identities {
     pub bytes: usize,
     /// The SASL login, also after its end.
     pub(crate) sasl: Option<Box<Exchange>>,
+    /// The name in the ticket of a login by Kerberos.
+    pub(crate) principal: Option<Box<str>>,
     /// The generation of the credentials that the first login was checked against.
     pub(crate) first_generation: Option<u32>,
     /// The number of `auth` and `sasl` requests.
@@ -37,6 +40,7 @@ impl Identities {
             person: None,
             bytes: 0,
             sasl: None,
+            principal: None,
             first_generation: None,
             login_requests: 0,
             delayed_until: None,
@@ -60,10 +64,23 @@ impl Identities {
         }
     }
 
-    /// Whether this name is from a login by Kerberos.
-    pub(crate) fn is_from_kerberos(&self, name: &str) -> bool {
-        matches!(self.sasl.as_deref(), Some(Exchange::Kerberos(_)))
-            && self.all.contains(&Id::new("sasl", name))
+    /// The principal that has proven this identity. `None` unless it is from Kerberos.
+    pub(crate) fn principal_of(&self, id: &Id) -> Option<&str> {
+        if id.scheme == "sasl" { self.principal.as_deref() } else { None }
+    }
+
+    /// Whether a login by Kerberos would now give the client another tenant, or none, or its first one.
+    pub(crate) fn has_outdated_tenant(&self, tenants: Option<&Tenants>) -> bool {
+        let login = self.all.iter().find(|id| id.scheme == "sasl");
+        let (Some(login), Some(principal), Some(tenants)) =
+            (login, self.principal.as_deref(), tenants)
+        else {
+            return false;
+        };
+        match Tenant::of_user(&login.id) {
+            Some(_) => !is_tenant_of(Some(tenants), login, Some(principal)),
+            None => tenants.iter().any(|(_, settings)| settings.stands_for(principal)),
+        }
     }
 
     /// Those that the session journal records.
@@ -92,6 +109,12 @@ impl Identities {
         self.all = all.into();
         true
     }
+}
+
+/// Whether the identity is that of a tenant that stands for the principal.
+pub(crate) fn is_tenant_of(tenants: Option<&Tenants>, id: &Id, principal: Option<&str>) -> bool {
+    let settings = tenants.and_then(|tenants| tenants.get(Tenant::of_user(&id.id)?));
+    settings.zip(principal).is_some_and(|(settings, principal)| settings.stands_for(principal))
 }
 
 fn for_journal(ids: &[Id]) -> impl Iterator<Item = &Id> {

@@ -12,7 +12,7 @@ mod summary;
 
 pub(crate) use bucket::{Debt, RateBuckets, Rates};
 pub(crate) use event_costs::{EventCosts, PeriodCost};
-pub(crate) use identities::{host_address, user_name};
+pub(crate) use identities::{host_address, is_tenant_of, user_name};
 pub(crate) use memory::{EventPath, MemoryUse, StateGuard};
 pub(crate) use output::{IDLE_CAPACITY, TryWrite};
 pub(crate) use queue::{Queued, RequestQueue};

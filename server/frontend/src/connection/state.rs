@@ -139,6 +139,8 @@ pub(crate) struct Session {
     /// 0 before the connect request.
     pub id: SessionId,
     pub timeout_ms: i32,
+    /// The timeout in the connect request.
+    pub requested_timeout_ms: i32,
     /// When the session was opened on this connection; until then, when the client connected.
     pub opened_at: Instant,
     /// The session existed before this connection.
@@ -219,6 +221,7 @@ impl ConnState {
                 opened_at: now,
                 is_resumed: false,
                 has_restored_watches: false,
+                requested_timeout_ms: 0,
                 supports_read_only: false,
                 lease: Lease::Unlimited,
                 marker: Zxid::ZERO,

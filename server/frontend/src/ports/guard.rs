@@ -3,7 +3,9 @@
 use super::words::WordHandler;
 use crate::connection::Connection;
 use crate::frontend::Frontend;
+use futures::FutureExt as _;
 use std::sync::Arc;
+use tokio::runtime::Handle;
 
 /// Removes the connection from the frontend when its task ends or is dropped.
 pub(super) struct ConnectionGuard {
@@ -27,11 +29,24 @@ impl ConnectionGuard {
         self.frontend.stats.add_plaintext_clients(1);
         self.is_counted_as_plaintext = true;
     }
+
+    /// Removes the first batch at once, and leaves the others to a new task.
+    fn remove_watches(&self) {
+        let (frontend, conn) = (Arc::clone(&self.frontend), self.connection.id);
+        let mut removal = Box::pin(async move { frontend.replica.remove_watches(conn).await });
+        // Without a runtime, the process is ending.
+        if removal.as_mut().now_or_never().is_none()
+            && let Ok(runtime) = Handle::try_current()
+        {
+            runtime.spawn(removal);
+        }
+    }
 }
 
 impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.frontend.remove_connection(&self.connection);
+        self.remove_watches();
         if self.is_counted_as_plaintext {
             self.frontend.stats.add_plaintext_clients(-1);
         }

@@ -4,6 +4,7 @@ use super::super::words::{WordHandler, no_words};
 use super::*;
 use crate::admission::OUTPUT_HIGH_WATER;
 use crate::connection::Lease;
+use crate::replica::WATCHES_AT_ONCE;
 use crate::testing::{new_frontend, open_connection};
 use crate::{FrontendConfig, Serving};
 use futures::FutureExt as _;
@@ -211,4 +212,20 @@ async fn a_slow_word_waits_for_a_permit_and_is_answered_after_a_half_close() {
     let mut answer = String::new();
     client.read_to_string(&mut answer).await.unwrap();
     assert_eq!(answer, SLOW_ANSWER);
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_tasks_run_while_the_watches_of_an_ended_connection_are_removed() {
+    let frontend = new_frontend(FrontendConfig::default());
+    let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    for number in 0..10 * WATCHES_AT_ONCE {
+        frontend.replica.watches().add_data(&format!("/{number}"), connection.id);
+    }
+    drop(ConnectionGuard::new(Arc::clone(&frontend), no_words(), connection));
+    assert_eq!(frontend.replica.watches().len(), 9 * WATCHES_AT_ONCE);
+
+    tokio::task::yield_now().await;
+    assert!(!frontend.replica.watches().is_empty());
+    sleep(Duration::from_millis(1)).await;
+    assert!(frontend.replica.watches().is_empty());
 }

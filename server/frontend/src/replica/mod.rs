@@ -80,8 +80,9 @@ impl Replica {
         drop_on_thread(old);
     }
 
-    /// Removes the watches of a connection that has ended.
-    pub(crate) fn remove_watches(&self, conn: ConnId) {
+    /// Removes the watches of a connection that has ended. A million take about a second, so it yields
+    /// between batches, as a connection does that restores them.
+    pub(crate) async fn remove_watches(&self, conn: ConnId) {
         let started = Instant::now();
         let has_watches = self.watches().has_any(conn);
         METRICS.add_dead_watcher_stall_time.add_ms_since(started);
@@ -89,13 +90,16 @@ impl Replica {
             return;
         }
         METRICS.dead_watchers_queued.add(1);
-        let mut has_more = true;
-        while has_more {
+        let remove_batch = || {
             let mut watches = self.watches();
-            has_more = watches.remove_some(conn, WATCHES_AT_ONCE);
+            let has_more = watches.remove_some(conn, WATCHES_AT_ONCE);
             // A thread that applies transactions may wait for this lock while it holds the
             // database's write lock, so it gets the lock first.
             MutexGuard::unlock_fair(watches);
+            has_more
+        };
+        while remove_batch() {
+            tokio::task::yield_now().await;
         }
         METRICS.dead_watchers_cleared.add(1);
         METRICS.dead_watchers_cleaner_latency.add_ms_since(started);

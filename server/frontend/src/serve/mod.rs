@@ -390,9 +390,14 @@ impl<'a> Dispatcher<'a> {
         let Turn { frontend, connection, state, budget, now, .. } = &mut self.turn;
         frontend.logins.admit(connection, state, *now)?;
         budget.spend(ReadBudget::NODES / LOGINS_AT_ONCE);
-        if let Some(login) =
-            frontend.logins.process(&frontend.config.auth, connection, state, request)
-        {
+        let tenants = frontend.admission.shares.tenants();
+        if let Some(login) = frontend.logins.process(
+            &frontend.config.auth,
+            tenants.as_deref(),
+            connection,
+            state,
+            request,
+        ) {
             frontend.audit.record_login(login, || connection.audit_event(state));
         }
         Ok(())

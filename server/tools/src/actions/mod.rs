@@ -3,6 +3,7 @@
 
 mod annotate;
 mod backup;
+mod diff;
 mod hand_over;
 mod restart;
 mod wait;
@@ -34,6 +35,10 @@ pub(crate) enum Action {
     ///
     /// Each option sets the cluster's annotation of the same name.
     Annotate(annotate::Annotate),
+    /// Say whether a change of the spec would restart members. Changes nothing.
+    ///
+    /// The exit code is 3 if members would restart or be removed.
+    Diff(diff::Diff),
 }
 
 impl Action {
@@ -43,6 +48,7 @@ impl Action {
             Action::HandOver(hand_over) => run(hand_over.run()),
             Action::Backup(backup) => run(backup.run()),
             Action::Annotate(annotate) => run(annotate.run()),
+            Action::Diff(diff) => run(diff.run()),
         }
     }
 }

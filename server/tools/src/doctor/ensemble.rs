@@ -52,6 +52,7 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
         fsync(member, thresholds, report);
         certificates(member, facts.now, report);
         watches(member, report);
+        timeouts(member, report);
     }
     access(&facts.members, report);
     clocks(&facts.members, report);
@@ -340,6 +341,21 @@ fn access(members: &[MemberFacts], report: &mut DoctorReport) {
             format!("The ensemble is shared, and anybody can list all teams' paths or sessions: {words}."),
             "Remove these four-letter words from 4lw.commands.whitelist. The AdminServer has the same commands.",
         );
+    }
+}
+
+fn timeouts(member: &MemberFacts, report: &mut DoctorReport) {
+    if member.status.serving
+        && let Some(page) = report.require(Check::Timeouts, &member.diagnostics)
+        && let Some(cut) = page.cut_timeouts
+    {
+        let problem = format!(
+            "{} has cut the session timeout of {} of its clients, such as from {} ms to {} ms.",
+            member.name, cut.clients, cut.requested_ms, cut.granted_ms
+        );
+        let advice = "Raise maxSessionTimeout, or lower the clients' timeout. Their sessions expire \
+                      sooner than they expect.";
+        report.add(Warning, Check::Timeouts, problem, advice);
     }
 }
 

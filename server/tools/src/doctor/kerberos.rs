@@ -26,11 +26,17 @@ pub(super) fn check(
         let mut add = |severity, problem: String, advice: &'static str| {
             findings.entry((severity, problem, advice)).or_default().push(name);
         };
-        let Some(KerberosReport { keys, error }) = keytab else {
+        let Some(KerberosReport { keys, error, accepts_plaintext }) = keytab else {
             let advice = "Configure Kerberos on every member. On Kubernetes, wait for the rollout.";
             add(Error, "clients can't log in by Kerberos".to_owned(), advice);
             continue;
         };
+        if *accepts_plaintext && !keys.is_empty() {
+            let problem = "clients can log in without TLS, so a recorded login may be replayed";
+            let advice =
+                "Require TLS: set client.requireTls, or spec.tls.clients.plaintext to Denied.";
+            add(Warning, problem.to_owned(), advice);
+        }
         if let Some(error) = error {
             let advice =
                 "Correct the file. A member keeps its previous keys only until it restarts.";
@@ -44,7 +50,7 @@ pub(super) fn check(
         for principal in BTreeSet::from_iter(keys.iter().map(|it| &it.principal).chain(expected)) {
             // A KDC issues tickets for the newest version.
             let own = keys.iter().filter(|key| key.principal.eq_ignore_ascii_case(principal));
-            match own.max_by_key(|key| (key.version, key.is_sha2(), key.supported)) {
+            match own.max_by_key(|key| (key.version, key.supported)) {
                 None => missing.push(principal.clone()),
                 Some(key) if !key.supported => {
                     unsupported.push(format!("{principal} ({})", key.cipher));
@@ -66,7 +72,7 @@ pub(super) fn check(
                 Error,
                 unsupported,
                 "has an unsupported cipher for",
-                "Create only supported keys, such as with `ktadd -e aes256-cts-hmac-sha1-96:normal`.",
+                "Create AES keys, such as with `ktadd -e aes256-cts-hmac-sha1-96:normal`.",
             ),
             (
                 Warning,
@@ -98,7 +104,7 @@ mod tests {
             cipher: cipher.to_owned(),
             supported: cipher == "aes",
         });
-        KerberosReport { keys: keys.collect(), error: None }
+        KerberosReport { keys: keys.collect(), ..KerberosReport::default() }
     }
 
     fn problems([a, b]: [Option<&KerberosReport>; 2], expected: &[&str]) -> String {
@@ -127,9 +133,13 @@ mod tests {
     }
 
     #[test]
-    fn a_key_with_sha2_is_reported_even_beside_a_supported_one() {
-        let both = keytab(&[("zk", 1, "aes-sha384"), ("zk", 1, "aes")]);
-        assert!(problems([Some(&both); 2], &[]).contains("zk (aes-sha384)"));
+    fn a_member_that_accepts_logins_without_tls_is_reported() {
+        let secure = keytab(&[("zk", 1, "aes")]);
+        let open = KerberosReport { accepts_plaintext: true, ..secure.clone() };
+        assert!(
+            problems([Some(&secure), Some(&open)], &[])
+                .starts_with("On b, clients can log in without TLS")
+        );
     }
 
     #[test]

@@ -76,7 +76,8 @@ pub(super) fn check_status(status: &ZooKeeperClusterStatus, report: &mut DoctorR
             ),
             // Other checks find these.
             Some(
-                EphemeralStorage | EvenVoters | DiskFillingUp | SettingMissing | PrincipalsMissing,
+                EphemeralStorage | EvenVoters | DiskFillingUp | SettingMissing | PrincipalsMissing
+                | ReplayPossible,
             ) => continue,
             _ => (Check::Operator, "Follow the warning."),
         };

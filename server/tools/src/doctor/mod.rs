@@ -169,9 +169,10 @@ fn next_command(finding: &Finding, target: &Target) -> Option<String> {
             target.command("status", &[])
         }
         (Damage | Dns | Lag | Fsync | Kerberos, _) => target.command("logs", &["--level", "warn"]),
-        (DiskSpace | Access | Size | Placement | Storage | CpuLimit | Settings, Some(cluster)) => {
-            cluster.command("edit", &[])
-        }
+        (
+            DiskSpace | Access | Size | Placement | Storage | CpuLimit | Settings | Timeouts,
+            Some(cluster),
+        ) => cluster.command("edit", &[]),
     })
 }
 

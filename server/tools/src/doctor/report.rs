@@ -26,6 +26,7 @@ pub(super) enum Check {
     Clocks,
     Load,
     Watches,
+    Timeouts,
     LargeNodes,
     Settings,
     Size,

@@ -312,7 +312,8 @@ impl Kubectl {
     }
 
     pub(crate) async fn run(&self, arguments: &[&str]) -> Result<String, TargetError> {
-        self.run_with_input(arguments, "").await
+        let output = self.run_with_input(arguments, "").await?;
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Fails if the object exists.
@@ -320,7 +321,11 @@ impl Kubectl {
         self.run_with_input(&["create", "--filename=-"], &object.to_string()).await.map(drop)
     }
 
-    async fn run_with_input(&self, arguments: &[&str], input: &str) -> Result<String, TargetError> {
+    pub(crate) async fn run_with_input(
+        &self,
+        arguments: &[&str],
+        input: &str,
+    ) -> Result<std::process::Output, TargetError> {
         let output = async {
             let mut process = self.command(arguments).stdin(Stdio::piped()).spawn()?;
             if let Some(mut stdin) = process.stdin.take() {
@@ -330,9 +335,7 @@ impl Kubectl {
             process.wait_with_output().await
         };
         match within(self.timeout.unwrap_or(Duration::MAX), output).await {
-            Ok(output) if output.status.success() => {
-                Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-            }
+            Ok(output) if output.status.success() => Ok(output),
             Ok(output) => Err(kubectl_error(failure(&output).to_string())),
             Err(error) => Err(TargetError::Kubernetes(
                 Exit::Unavailable,

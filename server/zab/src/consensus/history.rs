@@ -221,6 +221,10 @@ impl History {
         self.log_from = zxid;
     }
 
+    pub(super) fn set_recent_bytes_max(&mut self, bytes: usize) {
+        self.recent_bytes_max = bytes;
+    }
+
     fn trim_recent(&mut self) {
         while (self.recent_count > self.recent_max
             || self.recent_memory_bytes() > self.recent_bytes_max)

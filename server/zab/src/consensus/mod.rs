@@ -315,6 +315,12 @@ impl Zab {
         }
     }
 
+    /// Changes `recent_bytes_max` of the settings. It applies from the next commit on.
+    pub fn set_recent_bytes_max(&mut self, bytes: usize) {
+        self.core.settings.recent_bytes_max = bytes;
+        self.core.history.set_recent_bytes_max(bytes);
+    }
+
     /// The latest time for the next [`Input::Tick`].
     #[must_use]
     pub fn next_deadline(&self) -> NowMs {

@@ -1,47 +1,44 @@
-//! Three client libraries with their default settings and the published connect string keep their
-//! sessions during a rolling restart.
+//! Client libraries at their defaults keep working with each published connect string: through a rolling
+//! restart, the removal of a member that the string names, and a new session.
 //!
-//! Each program in `sessions/` opens sessions with a timeout of 10 s and an ephemeral node each, and
-//! prints `connected`. Once a file exists, every session writes to its node, which fails if the
-//! session has expired. Until then the sessions are idle, so they have the least time to reconnect.
+//! Each program in `sessions/` opens a session for each of its strings, with a timeout of 10 s and an
+//! ephemeral node, and prints `connected`. Once the file `changed` exists, every session writes to its
+//! node, which fails if it has expired. Until then the sessions are idle, so they have the least time to
+//! reconnect. Then a new session writes, with the same string.
 
 use crate::ensemble::{self, NAME};
-use crate::kube::Background;
+use crate::kube::{Background, Kube, manifest};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
-use harness::Outcome;
+use harness::{Context, Outcome};
+use serde_json::json;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// Sessions of each library. A member accepts 60 connections from one address.
-const SESSIONS: &str = "20";
+/// More sessions of the three plain libraries, so that some try each order of the members.
+const MORE_SESSIONS: usize = 15;
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {
-    let before = suite.ensemble()?;
-    suite.end_idle_period();
-    let (kube, environment) = (&suite.kube, &suite.environment);
-    let hosts = kube.read_secret(&format!("{NAME}-binding"), "connectString")?;
-    note!("  {hosts}");
+    suite.run_in_own_namespace("clients", &[], check)
+}
 
-    let sources = environment.project.join("tests/e2e/sessions");
-    let mut kazoo = with_cluster_dns(suite, &environment.python)?;
-    kazoo.arg(sources.join("sessions.py"));
-    let mut java = with_cluster_dns(suite, Path::new("java"))?;
-    java.args(["-cp", &environment.classpath.clone()?]).arg(sources.join("Sessions.java"));
-    let go = with_cluster_dns(suite, &environment.go_clients.clone()?.join("sessions"))?;
-    let restarted = suite.directory().join("restarted");
-    let mut clients = Vec::new();
-    for (name, mut command) in [("kazoo", kazoo), ("Java", java), ("Go", go)] {
-        let client = Background::start(command.args([&hosts, SESSIONS]).arg(&restarted))?;
-        wait_until(&format!("{name} is connected"), TIMEOUT, || {
-            let output = client.output()?;
-            ensure(output.lines().any(|line| line == "connected"), || output)
-        })?;
-        clients.push((name, client));
-    }
+fn check(suite: &Suite) -> Outcome {
+    let kube = &suite.kube;
+    let spec = json!({
+        "replicas": 4,
+        // All clients have one address.
+        "config": {"maxClientCnxns": 0},
+        "services": {"members": {"type": "NodePort"}},
+        "storage": {"data": {"size": "1Gi"}},
+        "pod": {"resources": {"requests": {"cpu": "10m", "memory": "32Mi"}}},
+    });
+    kube.apply(&manifest(NAME, &spec))?;
+    let before = suite.wait_until_ready(NAME)?;
+    kube.plugin(&["shell", NAME, "create", "/app"])?;
+    let clients = start_clients(suite, &published_strings(kube)?)?;
 
     kube.plugin(&["hand-over", NAME])?;
     kube.plugin(&["restart", NAME, "--timeout=180"])?;
@@ -50,15 +47,75 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
         "restart has ended before it replaced all pods".to_owned()
     })?;
     ensemble::wait_until_replaced(kube, &before.uids())?;
-    fs::write(&restarted, "").map_err(|error| format!("write {}: {error}", restarted.display()))?;
-    for (name, mut client) in clients {
-        let status = wait_until(&format!("every session of {name} has written"), TIMEOUT, || {
-            client.status()?.ok_or(client.output()?)
-        })?;
-        let output = client.output()?;
-        ensure(status.success(), || format!("a session of {name} could not write:\n{output}"))?;
+    for voters in [5, 3] {
+        kube.scale(NAME, voters)?;
+        suite.wait_until_ready(NAME)?;
     }
-    Ok(())
+
+    // A session that has found no other member expires meanwhile.
+    std::thread::sleep(Duration::from_secs(15));
+    fs::write(suite.directory().join("changed"), "").context("write the file `changed`")?;
+    let mut failures = Vec::new();
+    for (name, mut client) in clients {
+        let status = wait_until("every session has written", TIMEOUT, || {
+            client.status()?.ok_or_else(String::new)
+        });
+        if !status.is_ok_and(|status| status.success()) {
+            failures.push(format!("a session of {name} could not write:\n{}", client.output()?));
+        }
+    }
+    ensure(failures.is_empty(), || failures.join("\n"))
+}
+
+/// The first is the usual one. The last has a chroot, as a tenant's does.
+fn published_strings(kube: &Kube) -> Outcome<Vec<String>> {
+    let read = |key| kube.read_secret(&format!("{NAME}-binding"), key);
+    Ok(vec![
+        read("connectString")?,
+        read("secureConnectString")?,
+        read("externalConnectString")?,
+        format!("{}:{}", read("host")?, read("port")?),
+        read("connectString")? + "/app",
+    ])
+}
+
+fn start_clients(suite: &Suite, strings: &[String]) -> Outcome<Vec<(&'static str, Background)>> {
+    let environment = &suite.environment;
+    let authority = suite.kube.read_secret(&format!("{NAME}-binding"), "ca.crt")?;
+    fs::write(suite.directory().join("ca.crt"), authority).context("write ca.crt")?;
+    let sources = environment.project.join("tests/e2e/sessions");
+    let mut kazoo = with_cluster_dns(suite, &environment.python)?;
+    kazoo.arg(sources.join("sessions.py"));
+    let go = with_cluster_dns(suite, &environment.go_clients.clone()?.join("sessions"))?;
+    let java = |classpath: &Outcome<String>, library: &str| -> Outcome<Command> {
+        let mut java = with_cluster_dns(suite, Path::new("java"))?;
+        java.args([
+            "-XX:TieredStopAtLevel=1",
+            "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+            "-cp",
+            &classpath.clone()?,
+        ]);
+        java.arg(sources.join("Sessions.java")).arg(library);
+        Ok(java)
+    };
+
+    let mut clients = Vec::new();
+    for (name, mut command, more) in [
+        ("kazoo", kazoo, MORE_SESSIONS),
+        ("Go", go, MORE_SESSIONS),
+        ("Java", java(&environment.curator_classpath, "plain")?, MORE_SESSIONS),
+        ("Curator 5.9", java(&environment.curator_classpath, "curator")?, 0),
+        ("Curator 5.2", java(&environment.old_curator_classpath, "curator")?, 0),
+    ] {
+        command.arg(suite.directory()).args(strings).args(vec![&strings[0]; more]);
+        let client = Background::start(&mut command)?;
+        wait_until(&format!("{name} is connected"), TIMEOUT, || {
+            let output = client.output()?;
+            ensure(output.lines().any(|line| line == "connected"), || output)
+        })?;
+        clients.push((name, client));
+    }
+    Ok(clients)
 }
 
 /// A command that runs `program` in the cluster's network, with the cluster's DNS as its resolver.

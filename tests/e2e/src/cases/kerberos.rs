@@ -48,14 +48,17 @@ fn log_in_and_rotate(suite: &Suite) -> Outcome {
         java(server)?;
     }
     let findings = doctor(kube)?;
-    ensure(findings.is_empty(), || findings)?;
+    let pods = before.pods().join(", ");
+    let replay =
+        format!("On {pods}, clients can log in without TLS, so a recorded login may be replayed.");
+    ensure(findings == replay, || findings)?;
 
     let omitted = format!("zookeeper/{service}@{REALM}");
     let others: Vec<&str> = principals.into_iter().filter(|it| *it != omitted).collect();
     let keytab = kdc.rotate_keys("second", &others)?;
     ensure(kazoo(&members).is_err(), || "members accept a key that they lack".to_owned())?;
     store_keytab(kube, &keytab)?;
-    let expected = format!("On {}, the keytab lacks {omitted}.", before.pods().join(", "));
+    let expected = format!("{replay}On {pods}, the keytab lacks {omitted}.");
     wait_until("doctor names the missing principal", TIMEOUT, || {
         let findings = doctor(kube)?;
         ensure(findings == expected, || findings)

@@ -12,6 +12,7 @@ mod faults;
 mod garbage;
 mod helm_wait;
 mod idle;
+mod in_place;
 mod install;
 mod invalid_specs;
 mod kerberos;
@@ -101,7 +102,7 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
     ("a_new_password_takes_effect_without_a_restart", InLane(First, users::change_password)),
     ("garbage_on_every_port_does_not_disturb_the_ensemble", InLane(First, garbage::run)),
     (
-        "kazoo_java_and_go_keep_their_sessions_in_a_rolling_restart_with_the_published_connect_string",
+        "each_published_string_works_with_five_libraries_through_a_restart_scaling_and_a_new_session",
         InLane(First, clients::run),
     ),
     (
@@ -184,6 +185,7 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "a_rolling_restart_and_a_lost_node_disconnect_only_the_clients_of_the_stopped_member",
         Alone(faults::disconnects::run),
     ),
+    ("new_labels_and_memory_reach_running_members_without_one_disconnect", Alone(in_place::run)),
     // During a rollout of the first ensemble and a scale-up of the second one.
     (
         "a_missing_image_during_a_rollout_and_a_scale_up_stops_one_member_until_it_is_corrected",

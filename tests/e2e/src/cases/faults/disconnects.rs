@@ -56,7 +56,7 @@ pub(crate) fn run(suite: &mut Suite) -> Outcome {
     ensure(failures.is_empty(), || failures.join("\n"))
 }
 
-struct Clients {
+pub(crate) struct Clients {
     /// The address of each pod's Service.
     addresses: BTreeMap<String, String>,
     libraries: Vec<Library>,
@@ -81,7 +81,7 @@ struct Counts {
 }
 
 impl Clients {
-    fn start(suite: &Suite, ensemble: &Ensemble) -> Outcome<Self> {
+    pub(crate) fn start(suite: &Suite, ensemble: &Ensemble) -> Outcome<Self> {
         let (kube, environment) = (&suite.kube, &suite.environment);
         let mut clients = Self { addresses: BTreeMap::new(), libraries: Vec::new() };
         for pod in ensemble.pods() {
@@ -113,7 +113,7 @@ impl Clients {
     }
 
     /// Waits until every client has written ten more times, and returns the outputs.
-    fn wait_for_writes(&self) -> Outcome<Vec<String>> {
+    pub(crate) fn wait_for_writes(&self) -> Outcome<Vec<String>> {
         let before = self.outputs()?;
         wait_until("every client writes", Duration::from_secs(90), || {
             let outputs = self.outputs()?;
@@ -148,7 +148,7 @@ impl Clients {
     }
 
     /// Prints the rows of a change that ends with `outputs`, and returns the unexpected ones.
-    fn count(
+    pub(crate) fn count(
         &mut self,
         change: &str,
         stopped: Option<&MemberPod>,

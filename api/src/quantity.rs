@@ -1,7 +1,7 @@
 //! Kubernetes' quantities, such as `100Mi`.
 
 /// Parses a Kubernetes quantity into thousandths. None for an unknown suffix.
-pub(crate) fn parse_quantity(text: &str) -> Option<i128> {
+pub fn parse_quantity(text: &str) -> Option<i128> {
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, suffix) = text.split_at(split);
     let factor: i128 = match suffix {
@@ -31,6 +31,6 @@ pub(crate) fn parse_quantity(text: &str) -> Option<i128> {
 }
 
 /// A size of at least one byte.
-pub(crate) fn parse_bytes(text: &str) -> Option<i64> {
+pub fn parse_bytes(text: &str) -> Option<i64> {
     i64::try_from(parse_quantity(text)? / 1000).ok().filter(|bytes| *bytes > 0)
 }
