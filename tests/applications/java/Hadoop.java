@@ -1,6 +1,7 @@
 // Two of Hadoop's electors, as the failover controllers of two NameNodes run them. Faults of the ensemble
 // must not change who is active.
 import java.io.File;
+import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.apache.hadoop.conf.Configuration;
@@ -28,8 +29,18 @@ public class Hadoop implements ActiveStandbyElector.ActiveStandbyElectorCallback
     public void notifyFatalError(String message) { states.add("failed: " + message); }
     public void fenceOldActive(byte[] data) { states.add("fencing"); }
 
+    boolean isConnected() throws InterruptedException {
+        try {
+            return elector.parentZNodeExists();
+        } catch (IOException disconnected) {
+            return false;
+        }
+    }
+
     /** An elector is neutral while it is disconnected, and its NameNode keeps its role meanwhile. */
     void expectRoles(String... roles) throws Exception {
+        // Its client notices a closed connection only after a delay, so its last state proves nothing.
+        Program.await("it is connected", this::isConnected);
         String last = roles[roles.length - 1];
         Program.await("it is " + last + " after " + states, () -> states.get(states.size() - 1).equals(last));
         var seen = states.stream().filter(state -> !state.equals("neutral")).distinct();
