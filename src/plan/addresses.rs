@@ -96,17 +96,16 @@ pub(super) fn next(
     ensemble: &Ensemble,
     blocked_by: &mut Vec<FailedPredicate>,
 ) -> Option<Action> {
-    let from = ensemble.membership.clone()?;
-    let leader = cluster.member_with_id(ensemble.leader?)?;
-    let leader_ip = observed.pods.get(&leader.pod)?.ip.clone()?;
+    let leader = ensemble.leader?;
     // The leader's address changes last: the leader steps down for it.
     let (member, change) = address_changes(cluster, observed, ensemble)
-        .min_by_key(|(member, _)| (member.id == leader.id, member.id))?;
+        .min_by_key(|(member, _)| (member.id == leader, member.id))?;
+    let reconfig = Reconfig::new(cluster, observed, ensemble, &member, change)?;
     if !ensemble.tolerates_no_failure() && !ensemble.has_quorum_without(member.id) {
         blocked_by.push(no_quorum_without(ensemble, &member));
         return None;
     }
-    if member.id == leader.id {
+    if member.id == leader {
         match required_hand_over(observed, ensemble, &member) {
             Ok(None) => {}
             Ok(Some(request)) => return Some(Action::HandOver(request)),
@@ -116,7 +115,7 @@ pub(super) fn next(
             }
         }
     }
-    Some(Action::Reconfig(Reconfig { member, change, from, leader_ip }))
+    Some(Action::Reconfig(reconfig))
 }
 
 /// Removes the client ports that an adopted ensemble lists. All go in one step, because Curator would
@@ -126,11 +125,9 @@ pub(super) fn unlist_client_ports(
     observed: &Observed,
     ensemble: &Ensemble,
 ) -> Option<Action> {
-    let from = ensemble.membership.clone()?;
-    if !from.lists_client_ports || cluster.constraints.may_run_apache {
+    if !ensemble.membership.as_ref()?.lists_client_ports || cluster.constraints.may_run_apache {
         return None;
     }
-    let member = cluster.member_with_id(ensemble.leader?)?;
-    let leader_ip = observed.pods.get(&member.pod)?.ip.clone()?;
-    Some(Action::Reconfig(Reconfig { member, change: Change::Rewrite, from, leader_ip }))
+    let leader = cluster.member_with_id(ensemble.leader?)?;
+    Reconfig::new(cluster, observed, ensemble, &leader, Change::Rewrite).map(Action::Reconfig)
 }

@@ -40,6 +40,20 @@ pub(crate) struct Reconfig {
 }
 
 impl Reconfig {
+    /// A change of the committed membership. `None` without a leader to send it to.
+    pub(super) fn new(
+        cluster: &ValidCluster,
+        observed: &Observed,
+        ensemble: &Ensemble,
+        member: &ClusterMember,
+        change: Change,
+    ) -> Option<Self> {
+        let leader = cluster.member_with_id(ensemble.leader?)?;
+        let leader_ip = observed.pods.get(&leader.pod)?.ip.clone()?;
+        let from = ensemble.membership.clone()?;
+        Some(Reconfig { member: member.clone(), change, from, leader_ip })
+    }
+
     /// The `server.N` lines after the change.
     pub(crate) fn server_lines(&self, cluster: &EffectiveCluster) -> Vec<String> {
         let Membership { mut roles, mut hosts, .. } = self.from.clone();
@@ -169,19 +183,16 @@ fn step(
         return Ok(Step::Wait(vec![member.pod.clone()]));
     }
     check_new_voters_are_quorum(ensemble, member, change)?;
-    let leader = ensemble.leader.and_then(|id| cluster.member_with_id(id));
-    let address = leader.as_ref().and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone());
-    let (Some(leader), Some(address), Some(from)) = (leader, address, ensemble.membership.clone())
-    else {
+    let Some(reconfig) = Reconfig::new(cluster, observed, ensemble, member, change) else {
         return Ok(Step::Wait(Vec::new()));
     };
     if votes
-        && leader.id == member.id
+        && ensemble.leader == Some(member.id)
         && let Some(request) = required_hand_over(observed, ensemble, member)?
     {
         return Ok(Step::HandOver(request));
     }
-    Ok(Step::Reconfig(Reconfig { member: member.clone(), change, from, leader_ip: address }))
+    Ok(Step::Reconfig(reconfig))
 }
 
 /// A new pod would reuse a volume that is being deleted, and then lose it.

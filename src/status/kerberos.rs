@@ -51,9 +51,10 @@ pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
 pub(super) fn replay_warning(plan: &Plan) -> Option<String> {
     let cluster = &plan.effective;
     (cluster.kerberos.is_some() && cluster.plaintext != Plaintext::Denied).then(|| {
-        "clients can log in by Kerberos without TLS, so somebody who records a login may replay it for \
-         five minutes: move the clients to TLS, and set tls.clients.plaintext to Denied".to_owned()
-})
+        "clients can log in by Kerberos without TLS, so somebody who records a login may replay \
+         it for five minutes: move the clients to TLS, and set tls.clients.plaintext to Denied"
+            .to_owned()
+    })
 }
 
 pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {

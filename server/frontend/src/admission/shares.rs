@@ -167,11 +167,11 @@ impl Shares {
         }
         let login = match Principal::of(state.identities.all()) {
             Principal::Superuser => None,
-            // The client has logged in before the ensemble was shared.
+            // The client has logged in by Kerberos before the tenants changed, or before there were any.
             Principal::Tenant(_)
                 if state.identities.has_outdated_tenant(self.tenants().as_deref()) =>
             {
-                report(connection, "its Kerberos identity is the name of a tenant");
+                report(connection, "its tenant does not stand for its Kerberos principal");
                 return state.abort(CloseReason::AuthFailed);
             }
             Principal::Tenant(tenant) => Some(tenant),

@@ -3,7 +3,7 @@
 use super::KUBECTL_TIMEOUT;
 use crate::arguments::Printing;
 use crate::process::{Exit, Failure, print_line};
-use crate::target::{ClusterResource, KubectlOptions};
+use crate::target::{ClusterResource, Kubectl, KubectlOptions};
 use crate::text::printable;
 use clap::Args;
 use serde_json::{Value, json};
@@ -55,9 +55,7 @@ impl Diff {
         for warning in String::from_utf8_lossy(&printed.stderr).lines() {
             eprintln!("{}", printable(warning));
         }
-        let changed: Value = serde_json::from_slice(&printed.stdout).map_err(|error| {
-            Failure::new(Exit::Failed, format!("kubectl printed no JSON: {error}"))
-        })?;
+        let changed = Kubectl::parse(&printed.stdout)?;
 
         let is_ready =
             cluster.resource.condition("Ready").is_some_and(|ready| ready.status == "True");

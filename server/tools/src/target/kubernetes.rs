@@ -346,7 +346,12 @@ impl Kubectl {
 
     pub(crate) async fn get(&self, what: &[&str]) -> Result<Value, TargetError> {
         let text = self.run(&[&["get"], what, &["--output=json"]].concat()).await?;
-        serde_json::from_str(&text).map_err(|error| {
+        Self::parse(text.as_bytes())
+    }
+
+    /// Reads what kubectl has printed for `--output=json`.
+    pub(crate) fn parse(printed: &[u8]) -> Result<Value, TargetError> {
+        serde_json::from_slice(printed).map_err(|error| {
             TargetError::Kubernetes(Exit::Failed, format!("kubectl printed no JSON: {error}"))
         })
     }
