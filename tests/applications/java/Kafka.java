@@ -104,7 +104,8 @@ public class Kafka {
                 boolean all = admin.describeTopics(names).allTopicNames().get(PATIENCE_S, TimeUnit.SECONDS).values().stream()
                     .flatMap(topic -> topic.partitions().stream())
                     .allMatch(partition -> partition.isr().size() == partition.replicas().size() && partition.leader() != null);
-                if (all) {
+                // A broker that has just started knows no topics yet.
+                if (all && names.contains("first")) {
                     return;
                 }
                 if (System.nanoTime() > until) {
