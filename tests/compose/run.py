@@ -147,8 +147,9 @@ def undo_without_options(ensemble):
 
 def add_fourth_member(text):
     """Applies the three edits of docs/start/compose.md to the Compose file."""
-    third = "server.3=zk3:2888:3888;2181\n"
-    text = text.replace(third, f"{third}    server.4=zk4:2888:3888;2181\n")
+    third = "server.3=zk3:2888:3888\n"
+    assert third in text
+    text = text.replace(third, f"{third}    server.4=zk4:2888:3888\n")
     service = """  zk4:
     <<: *member
     environment: {<<: *environment, ZOO_MY_ID: 4}
