@@ -68,13 +68,13 @@ fn least_count(program: &Path, dir: &Path, step: &str, repeats: u64) -> Result<u
     (0..3).try_fold(u64::MAX, |least, _| Ok(least.min(count(program, dir, step, repeats)?)))
 }
 
-/// Runs a step `repeats` times, and returns the instructions of the whole process.
+/// Runs a step `repeats` times, and returns the instructions from its beginning on.
 fn count(program: &Path, dir: &Path, step: &str, repeats: u64) -> Result<u64> {
     create_empty_dir(dir)?;
     let mut valgrind = Command::new("valgrind");
     valgrind
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null"])
-        .arg("--log-fd=1")
+        .args(["--log-fd=1", "--zero-before=*begin_measured_step*"])
         .current_dir(dir)
         .arg(program)
         .args(step.split(' '))

@@ -185,9 +185,16 @@ fn retry_delayed_multi(count: usize) {
     let mut serve = || server.frontend.serve(&connection, &multi, &mut waiting).consumed;
     // This one uses up the rate for an hour.
     assert_eq!(serve(), multi.len());
-    for _ in 0..count {
+    for _ in 0..begin_measured_step(count) {
         assert_eq!(serve(), 0);
     }
+}
+
+/// Valgrind resets its counters at this function. The cost of the earlier steps varies between runs by
+/// more than the tolerance of a cheap step.
+#[inline(never)]
+fn begin_measured_step(count: usize) -> usize {
+    std::hint::black_box(count)
 }
 
 fn main() {
@@ -208,7 +215,7 @@ fn main() {
     // All requests go through the steps before the measured one, and none through those after it.
     let count_at = |at: usize| match at.cmp(&step) {
         std::cmp::Ordering::Less => REQUESTS,
-        std::cmp::Ordering::Equal => count,
+        std::cmp::Ordering::Equal => begin_measured_step(count),
         std::cmp::Ordering::Greater => 0,
     };
     let mut server = Server::new(&[]);
