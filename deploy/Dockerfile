@@ -1,5 +1,6 @@
 # The images of the server and the operator:
 #   docker build --file deploy/Dockerfile --target server --tag ensemble.dev/zabra:dev .
+#   docker build --file deploy/Dockerfile --target shell --tag ensemble.dev/zabra:dev-shell .
 #   docker build --file deploy/Dockerfile --target operator --tag ensemble.dev/zabra-operator:dev .
 # `cargo xtask image` builds them without a container engine, and tests/compose/run.py compares the results.
 FROM rust:1.95-alpine AS build
@@ -7,6 +8,17 @@ RUN apk add --no-cache musl-dev gcc make
 WORKDIR /src
 COPY . .
 RUN cargo build --release --locked -p zabra -p zabra-operator && cargo xtask licenses
+
+FROM debian:12-slim AS shell-packages
+RUN apt-get update && apt-get download bash-static busybox-static \
+    && for package in *.deb; do dpkg-deb --extract "$package" /packages; done
+
+FROM build AS shell-files
+COPY --from=shell-packages /packages/bin/busybox /shell/bin/
+COPY --from=shell-packages /packages/bin/bash-static /shell/bin/bash
+COPY --from=shell-packages /packages/usr/share/doc/bash-static/copyright /shell/LICENSES.bash
+COPY --from=shell-packages /packages/usr/share/doc/busybox-static/copyright /shell/LICENSES.busybox
+RUN ["/shell/bin/busybox", "sh", "/src/deploy/shell/assemble.sh", "/shell"]
 
 FROM build AS volume
 RUN ["install", "-d", "-o", "10001", "-g", "0", "-m", "0770", "/volume/data", "/volume/superuser"]
@@ -36,3 +48,9 @@ EXPOSE 2181 2888 3888 8080
 VOLUME ["/data"]
 ENTRYPOINT ["/zabra"]
 CMD ["container"]
+
+FROM server AS shell
+COPY --from=shell-files /shell/ /
+ENV ZOO_CONF_DIR=/conf ZOO_DATA_DIR=/data ZOO_DATA_LOG_DIR=/datalog ZOO_LOG_DIR=/logs
+ENTRYPOINT ["/docker-entrypoint.sh"]
+CMD ["zkServer.sh", "start-foreground"]

@@ -77,8 +77,10 @@ fn only_a_later_adoption_of_the_same_member_discards_the_stored_membership() {
     let (dir, cfg) = member(&format!("initLimit=5\nsyncLimit=5\nstandaloneEnabled=false\n{line}"));
     let dynamic = format!("-DdynamicConfigFile={}/data/members", dir.path().display());
     let init = |cluster, adoption| {
+        let file = dir.path().join("adoption").display().to_string();
+        fs::write(&file, adoption).unwrap();
         let arguments =
-            ["init", &cfg, &dynamic, "--id=1", "--cluster-id", cluster, "--adopt", adoption];
+            ["init", &cfg, &dynamic, "--id=1", "--cluster-id", cluster, "--adopt-file", &file];
         server(&arguments).status.success()
     };
     assert!(init("a", "first"));
@@ -565,11 +567,23 @@ fn a_container_refuses_options_that_only_a_script_has_and_prefers_jvmflags() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_zabra"));
     command.arg("container").env("ZOO_CONF_DIR", dir.path());
     // The invalid id ends the program if nothing else does.
-    let error = stderr(&command.env("ZOO_MY_ID", "0").output().unwrap());
+    let error = stderr(&command.env("ZOO_MY_ID", "-1").output().unwrap());
     assert!(error.contains("sets zookeeper.tickTime, but"), "{error}");
     command.env("SERVER_JVMFLAGS", "-Dzookeeper.tickTime=5");
     command.env("JVMFLAGS", "-Dzookeeper.tickTime=many");
     let error = stderr(&command.output().unwrap());
+    assert!(error.contains("`many`"), "{error}");
+}
+
+#[test]
+fn a_server_refuses_options_that_only_a_script_beside_its_configuration_has() {
+    // The invalid value ends the program if nothing else does.
+    let (dir, config) = member("syncLimit=many\n");
+    let script = "SERVER_JVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuth=true";
+    fs::write(dir.path().join("zookeeper-env.sh"), script).unwrap();
+    let error = stderr(&server(&["run", &config]));
+    assert!(error.contains("sets zookeeper.sessionRequireClientSASLAuth, but"), "{error}");
+    let error = stderr(&server(&["run", "-DsessionRequireClientSASLAuth=true", &config]));
     assert!(error.contains("`many`"), "{error}");
 }
 

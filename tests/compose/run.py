@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Tests two ensembles in Docker Compose: that of deploy/compose/compose.yaml, and that of a tutorial for ZooKeeper 3.4
-with this project's image and otherwise unchanged files. Also compares the images of deploy/Dockerfile with the given ones.
+with this project's image and otherwise unchanged files. Also starts containers that were written for other
+images, and compares the images of deploy/Dockerfile with the given ones.
 
-    run.py IMAGES.tar SERVER-IMAGE COMMAND...
+    run.py IMAGES.tar SHELL-IMAGE.tar SERVER-IMAGE COMMAND...
 
 The commands are those of docs/start/compose.md. The Docker engine needs root and runs in its own namespaces, so it does
 not change containers, networks or ports of the machine, and ends with this program.
@@ -24,6 +25,7 @@ import tempfile
 import time
 
 from kazoo.client import KazooClient
+from kazoo.exceptions import NoAuthError
 from kazoo.retry import KazooRetry
 
 PROJECT = pathlib.Path(__file__).resolve().parents[2]
@@ -64,7 +66,8 @@ def engine(scratch, images):
     try:
         answers = lambda: subprocess.run(["docker", "info"], capture_output=True).returncode == 0
         wait_until("the Docker engine answers", answers)
-        run("docker", "load", "--input", images)
+        for archive in images:
+            run("docker", "load", "--input", archive)
         yield
     except Exception:
         print((scratch / "dockerd.log").read_text()[-3000:], file=sys.stderr)
@@ -208,6 +211,82 @@ def test_tutorial_files(scratch, image):
         assert list(data.glob("log/version-2/log.*")), "the log is not in the mounted directory"
 
 
+@contextlib.contextmanager
+def container(image, variables, *options, command=()):
+    """Runs one server on the first port. Its anonymous volumes end with it."""
+    settings = [f"--env={variable}" for variable in variables]
+    name = run("docker", "run", "--detach", f"--publish=127.0.0.1:{PORTS[0]}:2181", *settings, *options, image, *command)
+    try:
+        yield name
+    except Exception:
+        print(run("docker", "logs", "--tail=30", name), file=sys.stderr)
+        raise
+    finally:
+        run("docker", "rm", "--force", "--volumes", name)
+
+
+@contextlib.contextmanager
+def session():
+    zookeeper = client(PORTS[:1])
+    try:
+        yield zookeeper
+    finally:
+        zookeeper.stop()
+
+
+def test_other_images(scratch, image):
+    """The variables and volumes of Bitnami's and Confluent's images work, or stop the start."""
+    confluent = ["ZOOKEEPER_CLIENT_PORT=2181", "ZOOKEEPER_SERVER_ID=1"]
+    for name, variables, volumes, owner in [
+        ("official", ["ZOO_MY_ID=0", "ZOO_SERVERS=server.0=localhost:2888:3888;2181"], ["/data", "/datalog"], 10001),
+        ("bitnami", ["ALLOW_ANONYMOUS_LOGIN=yes"], ["/bitnami"], 1001),
+        ("confluent", confluent, ["/var/lib/zookeeper/data", "/var/lib/zookeeper/log"], 1000),
+    ]:
+        mounts = [f"--volume={scratch / name}{volume}:{volume}" for volume in volumes]
+        with container(image, variables, *mounts), session() as zookeeper:
+            zookeeper.create("/kept", name.encode())
+        with container(image, variables, *mounts), session() as zookeeper:
+            assert zookeeper.get("/kept")[0] == name.encode(), name
+        logs = list((scratch / f"{name}{volumes[-1]}").glob("**/version-2/log.*"))
+        assert logs and all(log.stat().st_uid == owner for log in logs), (name, logs)
+
+    logins = ["ZOO_ENABLE_AUTH=yes", "ZOO_SERVER_USERS=solr,kafka", "ZOO_SERVER_PASSWORDS=one,two"]
+    with container(image, logins) as name, session() as anonymous:
+        with contextlib.suppress(NoAuthError):
+            anonymous.create("/open")
+            raise AssertionError("a client without a login can write")
+        run("docker", "exec", "--env=ZOOKEEPER_PASSWORD=two", name, "/zabra", "shell", "--user=kafka", "create", "/mine")
+
+    mixed = subprocess.run(["docker", "run", "--rm", "--env=ZOO_MY_ID=1", "--env=ZOO_ENABLE_AUTH=yes", image],
+                           capture_output=True, text=True, timeout=60)
+    assert mixed.returncode == 2 and "ZOO_MY_ID" in mixed.stderr and "ZOO_ENABLE_AUTH" in mixed.stderr, mixed
+
+
+def test_shell_image(scratch, image):
+    """What health checks and third parties' charts run in the official image."""
+    checks = [
+        "zkServer.sh status | grep 'Mode: standalone'",
+        "nc -vz localhost 2181 && ! nc -z localhost 2182",
+        "echo ruok | nc -w 2 localhost 2181 | grep imok",
+        "exec 3<>/dev/tcp/localhost/2181 && echo ruok >&3 && grep imok <&3",
+        """wget -qO- http://localhost:8080/commands/ruok | grep '"error" : null'""",
+        "zkCli.sh -server localhost:2181 ls / | grep zookeeper",
+    ]
+    # Charts take the id from the pod's name, and then run the entry point as a user of their choice.
+    start = "[[ $HOSTNAME =~ -([0-9]+)$ ]] && export ZOO_MY_ID=${BASH_REMATCH[1]} && " \
+            "exec /docker-entrypoint.sh zkServer.sh start-foreground"
+    volume = scratch / "chart"
+    volume.mkdir()
+    os.chown(volume, 1000, 1000)
+    as_chart = ["--hostname=zk-0", "--user=1000:1000", f"--volume={volume}:/data", "--entrypoint=bash"]
+    for options, command in [([], []), (as_chart, ["-c", start])]:
+        with container(image, ["ZOO_4LW_COMMANDS_WHITELIST=ruok"], *options, command=command) as name, session():
+            for check in checks:
+                run("docker", "exec", name, "bash", "-c", check)
+    stopped = subprocess.run(["docker", "run", "--rm", image, "zkServer.sh", "status"], capture_output=True, text=True)
+    assert stopped.returncode == 1 and "probably not running" in stopped.stdout, stopped
+
+
 def read_image(scratch, image):
     """Returns an image's settings and file properties by their names, and the contents of its files."""
     config = json.loads(run("docker", "image", "inspect", "--format", "{{json .Config}}", image))
@@ -222,11 +301,12 @@ def read_image(scratch, image):
         for file in files:
             digest = hashlib.sha256(contents.get(file.name, b"")).hexdigest()[:12]
             properties[f"/{file.name}"] = f"owner {file.uid}:{file.gid}, mode {file.mode:o}, content {digest}"
+            properties[f"/{file.name}"] += f", link to {file.linkname}" if file.issym() else ""
     return properties, contents
 
 
 def test_dockerfile(scratch, server_image):
-    """deploy/Dockerfile gives the images of `cargo xtask image`. Its stage `build` needs Docker Hub, and is replaced."""
+    """deploy/Dockerfile gives the images of `cargo xtask image`. Two stages need Docker Hub, and are replaced."""
     context = scratch / "context"
 
     def add(path, content, mode):
@@ -245,9 +325,15 @@ def test_dockerfile(scratch, server_image):
         add(f"src/target/release/{program}", contents[program], 0o755)
         for name in ["LICENSES", f"{program}.cdx.json"]:
             add(f"src/target/licenses/{program}/{name}", contents[name], 0o644)
-    _, build, *later = re.split(r"^(?=FROM )", (PROJECT / "deploy/Dockerfile").read_text(), flags=re.MULTILINE)
-    assert " AS build\n" in build, "the first stage is not `build`"
-    (context / "Dockerfile").write_text("".join(["FROM scratch AS build\nCOPY . /\n", *later]))
+    expected["shell"], contents = read_image(scratch, f"{server_image}-shell")
+    for program, package, path in [("bash", "bash-static", "bash-static"), ("busybox", "busybox-static", "busybox")]:
+        add(f"packages/bin/{path}", contents[f"bin/{program}"], 0o755)
+        add(f"packages/usr/share/doc/{package}/copyright", contents[f"LICENSES.{program}"], 0o644)
+    shutil.copytree(PROJECT / "deploy/shell", context / "src/deploy/shell")
+    _, build, packages, *later = re.split(r"^(?=FROM )", (PROJECT / "deploy/Dockerfile").read_text(), flags=re.MULTILINE)
+    assert " AS build\n" in build and " AS shell-packages\n" in packages, "the first stages have changed"
+    replaced = "FROM scratch AS build\nCOPY . /\nFROM build AS shell-packages\n"
+    (context / "Dockerfile").write_text("".join([replaced, *later]))
     differences = []
     for stage, wanted in expected.items():
         run("docker", "build", "--network", "none", "--target", stage, "--tag", stage, context)
@@ -258,16 +344,19 @@ def test_dockerfile(scratch, server_image):
 
 
 def main():
-    images, image, *commands = sys.argv[1:]
+    images, shell_image, image, *commands = sys.argv[1:]
+    archives = [os.path.abspath(images), os.path.abspath(shell_image)]
     if INSIDE not in os.environ:
         namespaces = ["--net", "--mount", "--pid", "--ipc", "--fork", "--kill-child", "--mount-proc"]
-        command = ["unshare", *namespaces, sys.executable, __file__, os.path.abspath(images), image, *commands]
+        command = ["unshare", *namespaces, sys.executable, __file__, *archives, image, *commands]
         sys.exit(subprocess.run(command, env={**os.environ, INSIDE: "1"}).returncode)
     scratch = pathlib.Path(tempfile.mkdtemp(prefix="compose-"))
     try:
-        with engine(scratch, images):
+        with engine(scratch, archives):
             for name, test in [("deploy/compose/compose.yaml", lambda: test_project_file(scratch, commands)),
                                ("the tutorial's files", lambda: test_tutorial_files(scratch, image)),
+                               ("other images' variables", lambda: test_other_images(scratch, image)),
+                               ("the image with a shell", lambda: test_shell_image(scratch, f"{image}-shell")),
                                ("deploy/Dockerfile", lambda: test_dockerfile(scratch, image))]:
                 began = time.monotonic()
                 test()

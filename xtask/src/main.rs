@@ -65,7 +65,14 @@ enum Task {
         arguments: Vec<OsString>,
     },
     /// Build the optimised images of the server and the operator without a container engine
-    Image,
+    Image {
+        /// Build the server's image with a shell instead; it needs Debian's packages
+        #[arg(long)]
+        shell: bool,
+        /// Use the debug programs in this directory
+        #[arg(long, value_name = "DIR")]
+        programs: Option<PathBuf>,
+    },
     /// Import images into the local cluster
     Load {
         /// A file in the format of `docker save`
@@ -160,7 +167,14 @@ fn run(Cli { instance, task }: Cli) -> Result<()> {
             let target = Target::current(&project, &progress, &instance)?;
             kubectl::exec(target.helm(), &arguments)
         }
-        Task::Image => image::build(&project, &progress).map(drop),
+        Task::Image { shell, programs } => match (shell, programs) {
+            (false, None) => image::build(&project, &progress).map(drop),
+            (true, None) => image::build_with_shell(&project, &progress).map(drop),
+            (false, Some(dir)) => image::debug::build(&project, &progress, &dir).map(drop),
+            (true, Some(dir)) => {
+                image::debug::build_with_shell(&project, &progress, &dir).map(drop)
+            }
+        },
         Task::Load { tar } => Cluster::find(&project, &instance)?.import_images(&tar),
         Task::LoadApache { release } => {
             image::apache::load(&project, &progress, &Cluster::find(&project, &instance)?, &release)

@@ -13,6 +13,7 @@ use crate::kerberos::KerberosReport;
 use crate::memory::MemoryReport;
 use crate::settings::SettingsReport;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
@@ -74,6 +75,9 @@ pub struct MemberReport {
     pub settings: SettingsReport,
     /// The version of the `sasl.usersFile` in effect, if its first line is `# version N`.
     pub users_version: Option<u64>,
+    /// The logins of the users in that version of the file, by name. Tenants are left out.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub password_logins: BTreeMap<String, LoginOutcome>,
     /// Its keytab. `None`: it does not accept Kerberos.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kerberos: Option<KerberosReport>,
@@ -99,6 +103,16 @@ impl MemberReport {
     pub fn has_data(&self) -> bool {
         self.last_zxid > Zxid::ZERO
     }
+}
+
+/// The best outcome of a user's logins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LoginOutcome {
+    /// Each had a wrong password.
+    Refused,
+    /// At least one has succeeded.
+    Accepted,
 }
 
 /// The member's part in the ensemble.

@@ -38,9 +38,9 @@ section! {
         secure_address: Option<HostPort> = computed(None);
         /// Connections that the kernel queues until the server accepts them. -1 means 1024.
         listen_backlog: i32 = number("clientPortListenBacklog", -1, 65_535, -1);
-        /// Connections from one address. 0 sets no limit.
+        /// Connections from one address to each client port. 0 sets no limit.
         max_client_cnxns: u32 = number("maxClientCnxns", 0, COUNT_MAX, 60);
-        /// Connections in total. 0: as many as the limit of open files allows.
+        /// Connections to each client port. 0: as many as the limit of open files allows.
         max_cnxns: u32 = number("maxCnxns", 0, COUNT_MAX, 0);
         /// The connections that the limit of open files allows, if it is known.
         cnxns_ceiling: Option<u32> = computed(None);
@@ -167,6 +167,8 @@ impl ClientConfig {
     #[must_use]
     pub fn allows_word(&self, word: &str) -> bool {
         let mut allowed = self.four_letter_words.iter();
-        word == "srvr" || allowed.any(|allowed| allowed == "*" || allowed == word)
+        // Java's read-only clients look for a writable server with it.
+        let is_implied = word == "srvr" || (word == "isro" && self.read_only_mode);
+        is_implied || allowed.any(|allowed| allowed == "*" || allowed == word)
     }
 }

@@ -12,7 +12,8 @@
 //! | `server` | [`ServerConfig`]: all sections, and the checks across them. `dormant` warns of settings that Apache's server ignores |
 //! | `reload` | what a running server takes from a changed zoo.cfg |
 //! | `reference` | generates `docs/reference/zoo-cfg.md` |
-//! | `variables` | generates a zoo.cfg from a container's environment |
+//! | `variables` | generates a zoo.cfg from a container's environment, as three images do |
+//! | `java_options` | finds system properties in variables and scripts |
 //!
 //! To add a key, add a field to its section. Source of the keys: `QuorumPeerConfig.java`, and for
 //! those that Java reads as system properties, the class named at the section.
@@ -39,6 +40,7 @@ mod dynamic;
 mod error;
 mod ignored;
 mod jaas_file;
+mod java_options;
 mod kerberos;
 mod key;
 mod limits;
@@ -61,6 +63,7 @@ pub use client::ClientConfig;
 pub use dynamic::DynamicConfig;
 pub use error::ConfigError;
 pub use ignored::IgnoredKey;
+pub use java_options::check_scripts;
 pub use kerberos::KerberosConfig;
 pub use key::KeyInfo;
 pub use memory::{cgroup_limit_bytes, usable_bytes};
@@ -73,7 +76,9 @@ pub use settings::ConfigSource;
 pub use settings::{is_secret, masked, without_prefix};
 pub use storage::{Compression, ContainerConfig, PurgeConfig, StorageConfig};
 pub use tls::{ClientAuth, PeerTlsConfig, StoreFile, StoreKind, TlsConfig, TlsFiles};
-pub use variables::{Generated, generate, script_properties, system_properties};
+pub use variables::{
+    CONFLUENT_DATA_DIR, Environment, FirstStart, Generated, Image, VariableError, generate,
+};
 
 #[cfg(test)]
 mod apache_tests;

@@ -18,7 +18,8 @@ section! {
         /// Milliseconds without a heartbeat after which a learner leaves its leader. A leader steps down
         /// if it misses the heartbeats of a quorum. Beside Apache's voters, learners wait for `syncLimit`.
         leader_timeout_ms: u32 = number("leaderTimeoutMs", 100, 3_600_000, 1_250).only_here();
-        /// Ticks in which a learner must connect to the leader.
+        /// Ticks in which a learner must connect to the leader. If all voters run Zabra, a learner gives up
+        /// after `leaderTimeoutMs`, and takes part in the next election.
         connect_to_learner_master_limit_ticks: i32 =
             number("connectToLearnerMasterLimit", 0, 1_000_000, 0).default_text("`initLimit`");
         /// Has no effect: the role in `server.N` applies. The server warns if the two differ.
@@ -28,6 +29,8 @@ section! {
         );
         /// Listens for members on all addresses instead of the one in `server.N`.
         listen_on_all_ips: bool = flag("quorumListenOnAllIPs", false);
+        /// Prefers IPv6 if a name has addresses of both families, for listening and for connecting.
+        prefers_ipv6: bool = flag("java.net.preferIPv6Addresses", false);
         /// Port on which a follower serves observers, so that they cost the leader nothing. 0: none.
         observer_master_port: u16 = number("observerMasterPort", 0, u16::MAX, 0);
         /// Accepts several addresses for a member, separated by `|`. The first one is used.

@@ -1,6 +1,8 @@
 //! All client connections, by id, by session and by address.
 
-use crate::connection::{CloseReason, ConnState, Connection, ConnectionStats, ConnectionSummary};
+use crate::connection::{
+    ClientPort, CloseReason, ConnState, Connection, ConnectionStats, ConnectionSummary,
+};
 use crate::consensus::Activity;
 use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
@@ -126,7 +128,8 @@ impl Connections {
 pub(crate) struct Registry {
     connections: HashMap<ConnId, Arc<Connection>>,
     sessions: HashMap<SessionId, Arc<Connection>>,
-    addresses: HashMap<IpAddr, u32>,
+    addresses: HashMap<(IpAddr, ClientPort), u32>,
+    secure_count: usize,
     /// Active sessions whose connections have closed since.
     touched_before_close: HashMap<SessionId, Activity>,
     last_id: u64,
@@ -142,12 +145,20 @@ impl Registry {
         self.connections.len()
     }
 
-    pub(crate) fn count_of_address(&self, ip: IpAddr) -> u32 {
-        self.addresses.get(&ip).copied().unwrap_or(0)
+    pub(crate) fn count_of_port(&self, port: ClientPort) -> usize {
+        match port {
+            ClientPort::Plain => self.len() - self.secure_count,
+            ClientPort::Secure => self.secure_count,
+        }
+    }
+
+    pub(crate) fn count_of_address(&self, ip: IpAddr, port: ClientPort) -> u32 {
+        self.addresses.get(&(ip, port)).copied().unwrap_or(0)
     }
 
     pub(crate) fn insert(&mut self, connection: Arc<Connection>) {
-        *self.addresses.entry(connection.peer.ip()).or_insert(0) += 1;
+        *self.addresses.entry((connection.peer.ip(), connection.port)).or_insert(0) += 1;
+        self.secure_count += usize::from(connection.port == ClientPort::Secure);
         self.connections.insert(connection.id, connection);
     }
 
@@ -183,11 +194,12 @@ impl Registry {
         }
         if self.connections.remove(&connection.id).is_some() {
             self.connections.shrink_if_sparse();
-            let ip = connection.peer.ip();
-            if let Some(count) = self.addresses.get_mut(&ip) {
+            self.secure_count -= usize::from(connection.port == ClientPort::Secure);
+            let origin = (connection.peer.ip(), connection.port);
+            if let Some(count) = self.addresses.get_mut(&origin) {
                 *count -= 1;
                 if *count == 0 {
-                    self.addresses.remove(&ip);
+                    self.addresses.remove(&origin);
                 }
             }
         }

@@ -1,15 +1,19 @@
 //! The superuser's digest, the users' passwords and the keytab. Their files may change at any time.
 
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 use tracing::{info, warn};
 use zk_admin_api::kerberos::{KerberosReport, KeyReport};
+use zk_admin_api::member::LoginOutcome;
 use zk_auth::users::file_version;
 use zk_auth::{Users, serial};
 use zk_config::AuthConfig;
 use zk_kerberos::Keytab;
 use zk_protocol::client::Id;
+use zk_protocol::tenant::Tenant;
 
 /// As for any file that the configuration names.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -65,6 +69,8 @@ pub struct Credentials {
     pub(crate) keytab: Keytab,
     keytab_error: Option<String>,
     pub(crate) files: CredentialFiles,
+    /// See [`Credentials::password_logins`].
+    logins: Mutex<BTreeMap<String, LoginOutcome>>,
 }
 
 impl Credentials {
@@ -81,6 +87,7 @@ impl Credentials {
             keytab: Keytab::default(),
             keytab_error: None,
             files: CredentialFiles::default(),
+            logins: Mutex::default(),
         };
         configured.with_files(config, CredentialFiles::read(config))
     }
@@ -114,7 +121,31 @@ impl Credentials {
             }
         };
         let generation = self.generation + 1;
-        Credentials { users_version, generation, super_digest, users, keytab, keytab_error, files }
+        Credentials {
+            users_version,
+            generation,
+            super_digest,
+            users,
+            keytab,
+            keytab_error,
+            files,
+            logins: Mutex::default(),
+        }
+    }
+
+    /// How the logins with these passwords have ended. The operator stops an adoption by it.
+    pub fn password_logins(&self) -> BTreeMap<String, LoginOutcome> {
+        self.logins.lock().clone()
+    }
+
+    /// Records the login of an existing user. Only the operator's file has a version; elsewhere the
+    /// record would only tell strangers which users exist.
+    pub(crate) fn record_login(&self, user: &str, outcome: LoginOutcome) {
+        if self.users_version.is_some() && Tenant::of_user(user).is_none() {
+            let mut logins = self.logins.lock();
+            let best = logins.entry(user.to_owned()).or_insert(outcome);
+            *best = outcome.max(*best);
+        }
     }
 
     fn parse_changed_keytab(

@@ -3,7 +3,7 @@
 
 use crate::admission::Stage;
 use crate::audit::{Event, Login, Outcome};
-use crate::connection::{CloseReason, ConnState, Connection, Phase, Queued, Standing};
+use crate::connection::{ClientPort, CloseReason, ConnState, Connection, Phase, Queued, Standing};
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
 use crate::login::is_authenticated;
@@ -29,8 +29,12 @@ impl Frontend {
     ///
     /// # Errors
     /// [`CloseReason::TooManyConnections`] where maxCnxns or maxClientCnxns is reached.
-    pub fn accept(&self, peer: SocketAddr) -> Result<Arc<Connection>, CloseReason> {
-        self.admission.accept(&self.connections, peer)
+    pub fn accept(
+        &self,
+        peer: SocketAddr,
+        port: ClientPort,
+    ) -> Result<Arc<Connection>, CloseReason> {
+        self.admission.accept(&self.connections, peer, port)
     }
 
     /// Removes a connection whose task ends, except for its watches.

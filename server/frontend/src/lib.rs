@@ -132,7 +132,9 @@ mod tests;
 pub use admission::{Admission, MemoryLimit, WaitState, WriteWindow};
 pub use apply::OPERATIONS_PER_LOCK;
 pub use config::FrontendConfig;
-pub use connection::{CloseReason, Connection, ConnectionStats, ConnectionSummary, Wait};
+pub use connection::{
+    ClientPort, CloseReason, Connection, ConnectionStats, ConnectionSummary, Wait,
+};
 pub use connections::Connections;
 pub use consensus::{Activity, Consensus, WriteRequest};
 pub use credentials::Credentials;

@@ -1,12 +1,43 @@
-//! Sockets that listen for connections.
+//! Sockets that listen for connections, and the addresses of names.
 
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use tokio::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
+use zk_protocol::server_list::HostPort;
 
 /// The number of connections that may wait to be accepted, unless the configuration sets one.
 pub const BACKLOG: i32 = 1024;
+
+/// `java.net.preferIPv6Addresses`. As in Java, it applies to the whole process.
+static PREFERS_IPV6: AtomicBool = AtomicBool::new(false);
+
+/// Chooses the family that [`resolve_all`] puts first. Call it before the server starts.
+pub fn set_prefers_ipv6(prefers_ipv6: bool) {
+    PREFERS_IPV6.store(prefers_ipv6, Ordering::Relaxed);
+}
+
+/// The addresses of a name in Java's order: IPv4 first, whereas the C library prefers IPv6. Java's
+/// members dial only the first one. Source: `InetAddress.getByName`.
+///
+/// # Errors
+/// The resolver's error.
+pub async fn resolve_all(address: &HostPort) -> io::Result<Vec<SocketAddr>> {
+    let mut found: Vec<_> = lookup_host((address.host.as_str(), address.port)).await?.collect();
+    let prefers_ipv6 = PREFERS_IPV6.load(Ordering::Relaxed);
+    found.sort_by_key(|address| address.is_ipv6() != prefers_ipv6);
+    Ok(found)
+}
+
+/// The address on which Apache's server would listen for this name.
+///
+/// # Errors
+/// If the name has no address.
+pub async fn resolve(address: &HostPort) -> io::Result<SocketAddr> {
+    let first = resolve_all(address).await?.into_iter().next();
+    first.ok_or_else(|| io::Error::new(io::ErrorKind::AddrNotAvailable, "the host has no address"))
+}
 
 /// Listens on an address. `0.0.0.0` and `::` both mean all addresses of the machine, IPv4 and IPv6,
 /// as in Java: a pod may have only an IPv6 address. Must be called on a Tokio runtime.

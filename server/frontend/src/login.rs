@@ -413,7 +413,13 @@ mod tests {
     fn a_delayed_login_does_not_wait_for_later_failures() {
         let logins = Logins::new(&AuthConfig::default());
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        let connection = Connection::new(ConnId(1), peer, Arc::default(), LimitState::default());
+        let connection = Connection::new(
+            ConnId(1),
+            peer,
+            crate::ClientPort::Plain,
+            Arc::default(),
+            LimitState::default(),
+        );
         let admit_after_failures = |now| {
             (0..1_000).for_each(|_| logins.limit.charge(peer.ip()));
             logins.admit(&connection, &mut connection.lock(), now)
@@ -431,8 +437,13 @@ mod tests {
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         for length in [10, 1_000, 100_000] {
             let memory = Arc::new(MemoryUse::default());
-            let connection =
-                Connection::new(ConnId(1), peer, Arc::clone(&memory), LimitState::default());
+            let connection = Connection::new(
+                ConnId(1),
+                peer,
+                crate::ClientPort::Plain,
+                Arc::clone(&memory),
+                LimitState::default(),
+            );
             let mut state = connection.lock();
             for n in 0..2_000 {
                 let user = format!("{}{n}", "x".repeat(length));

@@ -3,6 +3,7 @@
 use crate::credentials::Credentials;
 use std::io;
 use std::time::Instant;
+use zk_admin_api::member::LoginOutcome;
 use zk_auth::Users;
 use zk_auth::digest_md5::{self, CLIENT_REALM};
 use zk_config::AuthConfig;
@@ -67,9 +68,17 @@ impl Verifier<'_> {
             Exchange::Password(exchange) => match exchange.respond(self.users, token) {
                 Ok(digest_md5::Reply::Challenge(challenge)) => Ok(Reply::Challenge(challenge)),
                 Ok(digest_md5::Reply::Authenticated { user, message }) => {
+                    self.credentials.record_login(&user, LoginOutcome::Accepted);
                     Ok(Reply::Authenticated { user, principal: None, message: Some(message) })
                 }
-                Err(refusal) => Err(refusal.to_string()),
+                Err(refusal) => {
+                    if let digest_md5::LoginError::WrongPassword(user) = &refusal
+                        && self.users.password(user).is_some()
+                    {
+                        self.credentials.record_login(user, LoginOutcome::Refused);
+                    }
+                    Err(refusal.to_string())
+                }
             },
             Exchange::Kerberos(exchange) => match exchange.respond(&self.acceptor()?, token) {
                 Ok(zk_kerberos::Reply::Challenge(challenge)) => Ok(Reply::Challenge(challenge)),

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, missing_docs)]
 
+use crate::ClientPort;
 use crate::admission::WaitState;
 use crate::config::FrontendConfig;
 use crate::connection::{CloseReason, Connection, Phase, Wait};
@@ -52,7 +53,7 @@ pub fn frontend_with(config: FrontendConfig, db: Database) -> (Arc<Frontend>, Ar
 /// A connection that is open without a handshake. Unless `session` is 0, it has that session,
 /// which counts as active.
 pub fn open_connection(frontend: &Frontend, session: SessionId) -> Arc<Connection> {
-    let connection = frontend.accept((Ipv4Addr::LOCALHOST, 1).into()).unwrap();
+    let connection = frontend.accept((Ipv4Addr::LOCALHOST, 1).into(), ClientPort::Plain).unwrap();
     let mut state = connection.lock();
     (state.phase, state.session.id) = (Phase::Open, session);
     drop(state);
@@ -80,7 +81,7 @@ impl Client {
     /// Connects with this session, 0 for a new one.
     pub fn connect(frontend: &Arc<Frontend>, session: SessionId) -> Self {
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        let connection = frontend.accept(peer).unwrap();
+        let connection = frontend.accept(peer, ClientPort::Plain).unwrap();
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: Zxid::ZERO,

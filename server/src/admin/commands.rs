@@ -116,8 +116,8 @@ pub(super) fn run_command(
         }
         "leader" => leader(context),
         "is_read_only" => {
-            let read_only = context.frontend.serving() == Some(Serving::ReadOnly);
-            Ok(fields(json!({"read_only": read_only})))
+            let serving = context.frontend.serving_with_lease().ok_or(PageError::NotServing)?;
+            Ok(fields(json!({"read_only": serving == Serving::ReadOnly})))
         }
         "last_snapshot" => last_snapshot(context),
         "hash" => Ok(hash(&context.frontend)),
@@ -146,7 +146,10 @@ pub(super) fn run_command(
         "zabstate" => Ok(zabstate(context)),
         "get_trace_mask" => Ok(fields(json!({"tracemask": *context.trace_mask.lock()}))),
         "set_trace_mask" => set_trace_mask(context, trace_mask),
-        "ruok" => Ok(Map::new()),
+        // Unlike the four-letter word, it needs a member that serves. Source: `Commands.java` runCommand.
+        "ruok" => {
+            context.frontend.serving_with_lease().map(|_| Map::new()).ok_or(PageError::NotServing)
+        }
         _ => Err(PageError::Unknown(name.to_owned())),
     }
 }

@@ -68,20 +68,15 @@ fn configuration_lines(config: &ServerConfig, me: ServerId) -> Vec<(String, Stri
     let secure = config.client.secure_address.as_ref();
     let secure = secure.map_or(-1, |address| i32::from(address.port));
     line("secureClientPort", secure.to_string());
-    line("dataDir", config.data_dir.join("version-2").display().to_string());
-    line("dataLogDir", config.data_log_dir.join("version-2").display().to_string());
+    for (key, dir) in [("dataDir", &config.data_dir), ("dataLogDir", &config.data_log_dir)] {
+        let dir = dir.join("version-2");
+        line(key, std::path::absolute(&dir).unwrap_or(dir).display().to_string());
+    }
     line("tickTime", config.tick_time_ms.to_string());
     line("maxClientCnxns", config.client.max_client_cnxns.to_string());
     line("minSessionTimeout", config.client.min_session_timeout_ms.to_string());
     line("maxSessionTimeout", config.client.max_session_timeout_ms.to_string());
     line("clientPortListenBacklog", config.client.listen_backlog.to_string());
-    let connections = config.client.connection_bytes_max;
-    line("connectionMemoryMaxBytes", connections.to_string());
-    let watches = config.client.watches();
-    let commit_log = config.storage.commit_log_bytes_max;
-    line("commitLogMaxBytes", commit_log.to_string());
-    line("watchMaxBytes", watches.bytes_max.to_string());
-    line("sessionWatchMaxBytes", watches.session_bytes_max.to_string());
     line("serverId", me.to_string());
     if config.is_distributed() {
         line("initLimit", config.quorum.init_limit_ticks.to_string());
@@ -94,6 +89,15 @@ fn configuration_lines(config: &ServerConfig, me: ServerId) -> Vec<(String, Stri
         let observer = config.role() == zk_protocol::server_list::Role::Observer;
         line("peerType", i32::from(observer).to_string());
     }
+
+    // After Apache's lines, which scripts may count.
+    let connections = config.client.connection_bytes_max;
+    line("connectionMemoryMaxBytes", connections.to_string());
+    let watches = config.client.watches();
+    let commit_log = config.storage.commit_log_bytes_max;
+    line("commitLogMaxBytes", commit_log.to_string());
+    line("watchMaxBytes", watches.bytes_max.to_string());
+    line("sessionWatchMaxBytes", watches.session_bytes_max.to_string());
     lines
 }
 

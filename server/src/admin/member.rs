@@ -56,6 +56,7 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
         settings: status.settings.clone(),
         kerberos: frontend.logins.credentials().kerberos_report(&frontend.config.auth),
         users_version: frontend.logins.credentials().users_version,
+        password_logins: frontend.logins.credentials().password_logins(),
         session_passwords: session_passwords.into(),
         archive,
         peer_tls: members.mode().into(),

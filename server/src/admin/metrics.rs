@@ -16,6 +16,46 @@ use zk_tree::Database;
 /// Nodes with quotas that are visited for one report.
 const QUOTA_NODES_MAX: usize = 2_000;
 
+/// Apache's server begins `mntr` with these gauges, and some agents read only the start: collectd
+/// reads 4 KiB. Those of ZooKeeper 3.4 come first, so that they fit into 1 KiB.
+/// Source: `DefaultMetricsProvider.java` dump.
+const FIRST_KEYS: [&str; 34] = [
+    "avg_latency",
+    "max_latency",
+    "min_latency",
+    "packets_received",
+    "packets_sent",
+    "num_alive_connections",
+    "outstanding_requests",
+    "znode_count",
+    "watch_count",
+    "ephemerals_count",
+    "approximate_data_size",
+    "open_file_descriptor_count",
+    "max_file_descriptor_count",
+    "learners",
+    "synced_followers",
+    "pending_syncs",
+    "last_proposal_size",
+    "max_proposal_size",
+    "min_proposal_size",
+    "synced_non_voting_followers",
+    "synced_observers",
+    "quorum_size",
+    "leader_uptime",
+    "uptime",
+    "global_sessions",
+    "local_sessions",
+    "last_client_response_size",
+    "max_client_response_size",
+    "min_client_response_size",
+    "connection_drop_probability",
+    "outstanding_tls_handshake",
+    "auth_failed_count",
+    "non_mtls_remote_conn_count",
+    "non_mtls_local_conn_count",
+];
+
 /// The keys and values of `monitor` and `mntr`. Source: `ZooKeeperServer.java` dumpMonitorValues.
 pub(super) fn monitor_values(context: &AdminContext) -> Vec<(String, Value)> {
     let serving = context.frontend.serving();
@@ -31,7 +71,10 @@ pub(super) fn monitor_values(context: &AdminContext) -> Vec<(String, Value)> {
     };
     values.extend(peer_state.map(|state| ("peer_state".to_owned(), state.into())));
     refresh_slow_metrics(context);
-    values.extend(report(context).flatten());
+    let mut metrics = report(context).flatten();
+    let rank = |key: &str| FIRST_KEYS.iter().position(|first| *first == key);
+    metrics.sort_by_cached_key(|(key, _)| rank(key).unwrap_or(usize::MAX));
+    values.extend(metrics);
     values
 }
 

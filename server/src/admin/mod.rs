@@ -35,6 +35,7 @@ mod four_letter_tests;
 mod hand_over;
 mod history;
 mod http;
+mod jackson;
 pub(crate) mod leave;
 pub(crate) mod log_level;
 pub mod maintenance;

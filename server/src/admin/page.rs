@@ -1,7 +1,9 @@
 //! The JSON pages of the AdminServer's commands, and their errors.
 
+use super::jackson::write_json;
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Json, Response};
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
 use serde_json::{Map, Value};
 use std::net::SocketAddr;
 use tokio::task::JoinError;
@@ -26,7 +28,11 @@ pub(super) fn with_common_fields(command: &str, mut fields: Fields) -> Fields {
 
 /// The page of a command that has succeeded.
 pub(super) fn page(command: &str, fields: Fields) -> Response {
-    Json(with_common_fields(command, fields)).into_response()
+    let mut text = Vec::new();
+    match write_json(&mut text, &with_common_fields(command, fields)) {
+        Ok(()) => ([(CONTENT_TYPE, "application/json")], text).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
 }
 
 /// Why a command has no result.

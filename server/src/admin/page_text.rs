@@ -1,6 +1,7 @@
 //! Serialises a command's page. Connections are written one by one: as a [`Value`], a hundred
 //! thousand of them would take six times the memory of their text.
 
+use super::jackson::write_json;
 use super::values;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
@@ -12,7 +13,7 @@ pub(super) const CONNECTIONS: &str = "connections";
 pub(super) const SECURE_CONNECTIONS: &str = "secure_connections";
 
 /// The approximate length of a connection's text.
-const CONNECTION_BYTES: usize = 450;
+const CONNECTION_BYTES: usize = 550;
 
 /// Returns a page as JSON. The text can be long, so don't call this in an async task.
 pub(super) fn render_page(
@@ -23,7 +24,7 @@ pub(super) fn render_page(
     if page.contains_key(CONNECTIONS) {
         text.reserve(connections.count() * CONNECTION_BYTES);
     }
-    serde_json::to_writer(&mut text, &Page { connections, page })?;
+    write_json(&mut text, &Page { connections, page })?;
     Ok(text)
 }
 
@@ -131,7 +132,7 @@ mod tests {
         let first = r#"{"command":null,"connections":[{"avg_latency":0,"established":TIME,"interest_ops":1,"last_cxid":-1,"last_latency":0,"last_operation":"NA","last_response_time":0,"last_zxid":-1,"max_latency":0,"min_latency":0,"outstanding_requests":0,"packets_received":0,"packets_sent":0,"remote_socket_address":"127.0.0.1:1","session_id":7,"session_timeout":0},{"#;
         let established = values::epoch_ms(Some(connections[0].summary().established));
         let first = first.replace("TIME", &established.to_string());
-        let text_of_page = std::str::from_utf8(&text).unwrap();
+        let text_of_page = String::from_utf8_lossy(&text).replace([' ', '\n'], "");
         assert!(text_of_page.starts_with(&first), "{text_of_page}");
         assert!(text_of_page.ends_with(r#"}],"error":null}"#), "{text_of_page}");
         let page: Value = serde_json::from_slice(&text).unwrap();

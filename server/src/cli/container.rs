@@ -1,8 +1,8 @@
-//! `zabra container`: runs a server as the main process of a container. It behaves like
-//! the official `zookeeper` image's entry point, so that configurations for that image work.
+//! `zabra container`: runs a server as the main process of a container. It behaves like the entry
+//! points of the official image, Bitnami's and Confluent's, so that configurations for them work.
 
 use super::logging::Logging;
-use super::owner::Owner;
+use super::owner::{Owner, OwnerError};
 use super::run::Run;
 use super::{Exit, fail, key_value};
 use clap::Args;
@@ -12,25 +12,37 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{env, fs, io};
 use zk_config::{
-    ConfigError, Generated, IdNeed, ServerConfig, generate, read_config, script_properties,
-    system_properties, without_prefix,
+    CONFLUENT_DATA_DIR, ConfigError, Environment, Generated, IdNeed, Image, ServerConfig,
+    VariableError, check_scripts, generate, read_config,
 };
-use zk_protocol::ids::ServerId;
+use zk_protocol::client::{Acl, Id, OpCode, Perms};
+use zk_protocol::ids::{ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::server_list::Ensemble;
-use zk_storage::{LOCK_FILE, StorageError, VERSION_DIR, write_myid};
+use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
+use zk_storage::{
+    LOCK_FILE, SnapshotOptions, StorageError, VERSION_DIR, save_snapshot, write_myid,
+};
+use zk_tree::{Database, Watches};
 
-/// The directories of zoo.cfg in the official image and in images that unpack Apache's release.
-const CONFIG_DIRS: [&str; 4] =
-    ["/conf", "/usr/local/zookeeper/conf", "/opt/zookeeper/conf", "/etc/zookeeper/conf"];
+/// The directories of zoo.cfg in the official image, in Bitnami's, and in those that unpack Apache's release.
+const CONFIG_DIRS: [&str; 5] = [
+    "/conf",
+    "/opt/bitnami/zookeeper/conf",
+    "/usr/local/zookeeper/conf",
+    "/opt/zookeeper/conf",
+    "/etc/zookeeper/conf",
+];
 
-/// The official image's volume for transaction logs.
-const LOG_VOLUME: &str = "/datalog";
+/// In memory, so that no password reaches a volume.
+const JAAS_FILE: &str = "/dev/shm/zabra-jaas.conf";
 
 /// The user and group that the server runs as when the container starts as root.
 const USER: u32 = 10_001;
 
 #[derive(Args)]
 pub(super) struct Container {
+    /// The server's zoo.cfg. Default: the container's, or one that is made from its variables.
+    config: Option<PathBuf>,
     /// Set an option that Java reads as a system property. The prefix "zookeeper." is optional, and
     /// zoo.cfg takes precedence. Can be repeated.
     #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_value)]
@@ -45,25 +57,20 @@ pub(super) enum ContainerError {
     Config(#[from] ConfigError),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("ZOO_MY_ID: `{0}` is not a server id; an id is a number from 1 to 255")]
-    Id(String),
+    #[error(transparent)]
+    Variable(#[from] VariableError),
+    #[error("{variable}: `{text}` is not a server id; an id is a number from 0 on")]
+    Id { variable: &'static str, text: String },
     #[error(
-        "{} is missing; set ZOO_MY_ID to this member's number in the list of servers",
+        "{} is missing; set ZOO_MY_ID, or your former image's variable, to this member's number in the list of servers",
         .0.display()
     )]
     NoId(PathBuf),
     #[error(
-        "{} sets {}, but this image runs no scripts; move these options to the variable JVMFLAGS",
-        file.display(),
-        keys.join(", ")
+        "{data} has snapshots but no transaction log, so the latest changes are missing. Mount the volume \
+         with the log at {log}. If there never was a log, create an empty file {data}/{LOCK_FILE}"
     )]
-    Script { file: PathBuf, keys: Vec<String> },
-    #[error(
-        "{data} has snapshots but no transaction log, so the latest changes are missing. The official image \
-         keeps the log in a volume at {LOG_VOLUME}: mount that volume. If there never was a log, create an \
-         empty file {data}/{LOCK_FILE}"
-    )]
-    LogMissing { data: String },
+    LogMissing { data: String, log: &'static str },
     #[error("can't {action} {}: {source}", path.display())]
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error(
@@ -72,8 +79,8 @@ pub(super) enum ContainerError {
         path.display()
     )]
     Denied { action: &'static str, path: PathBuf },
-    #[error("can't continue as user {USER}: {0}")]
-    User(io::Error),
+    #[error("can't continue as user {0}: {1}")]
+    User(u32, io::Error),
 }
 
 impl ContainerError {
@@ -88,55 +95,136 @@ impl ContainerError {
 
 type Result<T> = std::result::Result<T, ContainerError>;
 
-fn variable(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|value| !value.is_empty())
+/// How this container configures its server.
+pub(super) struct Setup {
+    /// The zoo.cfg.
+    pub(super) file: PathBuf,
+    /// The system properties from its variables.
+    pub(super) define: Vec<(String, String)>,
+    environment: Environment,
+    image: Image,
+    /// `None` if the container has a zoo.cfg.
+    generated: Option<Generated>,
 }
 
-/// Creates the text of zoo.cfg from the variables. The log goes to the official image's volume if
-/// one is mounted there. Otherwise it stays in dataDir, so that it isn't lost with the container.
-fn generate_config() -> Generated {
-    let log_volume = || is_on_volume(Path::new(LOG_VOLUME)).then(|| LOG_VOLUME.to_owned());
-    generate(|name| match name {
-        "ZOO_DATA_LOG_DIR" => variable(name).or_else(log_volume),
-        _ => variable(name),
-    })
-}
-
-/// Whether the path is in a volume, and not in the container's own file system.
-fn is_on_volume(path: &Path) -> bool {
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    // Source: proc_pid_mountinfo(5), whose fifth field is the mount point.
-    let mut points = mounts.lines().filter_map(|line| line.split(' ').nth(4));
-    points.any(|point| point != "/" && path.starts_with(point))
-}
-
-/// Fails if a setting, such as a required login, would be lost. Apache's `zkEnv.sh` runs these
-/// scripts, but this image has no shell.
-fn check_scripts(config: Option<PathBuf>, define: &[(String, String)]) -> Result<()> {
-    let config = config.unwrap_or_else(|| {
-        let dir = variable("ZOO_CONF_DIR");
-        Path::new(dir.as_deref().unwrap_or(CONFIG_DIRS[0])).join("zoo.cfg")
-    });
-    let defined: Vec<_> = define.iter().map(|(key, _)| without_prefix(key)).collect();
-    for file in ["zookeeper-env.sh", "java.env"].map(|name| config.with_file_name(name)) {
-        let script = match fs::read(&file) {
-            Err(error) if error.kind() == ErrorKind::NotFound => continue,
-            script => script.map_err(ContainerError::io("read", &file))?,
+impl Setup {
+    /// Reads the environment, and writes nothing.
+    pub(super) fn read(given: Option<PathBuf>) -> Result<Self> {
+        let environment = read_environment();
+        let given = match given {
+            Some(file) => Some(file),
+            None => find_config(&environment)?,
         };
-        let mut keys = script_properties(&String::from_utf8_lossy(&script));
-        keys.retain(|key| !defined.contains(&without_prefix(key)));
-        if !keys.is_empty() {
-            return Err(ContainerError::Script { file, keys });
+        let (image, mut define) = (Image::detect(&environment), environment.system_properties());
+        if let Some(file) = given {
+            // The file has all settings, so variables of two images do no harm.
+            let image = image.unwrap_or(Image::Official);
+            return Ok(Setup { file, define, environment, image, generated: None });
+        }
+
+        let image = image?;
+        let generated = generate(image, &environment)?;
+        define.extend(generated.properties.clone());
+        if generated.jaas.is_some() {
+            define.push(("java.security.auth.login.config".into(), JAAS_FILE.into()));
+        }
+        Ok(Setup { file: generated.file(), define, environment, image, generated: Some(generated) })
+    }
+
+    /// The images of Bitnami and Confluent do not start as root. They can return only to files of
+    /// their own user, who may also be the only reader of a key store.
+    fn owner(&self) -> Owner {
+        match self.image {
+            Image::Official => Owner { user: USER, group: USER },
+            Image::Bitnami => Owner { user: 1001, group: 0 },
+            Image::Confluent => Owner { user: 1000, group: 1000 },
         }
     }
-    Ok(())
+
+    /// Creates missing files. As root, it does not return: the program restarts as another user.
+    fn prepare(&self) -> Result<()> {
+        if let Some(generated) = &self.generated {
+            create_dir(&generated.data_dir)?;
+            write_if_changed(&self.file, &generated.text())?;
+            if let Some(jaas) = &generated.jaas {
+                write_if_changed(Path::new(JAAS_FILE), jaas)?;
+            }
+        }
+        let config = read_config(&self.file, &self.define, IdNeed::Ignored)?;
+        create_dir(&config.data_dir)?;
+        keep_log_on_volume(&config, &self.environment)?;
+        create_dir(&config.data_log_dir)?;
+        check_log(&config, self.image)?;
+        let first_start = self.image.first_start(&self.environment)?;
+        self.write_id(&config, first_start.server_id.as_deref())?;
+        restrict_new_tree(&config, &first_start.root_users)?;
+        if let Some(generated) = &self.generated {
+            warn_of_reconfig(&config, &generated.servers.join("\n"));
+        }
+        if let Some(file) = config.auth.super_password_file.as_ref().filter(|file| !file.exists()) {
+            create_password(file, self.owner()).map_err(ContainerError::io("create", file))?;
+        }
+        if rustix::process::geteuid().is_root() { self.leave_root(&config) } else { Ok(()) }
+    }
+
+    /// Gives the server's files to its user, and restarts the program as that user.
+    fn leave_root(&self, config: &ServerConfig) -> Result<()> {
+        let owner = self.owner();
+        let failed = |error: OwnerError| {
+            ContainerError::io("change the owner of", &error.path)(error.source)
+        };
+        for dir in [&config.data_dir, &config.data_log_dir] {
+            let dir = dir.canonicalize().map_err(ContainerError::io("find", dir))?;
+            owner.take_directory(&dir).map_err(failed)?;
+        }
+        if self.generated.as_ref().is_some_and(|generated| generated.jaas.is_some()) {
+            owner.take(Path::new(JAAS_FILE)).map_err(failed)?;
+        }
+        if config.reconfig_enabled
+            && let Some(dir) = config.dynamic.stem.as_deref().and_then(Path::parent)
+        {
+            // `reconfig` writes to this directory. The server logs an error if it can't write there.
+            let _ = owner.take(dir);
+        }
+        Err(ContainerError::User(owner.user, owner.restart_program()))
+    }
+
+    fn write_id(&self, config: &ServerConfig, from_file: Option<&str>) -> Result<()> {
+        let given = from_file.map(|text| ("ZOO_SERVER_ID", text)).or(self.environment.server_id());
+        let file = config.data_dir.join("myid");
+        let id = match given {
+            Some((variable, text)) => match text.trim().parse() {
+                Ok(id @ 0..) => id,
+                _ => return Err(ContainerError::Id { variable, text: text.to_owned() }),
+            },
+            None if file.exists() || !config.is_distributed() => return Ok(()),
+            // Bitnami's first member needs no variable.
+            None if self.image == Image::Bitnami || config.ensemble.members.len() == 1 => 1,
+            None => return Err(ContainerError::NoId(file)),
+        };
+        Ok(write_myid(&config.data_dir, ServerId(id))?)
+    }
+}
+
+fn read_environment() -> Environment {
+    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+    // Source: proc_pid_mountinfo(5), whose fifth field is the mount point.
+    let points = mounts.lines().filter_map(|line| line.split(' ').nth(4));
+    let variables = env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    Environment {
+        variables: variables.collect(),
+        mount_points: points.map(PathBuf::from).collect(),
+        has_data_in_own_volume: has_file(Path::new("/data"), "snapshot."),
+        has_empty_confluent_dir: fs::read_dir(CONFLUENT_DATA_DIR)
+            .is_ok_and(|mut entries| entries.next().is_none()),
+    }
 }
 
 /// The path of an existing zoo.cfg in the container.
-fn find_config() -> Result<Option<PathBuf>> {
-    let own = variable("ZOO_CONF_DIR").map(PathBuf::from);
-    for dir in own.into_iter().chain(CONFIG_DIRS.map(PathBuf::from)) {
-        let file = dir.join("zoo.cfg");
+fn find_config(environment: &Environment) -> Result<Option<PathBuf>> {
+    for dir in environment.get("ZOO_CONF_DIR").into_iter().chain(CONFIG_DIRS) {
+        let file = Path::new(dir).join("zoo.cfg");
         match fs::metadata(&file) {
             Ok(_) => return Ok(Some(file)),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -147,92 +235,76 @@ fn find_config() -> Result<Option<PathBuf>> {
     Ok(None)
 }
 
-/// The zoo.cfg that this container runs with.
-pub(super) fn config_file() -> Result<PathBuf> {
-    let given = find_config()?;
-    Ok(given.unwrap_or_else(|| generate_config().file()))
-}
-
-/// The Java system properties in the official image's variables. Source of the order: `zkServer.sh`.
-pub(super) fn jvm_properties() -> Vec<(String, String)> {
-    let flags = ["SERVER_JVMFLAGS", "JVMFLAGS"].map(|name| variable(name).unwrap_or_default());
-    system_properties(&flags.join(" "))
-}
-
 impl Container {
     pub(super) fn execute(self) -> ExitCode {
-        let mut define = jvm_properties();
-        define.extend(self.define);
-        match prepare(&define) {
-            Ok(config) => {
-                Run { config: Some(config), define, exit_with_stdin: false, logging: self.logging }
+        let prepared = Setup::read(self.config).and_then(|mut setup| {
+            setup.define.extend(self.define);
+            let own_dir = setup.environment.get("ZOO_CONF_DIR");
+            let dirs = own_dir.into_iter().chain(CONFIG_DIRS).map(Path::new);
+            for dir in setup.file.parent().into_iter().chain(dirs) {
+                check_scripts(dir, &setup.define)?;
+            }
+            setup.prepare()?;
+            Ok(setup)
+        });
+        match prepared {
+            Ok(Setup { file, define, .. }) => {
+                Run { config: Some(file), define, exit_with_stdin: false, logging: self.logging }
                     .execute()
             }
             Err(error) => match error {
                 ContainerError::Config(_)
-                | ContainerError::Id(_)
-                | ContainerError::NoId(_)
-                | ContainerError::Script { .. } => fail(Exit::Usage, error),
+                | ContainerError::Variable(_)
+                | ContainerError::Id { .. }
+                | ContainerError::NoId(_) => fail(Exit::Usage, error),
                 error => fail(Exit::Failed, error),
             },
         }
     }
 }
 
-/// Creates missing files and returns the path of zoo.cfg. As root, it does not return: the program
-/// restarts as [`USER`].
-fn prepare(define: &[(String, String)]) -> Result<PathBuf> {
-    let given = find_config()?;
-    check_scripts(given.clone(), define)?;
-    let (file, id, listed) = match given {
-        Some(file) => (file, variable("ZOO_MY_ID"), None),
-        None => {
-            let generated = generate_config();
-            let file = generated.file();
-            create_dir(&generated.data_dir)?;
-            write_if_changed(&file, &generated.text)?;
-            (file, generated.server_id, Some(generated.servers))
-        }
-    };
-    let config = read_config(&file, define, IdNeed::Ignored)?;
-    if let Some(listed) = listed {
-        warn_of_reconfig(&config, &listed);
+/// Gives a disk that has never had data a first snapshot whose root only `users` may use, as
+/// Bitnami's first start does. All members write the same one.
+fn restrict_new_tree(config: &ServerConfig, users: &[String]) -> Result<()> {
+    let is_new = !has_file(&config.data_dir, "") && !has_file(&config.data_log_dir, "");
+    if users.is_empty() || !is_new || !config.storage.db_autocreate {
+        return Ok(());
     }
-    create_dir(&config.data_dir)?;
-    keep_log_on_volume(&config)?;
-    create_dir(&config.data_log_dir)?;
-    check_log(&config)?;
-    write_id(&config, id)?;
-    if let Some(file) = config.auth.super_password_file.as_ref().filter(|file| !file.exists()) {
-        create_password(file).map_err(ContainerError::io("create", file))?;
+
+    let acl: Vec<_> =
+        users.iter().map(|user| Acl { perms: Perms::ALL, id: Id::new("sasl", user) }).collect();
+    let mut database = Database::with_extended_types(config.container.extended_types_enabled);
+    for path in ["/", "/zookeeper", "/zookeeper/quota"] {
+        let header = TxnHeader {
+            client_id: SessionId(0),
+            cxid: Xid(0),
+            zxid: Zxid::ZERO,
+            time: WallMs(0),
+            op: OpCode::SET_ACL,
+        };
+        // Digests cover the version and not the list, so they reveal a member whose root is open.
+        let txn = Txn::SetAcl { path: path.into(), acl: acl.as_slice().into(), version: 1 };
+        let entry = TxnEntry { header, txn, digest: None };
+        database.apply(&entry, &mut Vec::new(), &mut Watches::default());
     }
-    if !rustix::process::geteuid().is_root() {
-        return Ok(file);
-    }
-    let owner = Owner { user: USER, group: USER };
-    for dir in [&config.data_dir, &config.data_log_dir] {
-        let dir = dir.canonicalize().map_err(ContainerError::io("find", dir))?;
-        owner
-            .take_directory(&dir)
-            .map_err(|it| ContainerError::io("change the owner of", &it.path)(it.source))?;
-    }
-    if config.reconfig_enabled
-        && let Some(dir) = config.dynamic.stem.as_deref().and_then(Path::parent)
-    {
-        // `reconfig` writes to this directory. The server logs an error if it can't write there.
-        let _ = owner.take(dir);
-    }
-    Err(ContainerError::User(owner.restart_program()))
+    let dir = config.data_dir.join(VERSION_DIR);
+    create_dir(&dir)?;
+    // Otherwise the next start would miss the log of another image beside this snapshot.
+    let lock = config.data_dir.join(LOCK_FILE);
+    let created = fs::OpenOptions::new().append(true).create(true).open(&lock);
+    created.map_err(ContainerError::io("create", &lock))?;
+    save_snapshot(&dir, Zxid::ZERO, &database.freeze(), SnapshotOptions::of(&config.storage))?;
+    Ok(())
 }
 
 /// Members that share the file may start at the same time. The first complete password wins.
-fn create_password(path: &Path) -> io::Result<()> {
+fn create_password(path: &Path, owner: Owner) -> io::Result<()> {
     let new = path.with_extension(format!("{:x}", u64::from_be_bytes(zk_os::random_bytes()?)));
     let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
     let mut publish = || {
         writeln!(file, "{}", zk_os::random_nonce()?)?;
         if rustix::process::geteuid().is_root() {
-            fchown(&file, Some(USER), Some(USER))?;
+            fchown(&file, Some(owner.user), Some(owner.group))?;
         }
         file.sync_all()?;
         fs::hard_link(&new, path)
@@ -272,7 +344,7 @@ fn warn_of_reconfig(config: &ServerConfig, listed: &str) {
     if Ensemble::parse(listed).is_ok_and(|listed| ids(&listed) != in_force) {
         let ids: Vec<String> = in_force.iter().map(ServerId::to_string).collect();
         eprintln!(
-            "zabra: ZOO_SERVERS is ignored: `reconfig` has set the members to {}, see {}; \
+            "zabra: the variable with the servers is ignored: `reconfig` has set the members to {}, see {}; \
              change them with `reconfig`",
             ids.join(", "),
             config.data_dir.display()
@@ -282,9 +354,12 @@ fn warn_of_reconfig(config: &ServerConfig, listed: &str) {
 
 /// A dataLogDir outside of the volumes would be lost with the container, and with it the latest
 /// changes. If it does not exist yet, it becomes a symbolic link into dataDir.
-fn keep_log_on_volume(config: &ServerConfig) -> Result<()> {
+fn keep_log_on_volume(config: &ServerConfig, environment: &Environment) -> Result<()> {
     let (data, log) = (&config.data_dir, &config.data_log_dir);
-    if fs::symlink_metadata(log).is_ok() || is_on_volume(log) || !is_on_volume(data) {
+    if fs::symlink_metadata(log).is_ok()
+        || environment.is_on_volume(log)
+        || !environment.is_on_volume(data)
+    {
         return Ok(());
     }
     if let Some(parent) = log.parent() {
@@ -300,33 +375,22 @@ fn keep_log_on_volume(config: &ServerConfig) -> Result<()> {
     symlink(&kept, log).map_err(ContainerError::io("create", log))
 }
 
-/// Fails if another image wrote the data, and the volume with its transaction log is not mounted.
-fn check_log(config: &ServerConfig) -> Result<()> {
-    let (data, log) = (&config.data_dir, &config.data_log_dir);
-    let has = |dir: &Path, prefix: &str| {
-        let entries = fs::read_dir(dir.join(VERSION_DIR)).into_iter().flatten();
-        let mut names = entries.flatten().map(|entry| entry.file_name());
-        names.any(|name| name.to_string_lossy().starts_with(prefix))
-    };
-    // The official image creates its log directory at the first start.
-    let log_is_there = has(log, "log.") || (data != log && log.join(VERSION_DIR).exists());
-    let ran_here = data.join(LOCK_FILE).exists();
-    if has(data, "snapshot.") && !log_is_there && !ran_here {
-        let data = data.display().to_string();
-        return Err(ContainerError::LogMissing { data });
-    }
-    Ok(())
+/// Whether the name of a file in `version-2` of a directory begins with `prefix`.
+fn has_file(dir: &Path, prefix: &str) -> bool {
+    let entries = fs::read_dir(dir.join(VERSION_DIR)).into_iter().flatten();
+    entries.flatten().any(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
 }
 
-fn write_id(config: &ServerConfig, id: Option<String>) -> Result<()> {
-    let Some(text) = id else {
-        let file = config.data_dir.join("myid");
-        return match config.is_distributed() && !file.exists() {
-            true => Err(ContainerError::NoId(file)),
-            false => Ok(()),
-        };
-    };
-    let id = text.trim().parse::<u8>().ok().filter(|id| *id > 0);
-    let id = id.ok_or(ContainerError::Id(text))?;
-    Ok(write_myid(&config.data_dir, ServerId(i64::from(id)))?)
+/// Fails if another image wrote the data, and the volume with its transaction log is not mounted.
+fn check_log(config: &ServerConfig, image: Image) -> Result<()> {
+    let (data, log) = (&config.data_dir, &config.data_log_dir);
+    // These images create their log directory at the first start.
+    let log_is_there = has_file(log, "log.") || (data != log && log.join(VERSION_DIR).exists());
+    let ran_here = data.join(LOCK_FILE).exists();
+    match image.log_volume(data) {
+        Some(log) if has_file(data, "snapshot.") && !log_is_there && !ran_here => {
+            Err(ContainerError::LogMissing { data: data.display().to_string(), log })
+        }
+        _ => Ok(()),
+    }
 }

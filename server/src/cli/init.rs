@@ -5,7 +5,7 @@ use super::owner::{Owner, OwnerError};
 use super::{Exit, fail, key_value};
 use clap::Args;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_protocol::ids::ServerId;
@@ -23,13 +23,8 @@ pub(super) struct Init {
     /// As -D of `run`.
     #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_value)]
     define: Vec<(String, String)>,
-    /// The member's server id, from 1 to 255.
-    #[arg(
-        long,
-        value_name = "ID",
-        value_parser = clap::value_parser!(u8).range(1..),
-        required_unless_present = "id_from_hostname"
-    )]
+    /// The member's server id, from 0 to 255.
+    #[arg(long, value_name = "ID", required_unless_present = "id_from_hostname")]
     id: Option<u8>,
     /// Derive the server id from the number at the end of the host name, such as demo-2.
     #[arg(long, conflicts_with = "id")]
@@ -45,6 +40,9 @@ pub(super) struct Init {
     /// if its tree matches the log's digest and the leader runs Zabra.
     #[arg(long, value_name = "ID", conflicts_with = "restore_from")]
     adopt: Option<String>,
+    /// Read the value of --adopt from this file, if it exists.
+    #[arg(long, value_name = "FILE", conflicts_with = "adopt")]
+    adopt_file: Option<PathBuf>,
     /// As root, first give dataDir and dataLogDir with all their files to this user and group, and
     /// continue as that user.
     #[arg(long, value_name = "UID:GID")]
@@ -82,8 +80,8 @@ enum InitError {
     NoOrdinal(String),
     #[error("number {ordinal} with --first-server-id {first} gives no server id from 1 to 255")]
     TooLarge { ordinal: u64, first: u8 },
-    #[error("can't read the bootstrap file {path}: {source}")]
-    BootstrapFile { path: PathBuf, source: std::io::Error },
+    #[error("can't read {path}: {source}")]
+    Unreadable { path: PathBuf, source: std::io::Error },
     #[error(
         "the bootstrap file {path} contains `{found}`; it must contain true, false or server ids"
     )]
@@ -113,8 +111,8 @@ impl Init {
                 write_cluster_id(data, cluster_id)?;
             }
             write_myid(data, id)?;
-            if let Some(adoption_id) = &self.adopt {
-                adopt(&directories, &config, adoption_id)?;
+            if let Some(adoption_id) = self.adoption_id()? {
+                adopt(&directories, &config, &adoption_id)?;
             }
             match move_log(
                 &directories,
@@ -190,27 +188,35 @@ impl Init {
         from_hostname(&name, self.first_server_id)
     }
 
+    fn adoption_id(&self) -> Result<Option<String>, InitError> {
+        self.adopt_file.as_deref().map_or_else(|| Ok(self.adopt.clone()), read_if_present)
+    }
+
     fn read_bootstrap(&self, id: ServerId) -> Result<Bootstrap, InitError> {
         let of = |yes| if yes { Bootstrap::Yes } else { Bootstrap::No };
         let Some(path) = &self.bootstrap_file else {
             return Ok(of(self.bootstrap));
         };
-        match fs::read_to_string(path) {
-            Ok(text) => match text.trim() {
-                "true" => Ok(Bootstrap::Yes),
-                "false" => Ok(Bootstrap::No),
-                found => match is_listed(found, id) {
-                    Some(true) => Ok(Bootstrap::Recovery),
-                    Some(false) => Ok(Bootstrap::No),
-                    None => Err(InitError::BootstrapText {
-                        path: path.clone(),
-                        found: found.to_owned(),
-                    }),
-                },
+        match read_if_present(path)?.as_deref() {
+            Some("true") => Ok(Bootstrap::Yes),
+            Some("false") | None => Ok(Bootstrap::No),
+            Some(found) => match is_listed(found, id) {
+                Some(true) => Ok(Bootstrap::Recovery),
+                Some(false) => Ok(Bootstrap::No),
+                None => {
+                    Err(InitError::BootstrapText { path: path.clone(), found: found.to_owned() })
+                }
             },
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Bootstrap::No),
-            Err(source) => Err(InitError::BootstrapFile { path: path.clone(), source }),
         }
+    }
+}
+
+/// The text of a file, without the blanks around it.
+fn read_if_present(path: &Path) -> Result<Option<String>, InitError> {
+    match fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text.trim().to_owned())),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(InitError::Unreadable { path: path.to_owned(), source }),
     }
 }
 

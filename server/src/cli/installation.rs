@@ -1,6 +1,6 @@
 //! Finds the member of the Debian package or of this container, for the tools.
 
-use super::container::{config_file, jvm_properties};
+use super::container::Setup;
 use super::own_address;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -18,7 +18,7 @@ impl FindMember for Installation {
             file if file.exists() && env::var_os("ZOO_CONF_DIR").is_none() => {
                 (file.to_owned(), Vec::new())
             }
-            _ => (config_file().ok()?, jvm_properties()),
+            _ => Setup::read(None).map(|setup| (setup.file, setup.define)).ok()?,
         };
         let author = file.symlink_metadata().ok()?.uid();
         let config = read_config(&file, &define, IdNeed::Required).ok()?;

@@ -59,9 +59,9 @@ enum Command {
     Run(run::Run),
     /// Run a server as the main process of a container.
     ///
-    /// Uses the container's zoo.cfg, or creates one from the official image's ZOO_* variables. If
-    /// started as root, changes the owner of the data directories to user 10001 and continues as
-    /// that user.
+    /// Uses the container's zoo.cfg, or creates one from the variables of the official image, Bitnami's
+    /// or Confluent's. If started as root, gives the data directories to another user, and continues
+    /// as that user.
     Container(container::Container),
     /// Check whether this server is serving clients. Usable as a container's health check.
     Ready(ready::Ready),

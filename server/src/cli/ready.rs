@@ -1,14 +1,16 @@
 //! `zabra ready`: a health check for containers without a shell or curl.
 
-use super::container::{config_file, jvm_properties};
-use super::{Exit, block_on, fail, key_value, own_admin_server};
+use super::container::Setup;
+use super::{Exit, block_on, fail, key_value, own_address, own_admin_server};
 use crate::admin::client::request;
 use crate::admin::connection::AdminSecurity;
 use clap::Args;
 use serde_json::Value;
-use std::io;
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 use zk_admin_api::member::MemberReport;
 use zk_client::http::{Method, Response};
 use zk_config::{IdNeed, ServerConfig, read_config};
@@ -22,27 +24,28 @@ pub(super) struct Ready {
     /// Set an option as for the server. Repeat its -D options here if they move the AdminServer.
     #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_value)]
     define: Vec<(String, String)>,
+    /// Ask the client port instead, and print the line "Mode:" of srvr, as zkServer.sh status does. This
+    /// is the default without an AdminServer.
+    #[arg(long)]
+    mode: bool,
 }
 
 impl Ready {
     pub(super) fn execute(self) -> ExitCode {
         let (file, mut define) = match self.config {
-            Some(file) => (Ok(file), Vec::new()),
-            None => (config_file(), jvm_properties()),
+            Some(file) => (file, Vec::new()),
+            None => match Setup::read(None) {
+                Ok(Setup { file, define, .. }) => (file, define),
+                Err(error) => return fail(Exit::Failed, error),
+            },
         };
         define.extend(self.define);
-        let file = match file {
-            Ok(file) => file,
-            Err(error) => return fail(Exit::Failed, error),
-        };
         let config = match read_config(&file, &define, IdNeed::Required) {
             Ok(config) => config,
             Err(error) => return fail(Exit::Usage, error),
         };
-        if !config.admin.enabled {
-            let file = file.display();
-            let text = "admin.enableServer is false, but `ready` needs the AdminServer";
-            return fail(Exit::Usage, format!("{file}: {text}"));
+        if self.mode || !config.admin.enabled {
+            return print_mode(&config);
         }
         let (server, security) = match own_admin_server(&config) {
             Ok(server) => server,
@@ -56,6 +59,32 @@ impl Ready {
             Err(error) => fail(Exit::Failed, format!("{server}: {error}")),
         }
     }
+}
+
+fn print_mode(config: &ServerConfig) -> ExitCode {
+    let Some(address) = &config.client.address else {
+        return fail(Exit::Usage, "the check needs clientPort, or the AdminServer and no --mode");
+    };
+    let server = own_address(&address.host, address.port);
+    match read_srvr(&server) {
+        Ok(answer) => match answer.lines().find(|line| line.starts_with("Mode: ")) {
+            Some(line) => {
+                println!("{line}");
+                ExitCode::SUCCESS
+            }
+            None => fail(Exit::Failed, format!("{server}: {}", answer.trim())),
+        },
+        Err(error) => fail(Exit::Failed, format!("{server}: {error}")),
+    }
+}
+
+fn read_srvr(server: &HostPort) -> io::Result<String> {
+    const TIMEOUT: Duration = Duration::from_secs(5);
+    const ANSWER_BYTES_MAX: u64 = 4096;
+    let mut stream = TcpStream::connect((server.host.as_str(), server.port))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.write_all(b"srvr")?;
+    io::read_to_string(stream.take(ANSWER_BYTES_MAX))
 }
 
 /// Reads `/ready`, unless the AdminServer is another server's.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::info;
-use zk_config::{IdNeed, ServerConfig, read_config};
+use zk_config::{IdNeed, ServerConfig, check_scripts, read_config};
 use zk_metrics::log_writer::FlushOnDrop;
 
 /// How long a server that stops waits for its blocking tasks, which a hung disk never ends.
@@ -91,10 +91,13 @@ impl Run {
             return fail(Exit::Failed, format!("can't start threads: {error}"));
         }
         let config = match &self.config {
-            Some(file) => read_config(file, &self.define, IdNeed::Required).and_then(|config| {
-                config.auth.kerberos.iter().try_for_each(|it| it.check_keytab())?;
-                Ok(config)
-            }),
+            Some(file) => {
+                check_scripts(file.parent().unwrap_or(file), &self.define).and_then(|()| {
+                    let config = read_config(file, &self.define, IdNeed::Required)?;
+                    config.auth.kerberos.iter().try_for_each(|it| it.check_keytab())?;
+                    Ok(config)
+                })
+            }
             None => ServerConfig::without_file(&self.define),
         };
         let mut config = match config {
@@ -104,6 +107,7 @@ impl Run {
         if let Err(error) = open_files::adjust_limits(&mut config.client) {
             return fail(Exit::Usage, error);
         }
+        zk_frontend::listen::set_prefers_ipv6(config.quorum.prefers_ipv6);
         let (clients, peers) = match build_runtimes() {
             Ok(runtimes) => runtimes,
             Err(error) => return fail(Exit::Failed, format!("can't start threads: {error}")),

@@ -1,6 +1,7 @@
 //! Deletes unused nodes: empty containers, and TTL nodes that have expired. Only the leader or a
 //! standalone server does this. Source: `ContainerManager.java`.
 
+use super::sessions::IN_FLIGHT_MAX;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::thread::JoinHandle;
@@ -11,23 +12,30 @@ use zk_frontend::Frontend;
 use zk_os::low_priority;
 use zk_protocol::client::OpCode;
 use zk_protocol::ephemeral::EphemeralKind;
-use zk_protocol::ids::{SessionId, WallMs};
+use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_protocol::jute::Writer;
 use zk_protocol::tenant::Tenant;
 use zk_protocol::txn::Request;
 use zk_tree::{Database, FrozenDatabase, NodeRef};
+
+/// Deletions that a slow commit has delayed by up to this time are made up for.
+const DELAY_MAX: Duration = Duration::from_secs(1);
+/// The search's thread sends no event when it ends.
+const SEARCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// When to search for unused nodes, and which nodes the last search has found.
 pub(super) struct Containers {
     check_interval: Duration,
     /// Time between two deletions, so that clients don't wait for a burst of them.
     pause: Duration,
-    /// The most nodes that one search returns. The next search finds the others.
+    /// The most nodes that one search returns. The next search follows their deletion at once.
     candidates_max: usize,
     never_used_max_ms: i64,
     /// `None` while another member leads.
     next_check: Option<Instant>,
     next_delete: Instant,
+    /// The last proposed deletion. The next ones wait until it is applied.
+    last_proposed: Zxid,
     /// The thread that searches: there may be millions of containers and TTL nodes.
     search: Option<JoinHandle<Vec<String>>>,
     candidates: VecDeque<String>,
@@ -43,57 +51,71 @@ impl Containers {
             never_used_max_ms: config.never_used_interval_max_ms,
             next_check: None,
             next_delete: now,
+            last_proposed: Zxid::ZERO,
             search: None,
             candidates: VecDeque::new(),
         }
     }
 
-    /// When to call [`Containers::next_deletion`] next.
-    pub(super) fn next_deadline(&self) -> Option<Instant> {
-        if self.candidates.is_empty() { self.next_check } else { Some(self.next_delete) }
+    /// When to call [`Containers::due_deletions`] next, besides after each commit.
+    pub(super) fn next_deadline(&self, applied: Zxid) -> Option<Instant> {
+        if applied < self.last_proposed {
+            None
+        } else if self.candidates.is_empty() && self.search.is_some() {
+            Some(Instant::now() + SEARCH_POLL_INTERVAL)
+        } else if self.candidates.is_empty() {
+            self.next_check
+        } else {
+            Some(self.next_delete)
+        }
     }
 
-    /// Starts a search for unused nodes when one is due, and returns the request that deletes the
-    /// next found node.
-    pub(super) fn next_deletion(&mut self, frontend: &Frontend) -> Option<Request> {
+    /// Starts a search for unused nodes when one is due, and returns the requests that delete the
+    /// next found nodes. Call [`Containers::set_last_proposed`] after proposing them.
+    pub(super) fn due_deletions(&mut self, frontend: &Frontend) -> Vec<Request> {
         let now = Instant::now();
-        let interval = self.check_interval;
-        let next_check = *self.next_check.get_or_insert(now + interval);
-        self.collect_candidates();
-        if self.candidates.is_empty() && now >= next_check {
-            self.next_check = Some(now + interval);
-            if self.search.is_none() {
-                let frozen = frontend.replica.read().freeze();
-                self.start_search(frozen, zk_os::now());
+        self.next_check.get_or_insert(now + self.check_interval);
+        self.collect_candidates(now);
+        if frontend.replica.applied() < self.last_proposed {
+            return Vec::new();
+        }
+        if self.candidates.is_empty() {
+            if self.search.is_none() && self.next_check <= Some(now) {
+                self.next_check = Some(now + self.check_interval);
+                self.start_search(frontend.replica.read().freeze(), zk_os::now());
             }
+            return Vec::new();
         }
-        if now < self.next_delete {
-            return None;
-        }
-        let path = self.candidates.pop_front()?;
-        let is_unused = {
-            let database = frontend.replica.read();
-            self.is_still_unused(&database, &path, zk_os::now())
-        };
-        if !is_unused {
-            return None;
-        }
-        self.next_delete = now + self.pause;
-        debug!(path, "deleting an unused container or TTL node");
-        let mut body = Writer::new();
-        body.string(&path);
-        // The request fails if a change of the node or of its children is proposed.
-        Some(Request::internal(
-            SessionId(0),
-            OpCode::DELETE_CONTAINER,
-            Bytes::from(body.into_vec()),
-        ))
+        let paths = self.take_due(&frontend.replica.read(), now, zk_os::now());
+        paths.iter().map(|path| delete_request(path)).collect()
+    }
+
+    pub(super) fn set_last_proposed(&mut self, zxid: Zxid) {
+        self.last_proposed = zxid;
     }
 
     pub(super) fn stop(&mut self) {
         self.next_check = None;
+        self.last_proposed = Zxid::ZERO;
         self.search = None;
         self.candidates.clear();
+    }
+
+    /// Removes the candidates whose time has come, and returns those that are still unused.
+    fn take_due(&mut self, database: &Database, now: Instant, wall_now: WallMs) -> Vec<String> {
+        self.next_delete = self.next_delete.max(now.checked_sub(DELAY_MAX).unwrap_or(now));
+        let mut due = Vec::new();
+        for _ in 0..IN_FLIGHT_MAX {
+            if now < self.next_delete {
+                break;
+            }
+            let Some(path) = self.candidates.pop_front() else { break };
+            if self.is_still_unused(database, &path, wall_now) {
+                self.next_delete += self.pause;
+                due.push(path);
+            }
+        }
+        due
     }
 
     /// Starts a thread that searches for nodes that are unused at `now`.
@@ -115,11 +137,24 @@ impl Containers {
         node.is_some_and(|node| is_unused(&node, now, self.never_used_max_ms))
     }
 
-    fn collect_candidates(&mut self) {
-        if let Some(search) = self.search.take_if(|search| search.is_finished()) {
-            self.candidates.extend(search.join().unwrap_or_default());
+    fn collect_candidates(&mut self, now: Instant) {
+        let Some(search) = self.search.take_if(|search| search.is_finished()) else {
+            return;
+        };
+        self.candidates.extend(search.join().unwrap_or_default());
+        self.next_delete = self.next_delete.max(now);
+        if self.candidates.len() == self.candidates_max {
+            self.next_check = Some(now);
         }
     }
+}
+
+/// The request fails if a change of the node or of its children is proposed.
+fn delete_request(path: &str) -> Request {
+    debug!(path, "deleting an unused container or TTL node");
+    let mut body = Writer::new();
+    body.string(path);
+    Request::internal(SessionId(0), OpCode::DELETE_CONTAINER, Bytes::from(body.into_vec()))
 }
 
 /// Returns the paths of at most `candidates_max` unused nodes. Namespaces take turns, so that the backlog
@@ -178,7 +213,7 @@ fn is_unused(node: &NodeRef<'_>, now: WallMs, never_used_max_ms: i64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zk_protocol::ids::{Xid, Zxid};
+    use zk_protocol::ids::Xid;
     use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
     use zk_tree::{Watches, open_unsafe};
 
@@ -289,6 +324,34 @@ mod tests {
         let database = database_with((0..5).map(|n| ttl_node(&format!("/{n}"), 1)).collect());
         let config = ContainerConfig { max_per_minute: 3, ..config() };
         assert_eq!(search(&config, &database, 1_000).len(), 3);
+    }
+
+    #[test]
+    fn deletions_follow_the_configured_rate_however_seldom_the_engine_runs() {
+        let database = database_with((0..700).map(|n| ttl_node(&format!("/{n}"), 1)).collect());
+        for (max_per_minute, expected) in [(600, 2), (120_000, 201), (u32::MAX, IN_FLIGHT_MAX)] {
+            let (config, begun) = (ContainerConfig { max_per_minute, ..config() }, Instant::now());
+            let mut containers = Containers::new(&config, begun);
+            containers.candidates = search(&config, &database, 1_000).into();
+            let now = begun + Duration::from_millis(100);
+            assert_eq!(containers.take_due(&database, now, WallMs(1_000)).len(), expected);
+        }
+    }
+
+    #[test]
+    fn a_search_that_left_nodes_out_is_repeated_before_the_interval_has_passed() {
+        let database = database_with((0..5).map(|n| ttl_node(&format!("/{n}"), 1)).collect());
+        for (max_per_minute, is_repeated) in [(3, true), (6, false)] {
+            let now = Instant::now();
+            let mut containers =
+                Containers::new(&ContainerConfig { max_per_minute, ..config() }, now);
+            containers.start_search(database.freeze(), WallMs(1_000));
+            while containers.search.is_some() {
+                std::thread::yield_now();
+                containers.collect_candidates(now);
+            }
+            assert_eq!(containers.next_check == Some(now), is_repeated);
+        }
     }
 
     #[test]

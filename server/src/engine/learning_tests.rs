@@ -12,6 +12,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 use zk_config::{IdNeed, read_config};
+use zk_frontend::ClientPort;
 use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
 use zk_protocol::dialect::Dialect;
@@ -185,7 +186,7 @@ async fn start(dir: &Path, end: Zxid) -> (Learner, thread::JoinHandle<Result<(),
     let engine = new_engine(&config).await;
     let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
     let engine = thread::spawn(move || engine.run());
-    let client = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap().id;
+    let client = frontend.accept(([127, 0, 0, 1], 1).into(), ClientPort::Plain).unwrap().id;
     let learner = Learner { client, events, frontend, leader };
     (learner, engine)
 }

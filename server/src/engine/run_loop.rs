@@ -508,7 +508,7 @@ impl Engine {
         let others = [
             state,
             Some(self.sessions.next_deadline(self.tracks_sessions(), self.may_propose())),
-            self.containers.next_deadline(),
+            self.containers.next_deadline(self.frontend.replica.applied()),
             self.mode.read_only_at(),
             self.slow_disk_deadline(),
         ];

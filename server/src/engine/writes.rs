@@ -404,12 +404,19 @@ impl Engine {
         Ok(())
     }
 
-    /// Deletes empty containers and expired TTL nodes, one at a time.
+    /// Deletes empty containers and expired TTL nodes.
     pub(super) fn delete_unused_nodes(&mut self) -> Result<(), EngineError> {
         if !self.may_propose() {
             self.containers.stop();
-        } else if let Some(request) = self.containers.next_deletion(&self.frontend) {
-            self.propose(&request, self.me)?;
+            return Ok(());
+        }
+        for request in self.containers.due_deletions(&self.frontend) {
+            if self.may_propose()
+                && let Some(zxid) = self.next_zxid()?
+            {
+                self.containers.set_last_proposed(zxid);
+                self.prepare(&request, self.me)?;
+            }
         }
         Ok(())
     }

@@ -7,10 +7,10 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tracing::debug;
-use zk_frontend::listen::{BACKLOG, listen_on};
+use zk_frontend::listen::{BACKLOG, listen_on, resolve, resolve_all};
 use zk_protocol::server_list::{HostPort, HostScope};
 use zk_tls::HandshakeError;
 
@@ -52,10 +52,10 @@ pub(super) async fn connect(
         return Ok(stream);
     }
     // Tokio panics if it can't start a thread for the lookup. That must not end the caller's retries.
-    let lookup = AssertUnwindSafe(lookup_host((to.host.as_str(), to.port))).catch_unwind();
+    let lookup = AssertUnwindSafe(resolve_all(to)).catch_unwind();
     let lookup = lookup.unwrap_or_else(|_| Err(io::Error::other("can't start a thread")));
     let resolved = within(limits.other_steps, "resolve the name", lookup).await?;
-    connect_to_any(&resolved.collect::<Vec<_>>(), limits.connect).await
+    connect_to_any(&resolved, limits.connect).await
 }
 
 /// Tries the addresses in order. Each gets a share of `limit`, because a firewall may drop the packets
@@ -121,7 +121,7 @@ async fn within<T>(
 pub enum BindAddress {
     /// This port on all addresses of the machine.
     AllAddresses(u16),
-    /// The first address that this name resolves to.
+    /// The address of this name that Java prefers.
     Named(HostPort),
 }
 
@@ -142,16 +142,10 @@ impl fmt::Display for BindAddress {
 pub async fn listen(bind: &BindAddress) -> io::Result<TcpListener> {
     let port = match bind {
         BindAddress::AllAddresses(port) => *port,
-        BindAddress::Named(HostPort { host, port }) => {
-            let resolved = lookup_host((host.as_str(), *port))
-                .await
-                .ok()
-                .and_then(|mut addresses| addresses.next());
-            match resolved {
-                Some(address) => return listen_on(address, BACKLOG),
-                None => *port,
-            }
-        }
+        BindAddress::Named(name) => match resolve(name).await {
+            Ok(address) => return listen_on(address, BACKLOG),
+            Err(_) => name.port,
+        },
     };
     listen_on((Ipv4Addr::UNSPECIFIED, port).into(), BACKLOG)
 }

@@ -151,7 +151,7 @@ pub enum StorageError {
     },
     /// The directory of the logs is new, or not the one that the server last used.
     #[error(
-        "the snapshots in {1} belong to another transaction log than that in {0}, whose file logDirId \
+        "the snapshots in {1} belong to another transaction log than that in {0}, whose file ownLogDirId \
          differs or is missing; check dataLogDir (spec.storage.log), and that its volume is mounted", log_dir.display(), snap_dir.display()
     )]
     LogDirChanged {

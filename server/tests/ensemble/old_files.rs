@@ -41,6 +41,21 @@ async fn write(member: &Server, path: &str) {
     create_with_retries(&connect(member.client).await, path).await;
 }
 
+/// Writes after each check of the disk, until a write is in another file than `log`. Returns that file.
+async fn write_into_new_log(server: &Server, log: &Path, prefix: &str) -> PathBuf {
+    for number in 0..10 {
+        let before = wait_for_disk(server, Value::is_object);
+        wait_for_disk(server, |now| now["lastCheck"] != before["lastCheck"]);
+        let path = format!("{prefix}{number}");
+        write(server, &path).await;
+        let newest = server.find_log_with(path.as_bytes()).unwrap();
+        if newest != log {
+            return newest;
+        }
+    }
+    panic!("{} does not end", log.display());
+}
+
 fn restart(member: &mut Server) {
     member.kill();
     member.start().unwrap();
@@ -142,16 +157,83 @@ async fn the_only_log_of_a_quiet_server_ends_and_is_checked() {
     let server = &ensemble.members[0];
     write(server, "/first").await;
     let log = server.find_log_with(b"/first").unwrap();
-    for number in 0.. {
-        assert!(number < 10, "the log does not end");
-        let before = wait_for_disk(server, Value::is_object);
-        wait_for_disk(server, |now| now["lastCheck"] != before["lastCheck"]);
-        let path = format!("/later{number}");
-        write(server, &path).await;
-        if server.find_log_with(path.as_bytes()).unwrap() != log {
-            break;
-        }
-    }
+    write_into_new_log(server, &log, "/later").await;
     damage(&log, "/first");
     wait_for_disk(server, |disk| disk["lastDamage"]["repaired"] == true);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_that_keeps_the_five_newest_logs_and_snapshots_loses_nothing() {
+    let mut ensemble = start("S", CHECKS);
+    let server = &mut ensemble.members[0];
+    write(server, "/first").await;
+    let first_log = server.find_log_with(b"/first").unwrap();
+    let mut log = first_log.clone();
+    for day in 0..6 {
+        log = write_into_new_log(server, &log, &format!("/day{day}-")).await;
+    }
+
+    // It has no time to repair anything.
+    server.kill();
+    let script = "for kind in log snapshot; do ls -t $kind.* | tail -n +6 | xargs rm -f; done";
+    let mut shell = Command::new("sh");
+    let status = shell.args(["-c", script]).current_dir(log.parent().unwrap()).status();
+    assert!(status.unwrap().success() && !first_log.exists());
+
+    restart(server);
+    for path in ["/first", "/day0-0", "/day5-0"] {
+        assert!(has_node(server, path).await, "{path}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_replaces_the_needed_files_that_another_program_deletes_and_warns() {
+    for deleted in ["log.", "snapshot."] {
+        let (mut ensemble, snapshots) = start_with_snapshots("preAllocSize=64\n", 1).await;
+        let server = &mut ensemble.members[0];
+        write(server, "/before").await;
+        // The status that shows this deletion has seen the other files.
+        fs::remove_file(&snapshots[0]).unwrap();
+        let newest = format!("0x{}", snapshots[1].extension().unwrap().display());
+        wait_for_disk(server, |disk| disk["undoFrom"]["zxid"] == *newest);
+        assert!(!server.log().contains("another program"));
+
+        delete_files(snapshots[0].parent().unwrap(), deleted);
+        write(server, "/after").await;
+        let disk = wait_for_disk(server, |disk| disk["lastDamage"]["repaired"] == true);
+        let problem = disk["lastDamage"]["problem"].to_string();
+        assert!(problem.contains("another program has deleted") && problem.contains(deleted));
+
+        restart(server);
+        for path in ["/node0", "/before", "/after"] {
+            assert!(has_node(server, path).await, "{path} without {deleted}*");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_writes_the_deleted_id_of_its_log_directory_again() {
+    let mut ensemble = start("S", "dataLogDir=DIR/logs\n");
+    let server = &mut ensemble.members[0];
+    write(server, "/first").await;
+    let dir = server.dir.join("logs/version-2");
+    // Scripts take each file whose name begins with `log` for a log.
+    let names = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name());
+    let like_logs: Vec<_> =
+        names.filter(|name| name.as_encoded_bytes().starts_with(b"log")).collect();
+    assert_eq!(like_logs, ["log.1"]);
+
+    let id = dir.join("ownLogDirId");
+    fs::remove_file(&id).unwrap();
+    server.wait_for_line(&["deleted the id of dataLogDir"]).unwrap();
+    restart(server);
+    assert!(id.exists() && has_node(server, "/first").await);
+}
+
+fn delete_files(dir: &Path, prefix: &str) {
+    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        if entry.file_name().to_string_lossy().starts_with(prefix) {
+            fs::remove_file(entry.path()).unwrap();
+        }
+    }
 }

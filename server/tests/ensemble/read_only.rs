@@ -8,7 +8,8 @@ use zookeeper_client::{Client, Error};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_without_a_quorum_serves_read_only_clients_until_the_quorum_returns() {
-    let mut ensemble = start("SSS", "readonlymode.enabled=true\n");
+    // Java's read-only clients send `isro`, so this mode allows the word by itself.
+    let mut ensemble = start("SSS", "readonlymode.enabled=true\n4lw.commands.whitelist=srvr\n");
     let address = ensemble.members[0].client;
     let client = connect(address).await;
     create(&client, "/kept", b"data").await;

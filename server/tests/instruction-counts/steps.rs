@@ -10,6 +10,7 @@ use std::num::NonZeroU64;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use zk_frontend::ClientPort;
 use zk_frontend::{
     Activity, Backends, Connection, Consensus, Frontend, FrontendConfig, Serving, WaitState,
     WriteRequest,
@@ -84,7 +85,7 @@ impl Server {
 
     fn connect(&mut self, host: u8) -> Arc<Connection> {
         let peer = SocketAddr::from((Ipv4Addr::new(127, 0, 0, host), 1));
-        let connection = self.frontend.accept(peer).unwrap();
+        let connection = self.frontend.accept(peer, ClientPort::Plain).unwrap();
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: Zxid::ZERO,

@@ -113,7 +113,10 @@ pub enum HandshakeError {
     #[error("the other side has no certificate")]
     NoCertificate,
     /// The certificate is trusted, but not a member's.
-    #[error("the certificate of `{subject}` names neither the host of a member nor {address}")]
+    #[error(
+        "the certificate of `{subject}` names neither the host of a member nor {address}; issue one that \
+         does, or set ssl.quorum.hostnameVerification=false"
+    )]
     NotAMember {
         /// The certificate's subject.
         subject: String,

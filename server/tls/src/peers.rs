@@ -150,8 +150,18 @@ pub(crate) fn names_host(certificate: &CertificateDer<'_>, host: &str) -> bool {
     // `keytool -genkeypair`, which Apache's manual recommends, writes only a common name.
     alternative
         || Certificate::parse(certificate)
-            .and_then(|parts| Some(parts.common_name_of_host()?.eq_ignore_ascii_case(host)))
+            .and_then(|parts| Some(matches_host(parts.common_name_of_host()?, host)))
             .unwrap_or(false)
+}
+
+/// A wildcard stands for the first label. Source: `ZKHostnameVerifier.java` matchIdentityStrict.
+fn matches_host(common_name: &str, host: &str) -> bool {
+    match (common_name.strip_prefix("*."), host.split_once('.')) {
+        (Some(domain), Some((_, own))) => {
+            domain.eq_ignore_ascii_case(own) && host.parse::<IpAddr>().is_err()
+        }
+        _ => common_name.eq_ignore_ascii_case(host),
+    }
 }
 
 fn both_sides(material: Material) -> Result<BothSides, TlsError> {
@@ -169,4 +179,17 @@ fn both_sides(material: Material) -> Result<BothSides, TlsError> {
         administration: Arc::new(server_config(material.clone(), ClientAuth::Want)?),
         accepting: Arc::new(server_config(material, ClientAuth::Need)?),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_in_a_common_name_stands_for_one_label_of_a_host_name() {
+        assert!(matches_host("*.example.com", "zk1.Example.com"));
+        assert!(!matches_host("*.example.com", "zk1.eu.example.com"));
+        assert!(!matches_host("*.example.com", "example.com"));
+        assert!(!matches_host("*.0.0.1", "10.0.0.1"));
+    }
 }

@@ -551,8 +551,8 @@ async fn a_member_is_accepted_by_the_host_in_its_certificate() {
     let (_files, other) = member(&ca, &ca.sign(&certificate_for("web.example")), "");
     for (accepting, connecting) in [(&zk1, &other), (&other, &zk1)] {
         let sides = connect_members(accepting, connecting).await;
-        let refusal =
-            "the certificate of `CN=web.example` names neither the host of a member nor 10.0.0.7";
+        let refusal = "the certificate of `CN=web.example` names neither the host of a member nor 10.0.0.7; \
+                       issue one that does, or set ssl.quorum.hostnameVerification=false";
         assert!(sides.contains(&Err(refusal.to_owned())), "{sides:?}");
     }
     let (_files, by_address) = member(&ca, &ca.sign(&certificate_for("10.0.0.7")), "");

@@ -1,5 +1,7 @@
 //! Reproducible images with one layer, in the format of `docker save`.
 
+use std::path::PathBuf;
+
 use anyhow::{Context, Result};
 use local_cluster::sha256;
 use serde_json::json;
@@ -24,6 +26,10 @@ enum Kind {
     File(Vec<u8>),
     /// A directory that belongs to the image's user and to group 0, in which OpenShift runs programs as any user.
     Directory,
+    /// A directory that belongs to root.
+    SystemDirectory,
+    /// A symbolic link to this path.
+    Link(PathBuf),
 }
 
 impl Entry {
@@ -41,6 +47,16 @@ impl Entry {
     pub(crate) fn directory(path: &str) -> Entry {
         Entry { path: path.to_owned(), mode: 0o770, kind: Kind::Directory }
     }
+
+    /// A directory that belongs to root.
+    pub(crate) fn system_directory(path: &str, mode: u32) -> Entry {
+        Entry { path: path.to_owned(), mode, kind: Kind::SystemDirectory }
+    }
+
+    /// A symbolic link.
+    pub(crate) fn link(path: &str, target: PathBuf) -> Entry {
+        Entry { path: path.to_owned(), mode: 0o777, kind: Kind::Link(target) }
+    }
 }
 
 /// The configuration of an image.
@@ -50,6 +66,8 @@ pub(crate) struct ImageConfig<'a> {
     pub entrypoint: &'a str,
     /// The default arguments.
     pub command: &'a [&'a str],
+    /// Environment variables, as `NAME=VALUE`.
+    pub variables: &'a [&'a str],
     /// Whether the program starts as root instead of the image's user.
     pub starts_as_root: bool,
     /// The directories for which a container engine creates a volume.
@@ -97,6 +115,9 @@ impl Archive {
         }
         if !settings.command.is_empty() {
             container["Cmd"] = settings.command.into();
+        }
+        if !settings.variables.is_empty() {
+            container["Env"] = settings.variables.into();
         }
         if !volumes.is_empty() {
             container["Volumes"] = volumes.into();
@@ -157,6 +178,15 @@ fn layer(entries: &[Entry]) -> Result<Vec<u8>> {
                 let name = format!("{}/", entry.path);
                 append(&mut tar, &name, EntryType::Directory, entry.mode, USER, &[])?;
             }
+            Kind::SystemDirectory => {
+                let name = format!("{}/", entry.path);
+                append(&mut tar, &name, EntryType::Directory, entry.mode, 0, &[])?;
+            }
+            Kind::Link(target) => {
+                let mut header = header(EntryType::Symlink, entry.mode, 0, 0);
+                tar.append_link(&mut header, &entry.path, target)
+                    .context("add a link to an image")?;
+            }
         }
     }
     tar.into_inner().context("finish an image layer")
@@ -170,14 +200,19 @@ fn append(
     owner: u64,
     content: &[u8],
 ) -> Result<()> {
+    let mut header = header(kind, mode, owner, content.len());
+    tar.append_data(&mut header, name, content).with_context(|| format!("add {name} to an image"))
+}
+
+fn header(kind: EntryType, mode: u32, owner: u64, bytes: usize) -> Header {
     let mut header = Header::new_gnu();
     header.set_entry_type(kind);
     header.set_mode(mode);
     header.set_uid(owner);
     header.set_gid(0);
     header.set_mtime(0);
-    header.set_size(content.len() as u64);
-    tar.append_data(&mut header, name, content).with_context(|| format!("add {name} to an image"))
+    header.set_size(bytes as u64);
+    header
 }
 
 #[cfg(test)]
@@ -190,6 +225,7 @@ mod tests {
     const SETTINGS: ImageConfig = ImageConfig {
         entrypoint: "/zabra",
         command: &["container"],
+        variables: &[],
         starts_as_root: false,
         volumes: &["/data"],
         ports: &[2181],

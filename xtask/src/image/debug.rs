@@ -37,6 +37,16 @@ pub(crate) fn build(project: &Project, progress: &Progress, programs: &Path) -> 
     })
 }
 
+/// Builds the image with a shell, and returns its docker-archive.
+pub(crate) fn build_with_shell(
+    project: &Project,
+    progress: &Progress,
+    programs: &Path,
+) -> Result<PathBuf> {
+    let pair = Pair::new(Platform::host()?, |name| files(project, &programs.join(name), name))?;
+    super::write_with_shell(project, progress, &pair, "zabra-debug")
+}
+
 /// The program without its symbols, and all files that it needs to run.
 fn files(project: &Project, program: &Path, name: &str) -> Result<Vec<Entry>> {
     let dir = project.target.join("image");

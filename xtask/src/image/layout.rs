@@ -74,6 +74,7 @@ mod tests {
         let settings = ImageConfig {
             entrypoint: "/a",
             command: &[],
+            variables: &[],
             starts_as_root: false,
             volumes: &[],
             ports: &[],

@@ -6,6 +6,7 @@ pub(crate) mod debug;
 pub(crate) mod layout;
 mod platform;
 pub(crate) mod sbom;
+pub(crate) mod shell;
 
 use std::path::{Path, PathBuf};
 
@@ -30,6 +31,7 @@ const SERVER_BYTES_MAX: u64 = 26_000_000;
 const SERVER: ImageConfig = ImageConfig {
     entrypoint: "/zabra",
     command: &["container"],
+    variables: &[],
     starts_as_root: true,
     volumes: &["/data"],
     ports: &[2181, 2888, 3888, 8080],
@@ -39,6 +41,7 @@ const SERVER: ImageConfig = ImageConfig {
 const OPERATOR: ImageConfig = ImageConfig {
     entrypoint: "/zabra-operator",
     command: &["run"],
+    variables: &[],
     starts_as_root: false,
     volumes: &[],
     ports: &[8080],
@@ -66,6 +69,8 @@ impl Images {
 pub(crate) struct Pair {
     pub server: Archive,
     pub operator: Archive,
+    server_files: Vec<Entry>,
+    platform: Platform,
 }
 
 impl Pair {
@@ -77,7 +82,14 @@ impl Pair {
         Ok(Pair {
             server: Archive::new(&server, &SERVER, platform.name())?,
             operator: Archive::new(&files("zabra-operator")?, &OPERATOR, platform.name())?,
+            server_files: server,
+            platform,
         })
+    }
+
+    /// Creates the server's image with a shell.
+    pub(crate) fn with_shell(&self, project: &Project, progress: &Progress) -> Result<Archive> {
+        shell::build(project, progress, self.platform, &self.server_files)
     }
 }
 
@@ -132,9 +144,31 @@ pub(crate) fn build(project: &Project, progress: &Progress) -> Result<Images> {
     write(project, progress, &pair, "zabra")
 }
 
+/// Builds the optimised image with a shell for amd64, and returns its docker-archive.
+pub(crate) fn build_with_shell(project: &Project, progress: &Progress) -> Result<PathBuf> {
+    write_with_shell(project, progress, &build_pair(project, progress, Platform::Amd64)?, "zabra")
+}
+
+/// Writes the image with a shell to a docker-archive whose name starts with `name`.
+fn write_with_shell(
+    project: &Project,
+    progress: &Progress,
+    pair: &Pair,
+    name: &str,
+) -> Result<PathBuf> {
+    let tag = format!("{VERSION}{}", shell::TAG_SUFFIX);
+    let reference = format!("{}:{tag}", server_image());
+    let image = pair.with_shell(project, progress)?;
+    let tar = project.target.join("image").join(format!("{name}-{tag}.tar"));
+    let bytes = archive::to_tar(&[(&image, vec![reference.clone()])])?;
+    write_if_changed(&tar, &bytes)?;
+    progress.note(&format!("{}: {}, {reference}", tar.display(), megabytes(bytes.len() as u64)));
+    Ok(tar)
+}
+
 /// Writes both images to a docker-archive whose name starts with `name`.
 fn write(project: &Project, progress: &Progress, pair: &Pair, name: &str) -> Result<Images> {
-    let Pair { server, operator } = pair;
+    let Pair { server, operator, .. } = pair;
     let id = sha256::hex(format!("{}{}", server.id(), operator.id()).as_bytes());
     let unique_tag = format!("{VERSION}-{}", &id[..12]);
     let names = |image: String| [VERSION, &unique_tag].map(|tag| format!("{image}:{tag}")).into();

@@ -20,7 +20,7 @@ use local_cluster::project::{Project, create_empty_dir};
 use local_cluster::tools::Tools;
 use local_cluster::{command, sha256};
 
-use crate::image::{self, Archive, Pair, Platform, layout, sbom};
+use crate::image::{self, Archive, Platform, layout, sbom, shell};
 use crate::names::{CHART, VERSION, operator_image, server_image};
 
 /// The programs that push images and build Debian packages.
@@ -108,11 +108,12 @@ pub(crate) fn release(
         // Its programs generate the man pages of all packages.
         image::build_pair(project, progress, Platform::Amd64)?;
     }
-    let (mut servers, mut operators) = (Vec::new(), Vec::new());
+    let (mut servers, mut shells, mut operators) = (Vec::new(), Vec::new(), Vec::new());
     for platform in &options.platforms {
-        let Pair { server, operator } = image::build_pair(project, progress, *platform)?;
-        servers.push(server);
-        operators.push(operator);
+        let pair = image::build_pair(project, progress, *platform)?;
+        shells.push(pair.with_shell(project, progress)?);
+        servers.push(pair.server);
+        operators.push(pair.operator);
         let metadata = sbom::metadata(project, platform.target())?;
         let licenses = sbom::licenses(&project.root, &metadata, plugin::PACKAGE)?;
         let archive = dir.join(plugin::file_name(plugin::LINUX, *platform));
@@ -130,19 +131,20 @@ pub(crate) fn release(
         plugin::write_manifest(&dir, url)?;
     }
 
-    let push = |name: &str, variants: &[Archive]| {
-        let reference = format!("{registry}/{name}:{VERSION}");
+    let push = |name: &str, suffix: &str, variants: &[Archive]| {
+        let reference = format!("{registry}/{name}:{VERSION}{suffix}");
         progress.step(&format!("Push {reference}"), |_| {
             push(project, &reference, variants, options.plain_http)
         })
     };
-    let server = push("zabra", &servers)?;
-    let operator = push("zabra-operator", &operators)?;
+    let server = push("zabra", "", &servers)?;
+    let shell = push("zabra", shell::TAG_SUFFIX, &shells)?;
+    let operator = push("zabra-operator", "", &operators)?;
     progress.step(&format!("Push the chart to {registry}/charts"), |_| {
         push_chart(&helm, &chart, &dir, registry, options.plain_http)
     })?;
 
-    let notes = notes::notes(registry, options.plain_http, &[server, operator], &changes);
+    let notes = notes::notes(registry, options.plain_http, &[server, shell, operator], &changes);
     fs::write(dir.join("RELEASE.md"), notes)?;
     fs::write(dir.join("SHA256SUMS"), checksums(&dir)?)?;
     println!("{}", dir.display());

@@ -264,7 +264,11 @@ impl Session<'_> {
     fn interop(&self) -> Result<Command> {
         self.install_kerberos()?;
         if self.form >= Form::Full {
-            self.ensure_installed(&[debian("faketime", "faketime")])?;
+            self.ensure_installed(&[
+                debian("faketime", "faketime"),
+                debian("/usr/sbin/collectd", "collectd-core"),
+                debian("unshare", "util-linux"),
+            ])?;
         }
         let others = [
             DISKS,
@@ -422,6 +426,7 @@ impl Session<'_> {
         compose
             .arg(self.project.root.join("tests/compose/run.py"))
             .arg(images.tar)
+            .arg(image::build_with_shell(self.project, self.progress)?)
             .arg(server)
             .args(pages::commands(self.project, pages::COMPOSE)?)
             .env("CARGO_TARGET_DIR", pages::build_directory(self.project));
@@ -432,6 +437,7 @@ impl Session<'_> {
         // The release runs in a network from which apt-get can't download packages.
         self.ensure_installed(&release::PREREQUISITES)?;
         self.ensure_installed(&[debian("docker-registry", "docker-registry")])?;
+        image::build_with_shell(self.project, self.progress)?;
         self.run_xtask(&["down"], log)?;
         self.run_xtask(&["up", "--memory", "--cluster-only", "--no-image"], log)?;
         let cluster = Cluster::find(self.project, self.instance)?;

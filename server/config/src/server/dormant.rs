@@ -7,7 +7,7 @@ use crate::key::KeyInfo;
 use crate::settings::{RawSettings, Setting};
 
 /// System properties without the prefix, which zoo.cfg therefore can't set.
-const BARE_PROPERTIES: &str = "java.security.auth.login.config java.security.krb5.* \
+const BARE_PROPERTIES: &str = "java.net.* java.security.auth.login.config java.security.krb5.* \
     jute.maxbuffer readonlymode.enabled znode.container.*";
 
 /// Source: `ZKDatabase.java` DEFAULT_COMMIT_LOG_COUNT.

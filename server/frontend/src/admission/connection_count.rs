@@ -1,6 +1,7 @@
-//! Limits the number of connections: `maxCnxns` and `maxClientCnxns`.
+//! Limits the number of connections on each port: `maxCnxns` and `maxClientCnxns`.
+//! Source: `QuorumPeerMain.java` runFromConfig, which makes a factory with these limits for each port.
 
-use crate::connection::CloseReason;
+use crate::connection::{ClientPort, CloseReason};
 use crate::connections::Registry;
 use parking_lot::MutexGuard;
 use std::net::SocketAddr;
@@ -50,14 +51,17 @@ impl ConnectionCountLimit {
         &self,
         registry: MutexGuard<'a, Registry>,
         peer: SocketAddr,
+        port: ClientPort,
     ) -> Result<MutexGuard<'a, Registry>, CloseReason> {
         let (total_max, address_max) =
             (self.total_max.load(Relaxed), self.address_max.load(Relaxed));
         let lingering =
             self.sockets_max / SOCKETS_PER_LINGERING - self.lingering.available_permits();
-        let is_full = (total_max > 0 && registry.len() >= total_max as usize)
+        let is_full = (total_max > 0 && registry.count_of_port(port) >= total_max as usize)
             || registry.len() + lingering >= self.sockets_max;
-        if !is_full && (address_max == 0 || registry.count_of_address(peer.ip()) < address_max) {
+        if !is_full
+            && (address_max == 0 || registry.count_of_address(peer.ip(), port) < address_max)
+        {
             return Ok(registry);
         }
         // Logging can block, and every write needs the registry.
@@ -70,5 +74,25 @@ impl ConnectionCountLimit {
         }
         METRICS.connection_rejected.add(1);
         Err(CloseReason::TooManyConnections)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::FrontendConfig;
+    use crate::testing::new_frontend;
+
+    #[test]
+    fn each_port_has_its_own_limits() {
+        for (max_cnxns, max_client_cnxns) in [(1, 0), (0, 1)] {
+            let mut config = FrontendConfig::default();
+            config.client = ClientConfig { max_cnxns, max_client_cnxns, ..config.client };
+            let frontend = new_frontend(config);
+            let accept = |port| frontend.accept(([127, 0, 0, 1], 1).into(), port).is_ok();
+            for port in [ClientPort::Plain, ClientPort::Secure] {
+                assert_eq!([accept(port), accept(port)], [true, false], "{port:?}");
+            }
+        }
     }
 }

@@ -83,7 +83,9 @@ pub use wait_state::WaitState;
 pub use write_window::WriteWindow;
 
 use crate::config::FrontendConfig;
-use crate::connection::{Budget, CloseReason, ConnState, Connection, LimitState, Queued, Wait};
+use crate::connection::{
+    Budget, ClientPort, CloseReason, ConnState, Connection, LimitState, Queued, Wait,
+};
 use crate::connections::Connections;
 use crate::request::{Class, ClientRequest, class_of_op, is_set_watches};
 use connection_count::ConnectionCountLimit;
@@ -207,10 +209,12 @@ impl Admission {
         &self,
         connections: &Connections,
         peer: SocketAddr,
+        port: ClientPort,
     ) -> Result<Arc<Connection>, CloseReason> {
-        let mut registry = self.connection_count.check(connections.lock(), peer)?;
+        let mut registry = self.connection_count.check(connections.lock(), peer, port)?;
         let limits = LimitState::default();
-        let connection = Connection::new(registry.next_id(), peer, self.memory.counter(), limits);
+        let connection =
+            Connection::new(registry.next_id(), peer, port, self.memory.counter(), limits);
         let connection = Arc::new(connection);
         registry.insert(Arc::clone(&connection));
         drop(registry);

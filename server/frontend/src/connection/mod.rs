@@ -35,12 +35,22 @@ use zk_admin_api::usage::Client;
 use zk_protocol::client::Id;
 use zk_protocol::ids::ConnId;
 
+/// The port that a client has connected to. As in Apache's server, each has its own limits of connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ClientPort {
+    /// `clientPort`, which may also accept TLS.
+    Plain,
+    /// `secureClientPort`.
+    Secure,
+}
+
 /// A client's connection. Its task owns the socket; all others append to its output, and wake it.
 #[derive(Debug)]
 pub struct Connection {
     /// Unique while the process runs.
     pub id: ConnId,
     pub(crate) peer: SocketAddr,
+    pub(crate) port: ClientPort,
     pub(crate) limits: LimitState,
     established: SystemTime,
     state: Mutex<ConnState>,
@@ -71,12 +81,14 @@ impl Connection {
     pub(crate) fn new(
         id: ConnId,
         peer: SocketAddr,
+        port: ClientPort,
         memory: Arc<MemoryUse>,
         limits: LimitState,
     ) -> Self {
         Connection {
             id,
             peer,
+            port,
             limits,
             established: SystemTime::now(),
             state: Mutex::new(ConnState::new(id, peer.ip())),
@@ -159,7 +171,7 @@ impl Connection {
             peer: self.peer,
             established: self.established,
             is_open: state.is_open(),
-            is_on_secure_port: state.is_on_secure_port,
+            is_on_secure_port: self.port == ClientPort::Secure,
             session: state.session.id,
             timeout_ms: state.session.timeout_ms,
             outstanding_requests: state.queue.len(),

@@ -120,7 +120,6 @@ pub(crate) struct ConnState {
     pub account: Account,
     pub sampler: Sampler,
     pub stats: ConnectionStats,
-    pub is_on_secure_port: bool,
     pub keeper: KeeperClient,
 }
 
@@ -236,7 +235,6 @@ impl ConnState {
             account: Account::new(now),
             sampler: Sampler::new(id.0),
             stats: ConnectionStats::default(),
-            is_on_secure_port: false,
             keeper: KeeperClient::default(),
         }
     }
@@ -302,7 +300,10 @@ impl ConnState {
     pub(crate) fn count_reply(&mut self, xid: Xid, op: OpCode, zxid: Zxid) {
         self.output.count_packet(zxid);
         self.stats.last_op = short_name(op);
-        self.stats.last_cxid = i64::from(xid.0);
+        // A ping has a negative number. Source: `ServerCnxn.java` updateStatsForResponse.
+        if xid.0 >= 0 {
+            self.stats.last_cxid = i64::from(xid.0);
+        }
         self.stats.last_zxid = zxid;
     }
 

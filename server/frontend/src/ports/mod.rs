@@ -10,10 +10,11 @@ mod timeout_tests;
 mod words;
 mod writer;
 
-pub use port::{accept_clients, resolve};
+pub use port::accept_clients;
 pub use secure::Security;
 pub use words::{WordAnswer, WordHandler};
 
+use crate::connection::ClientPort;
 use crate::frontend::Frontend;
 use crate::listen::{BACKLOG, listen_on};
 use guard::ConnectionGuard;
@@ -86,13 +87,17 @@ impl ConnectionTasks {
         let Some(listener) = listener else {
             return std::future::pending().await;
         };
+        let port = match self.security {
+            Security::Plain | Security::Either(_) => ClientPort::Plain,
+            Security::Tls(_) => ClientPort::Secure,
+        };
         loop {
             tokio::select! {
                 accepted = listener.socket.accept() => match accepted {
                     Ok((stream, peer)) => {
                         // On an IPv6 socket, IPv4 clients have IPv4-mapped addresses.
                         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-                        let Ok(connection) = self.frontend.accept(peer) else {
+                        let Ok(connection) = self.frontend.accept(peer, port) else {
                             continue;
                         };
                         set_options(&stream, peer, &self.frontend);

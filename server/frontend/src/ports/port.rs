@@ -3,8 +3,7 @@
 
 use super::{ConnectionTasks, Listener, Security, WordHandler};
 use crate::frontend::Frontend;
-use std::io;
-use std::net::SocketAddr;
+use crate::listen::resolve;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -16,18 +15,6 @@ use zk_protocol::server_list::HostPort;
 /// client if that fails.
 const RETRY_MIN: Duration = Duration::from_millis(20);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-
-/// Resolves a name to its first address.
-///
-/// # Errors
-/// If the name has no address. Listening on all addresses instead could open the port to networks
-/// that the configuration excludes.
-pub async fn resolve(address: &HostPort) -> io::Result<SocketAddr> {
-    let mut found = tokio::net::lookup_host((address.host.as_str(), address.port)).await?;
-    found
-        .next()
-        .ok_or_else(|| io::Error::new(io::ErrorKind::AddrNotAvailable, "the host has no address"))
-}
 
 /// Accepts clients on `first`, and whenever `configured` changes, on the new address. Established
 /// connections stay open. Dropping this future closes them all.
@@ -65,6 +52,7 @@ async fn listen(
     let mut pause = RETRY_MIN;
     loop {
         let address = configured.borrow_and_update().clone()?;
+        // Listening on all addresses instead could open the port to networks that the name excludes.
         let listener = resolve(&address).await;
         match listener.and_then(|address| Listener::bind(address, backlog)) {
             Ok(listener) => {

@@ -50,10 +50,7 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: Conn
     }
     let tls = match security {
         Security::Plain => None,
-        Security::Tls(tls) => {
-            guard.connection.lock().is_on_secure_port = true;
-            Some(tls)
-        }
+        Security::Tls(tls) => Some(tls),
         Security::Either(tls) => match timeout(handshake, begins_with_handshake(&stream)).await {
             Ok(Ok(is_tls)) => is_tls.then_some(tls),
             Ok(Err(_)) | Err(_) => return,

@@ -2,6 +2,7 @@
 
 use super::super::words::{WordHandler, no_words};
 use super::*;
+use crate::ClientPort;
 use crate::admission::OUTPUT_HIGH_WATER;
 use crate::connection::Lease;
 use crate::replica::WATCHES_AT_ONCE;
@@ -34,7 +35,7 @@ async fn request_session(
     let (mut client, stream) = tokio::io::duplex(1000);
     client.write_u32(packet.len() as u32).await.unwrap();
     client.write_all(&packet).await.unwrap();
-    let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    let connection = frontend.accept(([127, 0, 0, 1], 1).into(), ClientPort::Plain).unwrap();
     let guard = ConnectionGuard::new(Arc::clone(frontend), no_words(), Arc::clone(&connection));
     tokio::spawn(Task::new(guard, stream).run());
     (connection, client)
@@ -124,7 +125,7 @@ async fn a_connect_request_is_refused_after_its_wait() {
 async fn a_closed_connection_sends_its_last_output_although_its_idle_timer_has_expired() {
     let frontend = new_frontend(FrontendConfig::default());
     let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    let connection = frontend.accept(peer).unwrap();
+    let connection = frontend.accept(peer, ClientPort::Plain).unwrap();
     {
         let mut state = connection.lock();
         state.output.buffer.raw(b"the last reply");
@@ -183,7 +184,7 @@ async fn a_listing_keeps_its_permit_until_it_is_sent() {
     let frontend = new_frontend(FrontendConfig::default());
     let permits = Arc::new(Semaphore::new(2));
     let all = permits.available_permits();
-    let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    let connection = frontend.accept(([127, 0, 0, 1], 1).into(), ClientPort::Plain).unwrap();
     let (mut client, stream) = tokio::io::duplex(4);
     client.write_all(b"cons").await.unwrap();
     let task =
@@ -199,7 +200,7 @@ async fn a_listing_keeps_its_permit_until_it_is_sent() {
 async fn a_slow_word_waits_for_a_permit_and_is_answered_after_a_half_close() {
     let frontend = new_frontend(FrontendConfig::default());
     let permits = Arc::new(Semaphore::new(0));
-    let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    let connection = frontend.accept(([127, 0, 0, 1], 1).into(), ClientPort::Plain).unwrap();
     let (mut client, stream) = tokio::io::duplex(1000);
     client.write_all(b"dirs\n").await.unwrap();
     client.shutdown().await.unwrap();
@@ -217,7 +218,7 @@ async fn a_slow_word_waits_for_a_permit_and_is_answered_after_a_half_close() {
 #[tokio::test(start_paused = true)]
 async fn other_tasks_run_while_the_watches_of_an_ended_connection_are_removed() {
     let frontend = new_frontend(FrontendConfig::default());
-    let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    let connection = frontend.accept(([127, 0, 0, 1], 1).into(), ClientPort::Plain).unwrap();
     for number in 0..10 * WATCHES_AT_ONCE {
         frontend.replica.watches().add_data(&format!("/{number}"), connection.id);
     }

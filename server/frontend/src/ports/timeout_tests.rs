@@ -2,6 +2,7 @@
 
 use super::guard::ConnectionGuard;
 use super::task::Task;
+use crate::ClientPort;
 use crate::connection::Wait;
 use crate::testing::new_frontend;
 use crate::{CloseReason, Connection, Frontend, FrontendConfig, Serving};
@@ -33,7 +34,7 @@ impl Client {
     async fn connect(config: FrontendConfig) -> Self {
         let frontend = new_frontend(config);
         frontend.start_serving(Serving::Follower);
-        let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+        let connection = frontend.accept(([127, 0, 0, 1], 1).into(), ClientPort::Plain).unwrap();
         let guard = ConnectionGuard::new(
             Arc::clone(&frontend),
             super::words::no_words(),
@@ -114,7 +115,7 @@ async fn client_that_waits_for_memory() -> Client {
     let mut client = Client::connect(config).await;
     client.request(OpCode::PING).await;
     // Outstanding writes, for which no connection is closed.
-    let other = client.frontend.accept(([127, 0, 0, 1], 2).into()).unwrap();
+    let other = client.frontend.accept(([127, 0, 0, 1], 2).into(), ClientPort::Plain).unwrap();
     other.lock().queue.pretend_to_hold(1 << 20);
     client.socket.write_u32(100_000).await.unwrap();
     client.run_for(Duration::ZERO).await;

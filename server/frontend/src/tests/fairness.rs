@@ -247,7 +247,7 @@ fn a_client_gets_no_newer_zxid_until_all_its_watches_are_restored() {
 #[test]
 fn a_long_reply_before_a_write_closes_its_connection_if_the_memory_limit_is_exceeded() {
     let (frontend, connection) = frontend();
-    let other = frontend.accept(connection.peer).unwrap();
+    let other = frontend.accept(connection.peer, crate::ClientPort::Plain).unwrap();
     other.lock().queue.pretend_to_hold(frontend.config.client.connection_bytes_max + 1);
     enqueue_read(&connection, 1, OpCode::GET_CHILDREN, "/p");
     frontend.apply(&[create(CHILDREN + 2, "/p/new")]);

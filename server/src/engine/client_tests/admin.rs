@@ -108,14 +108,14 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         assert_eq!(page["version"], VERSION);
         let (code, body) = http_get(address, "/commands/srvr");
         assert_eq!(code, 200);
-        assert!(body.contains("\"command\":\"server_stats\""), "{body}");
+        assert!(body.contains("\"command\" : \"server_stats\""), "{body}");
         let (code, body) = http_get(address, "/commands/none");
         assert_eq!(code, 200, "as in Java");
-        assert!(body.contains("\"error\":\"Unknown command: none\""), "{body}");
+        assert!(body.contains("\"error\" : \"Unknown command: none\""), "{body}");
         let (_, body) = http_get(address, "/commands/stmk?traceMask=5");
-        assert!(body.contains("\"tracemask\":5"), "{body}");
+        assert!(body.contains("\"tracemask\" : 5"), "{body}");
         let (_, body) = http_get(address, "/commands/gtmk");
-        assert!(body.contains("\"tracemask\":5"), "{body}");
+        assert!(body.contains("\"tracemask\" : 5"), "{body}");
         let (code, body) = http_get(address, "/commands/snapshot");
         assert_eq!(code, 401, "{body}");
         let (code, list) = http_get(address, "/commands");

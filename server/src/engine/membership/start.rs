@@ -34,7 +34,7 @@ pub(crate) async fn start_peers(
     let tick_ms = u64::try_from(config.tick_time_ms).unwrap_or(1);
     let connect_ticks =
         u64::try_from(config.quorum.connect_to_learner_master_limit_ticks).unwrap_or(1);
-    let handshake_timeout = Duration::from_millis(tick_ms * connect_ticks);
+    let total_dial_timeout = Duration::from_millis(tick_ms * connect_ticks);
     let init_ticks = u64::try_from(config.quorum.init_limit_ticks).unwrap_or(1);
     // Replacing invalid UTF-8 can triple a request, and its `auth` entries add up to 16 MiB.
     let data_max =
@@ -67,7 +67,7 @@ pub(crate) async fn start_peers(
     info!(election = %election_bind, quorum = %quorum_bind, "listening for members");
     let heartbeat_timeout = Duration::from_millis(config.quorum.leader_timeout_ms.into());
     let learner_settings = LearnerSettings {
-        handshake_timeout,
+        handshake_timeout: Duration::from_millis(tick_ms * init_ticks),
         heartbeat_timeout,
         data_max,
         queue_bytes_max: settings::learner_queue_bytes_max(&config),
@@ -91,7 +91,7 @@ pub(crate) async fn start_peers(
         link_settings: LinkSettings {
             security,
             dial_timeout,
-            total_dial_timeout: handshake_timeout,
+            total_dial_timeout,
             data_max,
             read_ahead: ReadAhead::default(),
             extended_types: config.container.extended_types_enabled,

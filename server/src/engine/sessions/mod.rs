@@ -17,7 +17,6 @@ mod revalidation;
 #[cfg(test)]
 mod tests;
 
-#[cfg(test)]
 pub(super) use closes::IN_FLIGHT_MAX;
 pub(super) use local_sessions::LocalResult;
 pub(super) use revalidation::{Revalidation, RevalidationOrigin};

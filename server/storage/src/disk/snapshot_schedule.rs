@@ -1,10 +1,13 @@
-//! Decides when a snapshot and a new log file are due. Source: `SyncRequestProcessor.java`
+//! Decides when a snapshot is due. Each begins a new log file. Source: `SyncRequestProcessor.java`
 //! shouldSnapshot.
 //!
 //! By Apache's rule alone, a busy member with a large tree writes snapshots without a pause. They
 //! take most of its disk's bandwidth, and hardly shorten the next start. So unless `snapCount` is
-//! set, a pause follows each snapshot. It ends early once the new log is about as large as the
-//! tree, which limits what a start must replay.
+//! set, a pause follows each snapshot. It ends early once the new log is large, which limits what a
+//! start must replay.
+//!
+//! A truncation and a transfer to a learner read a log file from its start, so files should be small.
+//! But a file never ends here without a snapshot: scripts that keep the newest few logs rely on that.
 
 use std::time::Instant;
 
@@ -12,9 +15,13 @@ use std::time::Instant;
 const DEFAULT_SNAP_COUNT: u32 = 100_000;
 /// The longest pause after a snapshot, as a multiple of the snapshot's duration.
 const PAUSE_FACTOR: f64 = 40.0;
-/// A log file ends after this many bytes of transactions. With their checksums, they almost fill
-/// the default `preAllocSize`.
-const FILE_BYTES: u64 = 48 << 20;
+/// A pause ends once the log is as large as the tree, or has this size.
+const PAUSED_LOG_BYTES_MAX: u64 = 200 << 20;
+/// Few but large transactions cause a snapshot once the log has this size. With their checksums, they
+/// almost fill the default `preAllocSize`.
+const LARGE_LOG_BYTES: u64 = 48 << 20;
+/// The log must also be this many times as large as the tree, so that such snapshots add few writes.
+const LARGE_LOG_TREES: u64 = 4;
 
 /// Counts logged transactions.
 pub(super) struct SnapshotSchedule {
@@ -29,8 +36,6 @@ pub(super) struct SnapshotSchedule {
     transactions: u64,
     /// Their size.
     bytes: u64,
-    /// Bytes since this schedule last ended a log file.
-    file_bytes: u64,
     /// The tree's size at the last snapshot.
     tree_bytes: u64,
     writing_since: Option<Instant>,
@@ -46,7 +51,6 @@ impl SnapshotSchedule {
             random: next_random(seed),
             transactions: 0,
             bytes: 0,
-            file_bytes: 0,
             tree_bytes: 0,
             writing_since: None,
             pause_end: None,
@@ -55,7 +59,6 @@ impl SnapshotSchedule {
 
     pub(super) fn count_logged(&mut self, transactions: usize, bytes: usize) {
         self.transactions += transactions as u64;
-        self.file_bytes += bytes as u64;
         self.bytes += bytes as u64;
     }
 
@@ -71,19 +74,12 @@ impl SnapshotSchedule {
         if self.snap_bytes > 0 && self.exceeds(self.bytes, self.snap_bytes as f64) {
             return true;
         }
-        self.exceeds_snap_count()
-            && (self.exceeds(self.bytes, self.tree_bytes as f64)
-                || self.pause_end.is_none_or(|end| end <= now()))
-    }
-
-    /// Whether the caller must end the log file. A truncation and a transfer to a learner read a
-    /// file from its start, and the learner receives nothing meanwhile.
-    pub(super) fn take_due_roll(&mut self) -> bool {
-        let is_due = self.file_bytes >= FILE_BYTES;
-        if is_due {
-            self.file_bytes = 0;
+        if self.exceeds(self.bytes, LARGE_LOG_BYTES.max(LARGE_LOG_TREES * self.tree_bytes) as f64) {
+            return true;
         }
-        is_due
+        self.exceeds_snap_count()
+            && (self.exceeds(self.bytes, self.tree_bytes.min(PAUSED_LOG_BYTES_MAX) as f64)
+                || self.pause_end.is_none_or(|end| end <= now()))
     }
 
     /// A snapshot of `tree_bytes` begins, with a new log file.
@@ -128,62 +124,55 @@ mod tests {
 
     const GB: u64 = 1_000_000_000;
 
-    /// Logs transactions of 100 bytes for an hour. A snapshot takes 10 s. Returns the seconds between
-    /// the starts of snapshots, and the most transactions in one file.
-    fn run(
-        mut schedule: SnapshotSchedule,
-        per_second: usize,
-        tree_bytes: u64,
-    ) -> (Vec<u64>, usize) {
+    /// Logs transactions of 100 bytes for an hour. A snapshot takes 2 s. Returns the seconds between
+    /// the starts of snapshots.
+    fn run(mut schedule: SnapshotSchedule, per_second: usize, tree_bytes: u64) -> Vec<u64> {
         let (begun, mut starts) = (Instant::now(), Vec::new());
-        let (mut in_file, mut in_file_max) = (0, 0);
         for second in 0..3_600 {
             let now = begun + Duration::from_secs(second);
             schedule.count_logged(per_second, per_second * 100);
-            in_file += per_second;
-            in_file_max = in_file_max.max(in_file);
-            if starts.last().is_some_and(|start| start + 10 == second) {
+            if starts.last().is_some_and(|start| start + 2 == second) {
                 schedule.finish(now);
             }
             if schedule.is_due(|| now) {
                 schedule.start(now, tree_bytes);
                 starts.push(second);
-                in_file = 0;
-            } else if schedule.take_due_roll() {
-                in_file = 0;
             }
         }
-        (starts.windows(2).map(|two| two[1] - two[0]).collect(), in_file_max)
+        starts.windows(2).map(|two| two[1] - two[0]).collect()
     }
 
     #[test]
     fn a_pause_delays_only_frequent_snapshots_of_a_large_tree() {
         for (case, snap_count, snap_bytes, per_second, tree_bytes, seconds) in [
-            ("a full pause", None, 0, 20_000, GB, 210..=410),
+            ("a full pause", None, 0, 10_000, GB, 42..=82),
             ("few writes", None, 0, 200, GB, 250..=500),
-            ("a smaller tree", None, 0, 20_000, GB / 10, 25..=50),
-            ("snapCount", Some(100_000), 0, 20_000, GB, 10..=10),
+            ("a smaller tree", None, 0, 20_000, GB / 25, 10..=20),
+            ("a large log", None, 0, 100_000, GB, 11..=21),
+            ("snapCount", Some(100_000), 0, 20_000, GB, 3..=5),
             ("snapSizeLimitInKb", None, GB / 25, 20_000, GB, 10..=20),
         ] {
             let schedule = SnapshotSchedule::new(snap_count, snap_bytes, 1);
-            let (intervals, in_file_max) = run(schedule, per_second, tree_bytes);
-            let are_expected = intervals.iter().all(|it| seconds.contains(it));
+            let intervals = run(schedule, per_second, tree_bytes);
+            let are_expected = intervals.iter().all(|interval| seconds.contains(interval));
             assert!(are_expected && intervals.len() > 5, "{case}: {intervals:?}");
-            assert!(in_file_max * 100 < 50 << 20, "{case}: {in_file_max}");
         }
     }
 
     #[test]
-    fn a_few_large_transactions_end_a_file() {
-        let mut schedule = SnapshotSchedule::new(None, 0, 1);
-        schedule.count_logged(50, 50 << 20);
-        assert!(schedule.take_due_roll());
-        assert!(!schedule.take_due_roll());
+    fn a_few_large_transactions_cause_a_snapshot_only_of_a_small_tree() {
+        for (tree_bytes, is_due) in [(1 << 20, true), (30 << 20, false)] {
+            let (mut schedule, now) = (SnapshotSchedule::new(None, 0, 1), Instant::now());
+            schedule.start(now, tree_bytes);
+            schedule.finish(now);
+            schedule.count_logged(50, 50 << 20);
+            assert_eq!(schedule.is_due(|| now), is_due, "{tree_bytes}");
+        }
     }
 
     #[test]
     fn the_intervals_differ_between_members_and_between_snapshots() {
-        let intervals = |seed| run(SnapshotSchedule::new(None, 0, seed), 20_000, GB / 4).0;
+        let intervals = |seed| run(SnapshotSchedule::new(None, 0, seed), 20_000, GB / 4);
         assert_ne!(intervals(0), intervals(1));
         assert!(BTreeSet::from_iter(intervals(0)).len() > 10);
     }

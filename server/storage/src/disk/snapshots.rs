@@ -82,7 +82,7 @@ impl Disk {
         snapshots.is_requested = !snapshots.schedule.is_writing() && !has_failed;
     }
 
-    /// Starts a snapshot or a log file if one is due. Call this only while serving. Then the tree
+    /// Starts a snapshot and a log file if they are due. Call this only while serving. Then the tree
     /// has only committed transactions, so no later leader truncates what is in a snapshot.
     pub fn start_snapshot_if_due(
         &mut self,
@@ -91,8 +91,6 @@ impl Disk {
         if self.snapshots.is_requested || self.snapshots.schedule.is_due(Instant::now) {
             self.roll_log()?;
             self.start_snapshot(freeze());
-        } else if self.snapshots.schedule.take_due_roll() {
-            self.roll_log()?;
         }
         Ok(())
     }

@@ -12,8 +12,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// Beside the logs.
-pub(crate) const ID_FILE: &str = "logDirId";
+/// Beside the logs. Scripts take every name that begins with `log` for a log.
+pub(crate) const ID_FILE: &str = "ownLogDirId";
 /// Beside the snapshots.
 pub(crate) const EXPECTED_ID_FILE: &str = "expectedLogDirId";
 
@@ -33,6 +33,13 @@ pub(crate) fn check(directories: &Directories) -> Result<(), StorageError> {
         return Err(StorageError::LogDirChanged { log_dir, snap_dir });
     }
     Ok(())
+}
+
+/// Whether one of the two files is gone. A script that deletes by age takes them for old logs.
+pub(crate) fn is_deleted(directories: &Directories) -> Result<bool, StorageError> {
+    Ok(directories.is_log_separate()
+        && (read(&directories.logs().join(ID_FILE))?.is_none()
+            || read(&directories.snapshots().join(EXPECTED_ID_FILE))?.is_none()))
 }
 
 /// Records that the snapshots continue in this directory of logs. Call it before appending there.

@@ -5,6 +5,7 @@
 //! | `inventory` | lists the files and measures their volumes |
 //! | `plan`, `forecast` | *pure*: which files to delete, and when a disk will be full |
 //! | `delete` | deletes the files: by a plan, or by a count of snapshots |
+//! | `needed` | *pure*: notices that another program has deleted a needed file |
 //! | `scrub`, `scrub_thread` | find damage in files that are no longer written |
 //! | `monitor` | the thread that runs these steps once a tick |
 
@@ -12,6 +13,7 @@ mod delete;
 mod forecast;
 pub(crate) mod inventory;
 mod monitor;
+mod needed;
 mod plan;
 #[cfg(test)]
 mod plan_tests;

@@ -6,10 +6,12 @@
 use super::delete::delete_planned;
 use super::forecast::Forecast;
 use super::inventory::{log_step_bytes, take_inventory};
+use super::needed::NeededFiles;
 use super::plan::{Deletion, Inventory, Plan, Policy, StoredFile};
 use super::scrub::{Finding, Verified};
 use super::scrub_thread::{self, CheckEvent};
 use crate::files::gaps::{gaps_marked_from, mark_gap};
+use crate::recovery::log_dir_id;
 use crate::recovery::quarantine::add_to_quarantine;
 use crate::{Directories, SnapshotDir, StorageError};
 use parking_lot::MutexGuard;
@@ -101,6 +103,9 @@ struct DiskMonitor {
     verified: Verified,
     /// Damaged files that are not replaced yet.
     damaged: Vec<Finding>,
+    needed: NeededFiles,
+    /// [`MonitoredMember::serving_since`] before the last inventory.
+    served_since: Option<Instant>,
     /// The last deletion and its time, until its space is free.
     deletion: Option<(Deletion, Instant)>,
     tree: TreeSize,
@@ -163,6 +168,8 @@ pub(crate) fn start_monitor(
         has_unchecked_log: false,
         verified: Verified::default(),
         damaged: Vec::new(),
+        needed: NeededFiles::default(),
+        served_since: None,
         deletion: None,
         tree: TreeSize::default(),
         forecasts: Default::default(),
@@ -210,6 +217,7 @@ impl DiskMonitor {
         // Before the inventory, which must be newer than the findings.
         let checks: Vec<_> = self.checks.try_iter().collect();
         let mut files = self.inventory()?;
+        self.notice_deletions(&files, since);
         for event in checks {
             match event {
                 CheckEvent::Found(finding) => self.record_finding(finding, &files)?,
@@ -226,6 +234,7 @@ impl DiskMonitor {
         if since.is_some() {
             self.measure_tree(&files);
         }
+        let is_incomplete = self.needed.lack_a_part_of(self.tree.zxid);
         let policy = self.policy(now);
         self.deletion.take_if(|(deletion, at)| {
             at.elapsed() >= DELETION_TIMEOUT || !deletion.is_worth_awaiting(&files, &policy)
@@ -236,6 +245,7 @@ impl DiskMonitor {
         if let Some(since) = since
             && now >= self.next_change
             && postponed.is_none()
+            && !is_incomplete
         {
             match self.change_files(&files, &plan, &policy, since) {
                 Ok(true) => files = plan.remaining,
@@ -256,8 +266,31 @@ impl DiskMonitor {
         Ok(WantedFiles {
             new_log: mem::take(&mut self.has_unchecked_log) || policy.wants_new_log(&files),
             snapshot: repairs
+                || is_incomplete
                 || policy.wants_snapshot(postponed.as_ref().unwrap_or(&files), self.tree.zxid),
         })
+    }
+
+    /// Reports the needed files that are gone. `since` was read before the inventory.
+    fn notice_deletions(&mut self, files: &Inventory, since: Option<Instant>) {
+        let served_since = mem::replace(&mut self.served_since, since);
+        let deleted = self.needed.update(files);
+        // Otherwise a leader may have truncated them.
+        let has_served = served_since.is_some() && served_since == self.member.serving_since();
+        let Some(path) = deleted.first().filter(|_| has_served) else {
+            return;
+        };
+        warn!(
+            file = %path.display(),
+            files = deleted.len(),
+            "another program has deleted a file that the next start needs: a new snapshot will replace it; correct or remove the script that deletes old files"
+        );
+        METRICS.disk_damaged_files.add(1);
+        self.status.last_damage = Some(DamageStatus {
+            time: zk_os::now(),
+            problem: format!("another program has deleted {}", path.display()),
+            is_repaired: false,
+        });
     }
 
     fn measure_tree(&mut self, files: &Inventory) {
@@ -279,6 +312,7 @@ impl DiskMonitor {
             retain_ms: i64::from(purge.retain_hours) * 3_600_000,
             reserve_bytes_max: storage.reserve_bytes_max,
             step_bytes: log_step_bytes(&self.directories, storage),
+            has_log_size_limit: storage.txn_log_size_limit_bytes > 0,
             snapshot_bytes: self.tree.bytes,
             shrunk_bytes: self.tree.peak_bytes - self.tree.bytes,
             archived: self.member.archived(),
@@ -366,6 +400,12 @@ impl DiskMonitor {
             }
             return Ok(false);
         }
+        if log_dir_id::is_deleted(&self.directories)?
+            && let Some(_history) = self.lock_history(since)
+        {
+            log_dir_id::record(&self.directories)?;
+            info!("another program has deleted the id of dataLogDir: wrote it again");
+        }
         if !plan.delete.is_empty() || plan.deletes_quarantined {
             // Recovery needs the newest snapshot, and undo needs the oldest.
             let count = if policy.is_purge_due { policy.retain_count } else { 1 };
@@ -437,17 +477,20 @@ impl DiskMonitor {
             status.full_at =
                 left.map(|left| WallMs(policy.now.0 + left.as_secs().cast_signed() * 1000));
         }
+        let is_incomplete = self.needed.lack_a_part_of(self.tree.zxid);
         let has_damaged_log = self.damaged.iter().any(|it| it.next_log.is_some());
-        let base = files.undo_base().filter(|_| !has_damaged_log);
+        let base = files.undo_base().filter(|_| !has_damaged_log && !is_incomplete);
         status.undo_from = base.map(|file| Position { zxid: file.zxid, time: file.modified });
         if base.is_some_and(|file| file.modified.0 <= policy.now.0 - policy.retain_ms) {
             status.is_undo_shortened = false;
         }
-        if let Some(damage) = &mut status.last_damage {
-            if !damage.is_repaired && self.damaged.is_empty() {
-                info!("the damaged files are replaced: the disk is complete again");
-            }
-            damage.is_repaired = self.damaged.is_empty();
+        if let Some(damage) = &mut status.last_damage
+            && !damage.is_repaired
+            && self.damaged.is_empty()
+            && !is_incomplete
+        {
+            info!("the damaged files are replaced: the disk is complete again");
+            damage.is_repaired = true;
         }
         self.member.publish(status.clone());
     }

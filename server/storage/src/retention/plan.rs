@@ -68,6 +68,12 @@ impl Inventory {
         self.logs.partition_point(|log| log.zxid <= zxid)
     }
 
+    /// The logs that a start would read after the newest snapshot.
+    pub(super) fn needed_logs(&self) -> &[StoredFile] {
+        let newest = self.snapshots.last().map_or(Zxid::ZERO, |file| file.zxid);
+        &self.logs[self.logs_begun(newest.next()).saturating_sub(1)..]
+    }
+
     /// Whether the first log after `zxid` begins an epoch.
     fn ends_epoch(&self, zxid: Zxid) -> bool {
         let next = self.logs.get(self.logs_begun(zxid));
@@ -85,6 +91,10 @@ impl Inventory {
     }
 }
 
+/// Apache's server begins each log with a snapshot, so its newest snapshot needs two logs at most.
+/// Scripts that keep only the newest few logs rely on that.
+const NEEDED_LOGS_MAX: usize = 2;
+
 /// The settings and the member's state that a plan depends on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Policy {
@@ -98,6 +108,8 @@ pub(crate) struct Policy {
     pub reserve_bytes_max: u64,
     /// The step by which a log grows.
     pub step_bytes: u64,
+    /// Whether `txnLogSizeLimitInKb` asks for many logs between two snapshots.
+    pub has_log_size_limit: bool,
     /// The estimated size of a new snapshot.
     pub snapshot_bytes: u64,
     /// By how much that estimate has fallen since the newest snapshot.
@@ -188,19 +200,28 @@ impl Policy {
         logs.max(self.shortage(files, DATA))
     }
 
-    /// Whether the newest log should end. Under load, a log ends with a few transactions that the
-    /// next snapshot lacks. These must not keep a large file from being deleted.
+    /// Whether the newest log should end, because space is short. Under load, a log ends with a few
+    /// transactions that the next snapshot lacks. These must not keep a large file from being deleted.
     pub(crate) fn wants_new_log(&self, files: &Inventory) -> bool {
         let reserve = self.base_reserve(&files.volumes[files.log_volume()]);
         let is_large = |log: &StoredFile| log.bytes > self.step_bytes + reserve / 4;
-        self.may_delete && reserve > 0 && files.logs.last().is_some_and(is_large)
+        self.may_delete
+            && self.shortage(files, files.log_volume()) != Shortage::None
+            && files.logs.last().is_some_and(is_large)
     }
 
-    /// Whether a snapshot should be taken early, so that files can be deleted.
+    /// Whether a snapshot should be taken early, so that this member or a script can delete files.
     pub(crate) fn wants_snapshot(&self, files: &Inventory, last_applied: Zxid) -> bool {
         let newest = files.snapshots.last().map_or(Zxid::ZERO, |file| file.zxid);
         let fits = files.volumes[DATA].free_bytes >= self.snapshot_bytes + self.step_bytes;
-        if !self.may_delete || self.reserve_bytes_max == 0 || !fits || last_applied <= newest {
+        if !fits || last_applied <= newest {
+            return false;
+        }
+        // Each start and each check of the disk begins a log.
+        if files.needed_logs().len() > NEEDED_LOGS_MAX && !self.has_log_size_limit {
+            return true;
+        }
+        if !self.may_delete || self.reserve_bytes_max == 0 {
             return false;
         }
         let bytes_from = |first: usize| {

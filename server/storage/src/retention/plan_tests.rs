@@ -12,6 +12,7 @@ const POLICY: Policy = Policy {
     retain_ms: 24 * HOUR_MS,
     reserve_bytes_max: 100,
     step_bytes: 10,
+    has_log_size_limit: false,
     snapshot_bytes: 10,
     shrunk_bytes: 0,
     archived: None,
@@ -160,11 +161,25 @@ fn steady_growth_is_forecast_and_a_burst_is_not() {
 }
 
 #[test]
-fn a_log_ends_before_it_is_as_large_as_the_reserve() {
-    let mut files = hourly(1, 10, 5000);
+fn a_large_log_ends_if_space_is_short() {
+    assert!(!POLICY.wants_new_log(&hourly(1, 10, 5000)));
+    let mut files = hourly(1, 10, 30);
     assert!(POLICY.wants_new_log(&files));
     files.logs[0].bytes = POLICY.step_bytes;
     assert!(!POLICY.wants_new_log(&files));
+}
+
+#[test]
+fn a_snapshot_follows_the_third_log_that_a_start_would_need() {
+    let policy = Policy { may_delete: false, ..POLICY };
+    let wants_snapshot = |policy: Policy, logs| {
+        let mut files = hourly(logs, 10, 5000);
+        files.snapshots.truncate(1);
+        policy.wants_snapshot(&files, Zxid(3050))
+    };
+    assert!(!wants_snapshot(policy, 2));
+    assert!(wants_snapshot(policy, 3));
+    assert!(!wants_snapshot(Policy { has_log_size_limit: true, ..policy }, 3));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod four_letter_words;
+mod habits;
 mod keeper;
 mod large_writes;
 mod layouts;
@@ -82,6 +83,7 @@ pub(crate) fn all() -> Vec<Case> {
         tls::cases(),
         logins::cases(),
         metrics::cases(),
+        habits::cases(),
     ]
     .into_iter()
     .flatten()
