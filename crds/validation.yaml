@@ -225,6 +225,9 @@ spec:
   - expression: size(variables.patch_pods) == 0 || authorizer.group('').resource('pods').namespace(request.namespace).check('patch').allowed()
     messageExpression: '''to set or change '' + variables.patch_pods.join('', '') + '', you need the right to patch pods in the namespace '' + request.namespace'
     reason: Forbidden
+  - expression: size(variables.patch_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_secrets.join('', '') + '', you need the right to patch secrets in the namespace '' + request.namespace'
+    reason: Forbidden
   - expression: size(variables.patch_serviceaccounts) == 0 || authorizer.group('').resource('serviceaccounts').namespace(request.namespace).check('patch').allowed()
     messageExpression: '''to set or change '' + variables.patch_serviceaccounts.join('', '') + '', you need the right to patch serviceaccounts in the namespace '' + request.namespace'
     reason: Forbidden
@@ -338,6 +341,7 @@ spec:
       [
       object.?metadata.?name.orValue(null) != variables.old.?metadata.?name.orValue(null) ? 'metadata.name' : '',
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : '',
       object.?spec.?auth.orValue(null) != variables.old.?spec.?auth.orValue(null) ? 'spec.auth' : '',
       object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
       object.?spec.?backup.?restorePolicy.orValue(null) != variables.old.?spec.?backup.?restorePolicy.orValue(null) ? 'spec.backup.restorePolicy' : '',
@@ -375,6 +379,11 @@ spec:
       object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
       ].filter(field, field != '')
     name: patch_pods
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_secrets
   - expression: |-
       [
       object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''

@@ -71,7 +71,7 @@ spec:
                 description: |-
                   Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
                   you approve the plan in `status.adoption`. The source's volumes, settings and placement become
-                  the defaults of this spec. Once the adoption is finished, `kubectl zk adopt` prints a manifest that has
+                  the defaults of this spec. Once the adoption is finished, `kubectl zk adopt --manifest` prints one that has
                   them in place of this field. Defaults to none.
                 nullable: true
                 properties:
@@ -319,6 +319,15 @@ spec:
                           x-kubernetes-validations:
                           - message: choose a user name of letters, digits, '.', '_', '@' and '-' that begins with a letter or a digit. The name super is reserved for the superuser, whose password is set in auth.superuser
                             rule: self != 'super' && self.matches('^[A-Za-z0-9][A-Za-z0-9._@-]*$')
+                        passwordIndex:
+                          description: |-
+                            Position of the password, from 0, if the entry of `passwordSecretRef` is a list, as in Bitnami's
+                            chart. Commas, semicolons and spaces separate its items. Defaults to the whole entry.
+                          format: int32
+                          maximum: 1000.0
+                          minimum: 0.0
+                          nullable: true
+                          type: integer
                         passwordSecretRef:
                           description: |-
                             Entry of a Secret (by default `password`) with the password. Defaults to the Secret
@@ -507,6 +516,13 @@ spec:
                     - Enforce
                     - Ignore
                     type: string
+                  metricsPort:
+                    description: Port of the members' metrics, at which existing monitors scrape them. Defaults to 7000.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1024.0
+                    nullable: true
+                    type: integer
                   podLabels:
                     additionalProperties:
                       type: string
@@ -3139,7 +3155,7 @@ spec:
               message: 'adopt cannot be added to an existing cluster: create the resource with it'
               rule: '!has(self.adopt) || has(oldSelf.adopt) || oldSelf.?compatibility.?volumes.hasValue()'
             - fieldPath: .adopt
-              message: to remove adopt, set adopt.goal to Finish, wait for the phase Finished, and apply the manifest that `kubectl zk adopt` prints
+              message: to remove adopt, set adopt.goal to Finish, wait for the phase Finished, and apply the manifest that `kubectl zk adopt --manifest` prints
               rule: has(self.adopt) || !has(oldSelf.adopt) || (oldSelf.adopt.?goal.orValue('') == 'Finish' && has(self.compatibility))
             - fieldPath: .compatibility.volumes
               message: compatibility.volumes is immutable, because existing files would not be moved. Set it back
@@ -3173,6 +3189,12 @@ spec:
               adoption:
                 description: Plan and progress of `spec.adopt`.
                 properties:
+                  apachePods:
+                    description: Pods that run Apache's server.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: atomic
                   movedMembers:
                     description: Number of members whose pods run Zabra.
                     format: int32
@@ -3211,7 +3233,7 @@ spec:
                   plainSpec:
                     description: |-
                       Once the adoption is finished: the spec without `adopt` that describes the same ensemble.
-                      `kubectl zk adopt` prints it as a manifest.
+                      `kubectl zk adopt --manifest` prints it.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   plan:

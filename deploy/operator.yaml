@@ -97,7 +97,7 @@ spec:
                 description: |-
                   Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
                   you approve the plan in `status.adoption`. The source's volumes, settings and placement become
-                  the defaults of this spec. Once the adoption is finished, `kubectl zk adopt` prints a manifest that has
+                  the defaults of this spec. Once the adoption is finished, `kubectl zk adopt --manifest` prints one that has
                   them in place of this field. Defaults to none.
                 nullable: true
                 properties:
@@ -362,6 +362,15 @@ spec:
                               name super is reserved for the superuser, whose password
                               is set in auth.superuser
                             rule: self != 'super' && self.matches('^[A-Za-z0-9][A-Za-z0-9._@-]*$')
+                        passwordIndex:
+                          description: |-
+                            Position of the password, from 0, if the entry of `passwordSecretRef` is a list, as in Bitnami's
+                            chart. Commas, semicolons and spaces separate its items. Defaults to the whole entry.
+                          format: int32
+                          maximum: 1000
+                          minimum: 0
+                          nullable: true
+                          type: integer
                         passwordSecretRef:
                           description: |-
                             Entry of a Secret (by default `password`) with the password. Defaults to the Secret
@@ -572,6 +581,14 @@ spec:
                     - Enforce
                     - Ignore
                     type: string
+                  metricsPort:
+                    description: Port of the members' metrics, at which existing monitors
+                      scrape them. Defaults to 7000.
+                    format: int32
+                    maximum: 65535
+                    minimum: 1024
+                    nullable: true
+                    type: integer
                   podLabels:
                     additionalProperties:
                       type: string
@@ -4545,7 +4562,8 @@ spec:
               rule: '!has(self.adopt) || has(oldSelf.adopt) || oldSelf.?compatibility.?volumes.hasValue()'
             - fieldPath: .adopt
               message: to remove adopt, set adopt.goal to Finish, wait for the phase
-                Finished, and apply the manifest that `kubectl zk adopt` prints
+                Finished, and apply the manifest that `kubectl zk adopt --manifest`
+                prints
               rule: has(self.adopt) || !has(oldSelf.adopt) || (oldSelf.adopt.?goal.orValue('')
                 == 'Finish' && has(self.compatibility))
             - fieldPath: .compatibility.volumes
@@ -4604,6 +4622,12 @@ spec:
               adoption:
                 description: Plan and progress of `spec.adopt`.
                 properties:
+                  apachePods:
+                    description: Pods that run Apache's server.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: atomic
                   movedMembers:
                     description: Number of members whose pods run Zabra.
                     format: int32
@@ -4643,7 +4667,7 @@ spec:
                   plainSpec:
                     description: |-
                       Once the adoption is finished: the spec without `adopt` that describes the same ensemble.
-                      `kubectl zk adopt` prints it as a manifest.
+                      `kubectl zk adopt --manifest` prints it.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   plan:
@@ -6267,6 +6291,10 @@ spec:
     messageExpression: '''to set or change '' + variables.patch_pods.join('', '')
       + '', you need the right to patch pods in the namespace '' + request.namespace'
     reason: Forbidden
+  - expression: size(variables.patch_secrets) == 0 || authorizer.group('').resource('secrets').namespace(request.namespace).check('patch').allowed()
+    messageExpression: '''to set or change '' + variables.patch_secrets.join('', '')
+      + '', you need the right to patch secrets in the namespace '' + request.namespace'
+    reason: Forbidden
   - expression: size(variables.patch_serviceaccounts) == 0 || authorizer.group('').resource('serviceaccounts').namespace(request.namespace).check('patch').allowed()
     messageExpression: '''to set or change '' + variables.patch_serviceaccounts.join('',
       '') + '', you need the right to patch serviceaccounts in the namespace '' +
@@ -6385,6 +6413,7 @@ spec:
       [
       object.?metadata.?name.orValue(null) != variables.old.?metadata.?name.orValue(null) ? 'metadata.name' : '',
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : '',
       object.?spec.?auth.orValue(null) != variables.old.?spec.?auth.orValue(null) ? 'spec.auth' : '',
       object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
       object.?spec.?backup.?restorePolicy.orValue(null) != variables.old.?spec.?backup.?restorePolicy.orValue(null) ? 'spec.backup.restorePolicy' : '',
@@ -6422,6 +6451,11 @@ spec:
       object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
       ].filter(field, field != '')
     name: patch_pods
+  - expression: |-
+      [
+      object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''
+      ].filter(field, field != '')
+    name: patch_secrets
   - expression: |-
       [
       object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : ''

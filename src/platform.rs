@@ -1,11 +1,10 @@
 //! What the operator has to know about the Kubernetes distribution that it runs on.
 
+use crate::crd::names::SECURITY_CONTEXT_CONSTRAINTS;
 use crate::error_text::describe;
 use kube::Client;
 use std::time::Duration;
 
-/// The API group of OpenShift's SecurityContextConstraints.
-const SECURITY_CONTEXT_CONSTRAINTS: &str = "security.openshift.io";
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Whether Kubernetes assigns the user ids of pods, and refuses pods with fixed ones, as OpenShift

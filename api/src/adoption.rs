@@ -64,11 +64,14 @@ pub struct AdoptionStatus {
     pub plan: String,
     /// Number of members whose pods run Zabra.
     pub moved_members: i32,
+    /// Pods that run Apache's server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub apache_pods: Option<Vec<String>>,
     /// Why the goal cannot be reached. The plan repeats their messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacles: Option<Vec<Obstacle>>,
     /// Once the adoption is finished: the spec without `adopt` that describes the same ensemble.
-    /// `kubectl zk adopt` prints it as a manifest.
+    /// `kubectl zk adopt --manifest` prints it.
     #[schemars(schema_with = "any_object")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plain_spec: Option<Value>,

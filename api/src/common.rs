@@ -37,6 +37,16 @@ pub struct Metadata {
     pub annotations: Option<BTreeMap<String, String>>,
 }
 
+/// The items of a list as Bitnami's image reads it.
+pub fn list_items(list: &str) -> impl Iterator<Item = &str> {
+    list.split([',', ';', ' ', '\n']).filter(|item| !item.is_empty())
+}
+
+/// The item of such a list at `passwordIndex`.
+pub fn list_item(list: &str, index: i32) -> Option<&str> {
+    list_items(list).nth(index.try_into().ok()?)
+}
+
 /// An object of any content, which the API server stores unchanged.
 pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})

@@ -21,6 +21,10 @@ pub struct Compatibility {
     /// labels of app.kubernetes.io.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_labels: Option<BTreeMap<String, String>>,
+    /// Port of the members' metrics, at which existing monitors scrape them. Defaults to 7000.
+    #[schemars(range(min = 1024, max = 65535))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metrics_port: Option<i32>,
     /// Whether the members check access lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access_lists: Option<AccessLists>,

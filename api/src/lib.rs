@@ -3,6 +3,7 @@
 //! [`protections`] that `spec.config` cannot disable, [`names`] of labels and annotations, and
 //! the [`reference`](fn@reference) of its fields. `rights` has what the author of each field needs.
 //! [`reasons`] has those of conditions and Events. [`effects`] says which changes restart members.
+//! [`settings`] checks `spec.config`, and [`survey`] derives the plan of an adoption.
 //!
 //! The operator and the plugin share this crate. It does no I/O.
 
@@ -23,8 +24,10 @@ pub mod reasons;
 mod reference;
 mod rights;
 pub mod rules;
+pub mod settings;
 pub mod spec;
 pub mod status;
+pub mod survey;
 pub mod user;
 
 pub use backup::{ZooKeeperBackup, ZooKeeperBackupStatus};

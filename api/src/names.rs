@@ -3,6 +3,9 @@
 pub use zk_admin_api::api_group::GROUP;
 use zk_admin_api::in_api_group;
 
+/// The API group of OpenShift's SecurityContextConstraints. Where it exists, Kubernetes assigns user ids.
+pub const SECURITY_CONTEXT_CONSTRAINTS: &str = "security.openshift.io";
+
 /// The field manager of server-side applies, and the reporter of Events.
 pub const OPERATOR: &str = "zabra-operator";
 /// The field manager that creates objects. Before the first apply, its fields are transferred to
@@ -106,3 +109,55 @@ pub const PORT_ELECTION: i32 = 3888;
 pub const PORT_ADMIN: u16 = 8080;
 /// Metrics in the Prometheus text format.
 pub const PORT_METRICS: i32 = 7000;
+
+/// The names and numbers of the server's ports.
+pub const fn ports(metrics: i32) -> [(&'static str, i32); 6] {
+    [
+        ("client", PORT_CLIENT),
+        ("client-tls", PORT_SECURE_CLIENT),
+        ("quorum", PORT_QUORUM),
+        ("election", PORT_ELECTION),
+        ("admin", PORT_ADMIN as i32),
+        ("metrics", metrics),
+    ]
+}
+
+/// The volume for snapshots, mounted at /data.
+pub const DATA_VOLUME: &str = "data";
+/// The volume for the transaction log, mounted at /data-log.
+pub const LOG_VOLUME: &str = "data-log";
+/// Its name in a cluster that was adopted from the official image. Claims cannot be renamed.
+pub const OFFICIAL_LOG_VOLUME: &str = "datalog";
+
+/// Whether a volume of this name has the transaction log.
+pub fn is_log_volume(name: &str) -> bool {
+    [LOG_VOLUME, OFFICIAL_LOG_VOLUME].contains(&name)
+}
+
+/// The name of a pod's volume claim, as the StatefulSet controller chooses it.
+pub fn claim_name(volume: &str, pod: &str) -> String {
+    format!("{volume}-{pod}")
+}
+
+/// The beginnings of the keys by which deployment tools recognise their own objects. A tool deletes such an
+/// object if its manifests lack it. Charts and the Solr operator copy these keys with all others.
+const TRACKING_KEYS: [&str; 8] = [
+    "applyset.kubernetes.io/part-of",
+    "argocd.argoproj.io/instance",
+    "argocd.argoproj.io/tracking-id",
+    "helm.toolkit.fluxcd.io/name",
+    "kapp.k14s.io/",
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "kustomize.toolkit.fluxcd.io/name",
+    "meta.helm.sh/",
+];
+
+/// Whether a deployment tool recognises its objects by this label or annotation.
+pub fn is_tracking_key(key: &str) -> bool {
+    TRACKING_KEYS.iter().any(|tracking| key.starts_with(tracking))
+}
+
+/// Whether no other port of the server has this number.
+pub fn is_free_for_metrics(port: i32) -> bool {
+    ports(port).iter().filter(|(_, number)| *number == port).count() == 1
+}

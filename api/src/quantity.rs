@@ -1,5 +1,12 @@
 //! Kubernetes' quantities, such as `100Mi`.
 
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+
+/// The size that a claim requests.
+pub fn requested_size(claim: &PersistentVolumeClaim) -> Option<&str> {
+    Some(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
+}
+
 /// Parses a Kubernetes quantity into thousandths. None for an unknown suffix.
 pub fn parse_quantity(text: &str) -> Option<i128> {
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());

@@ -309,6 +309,8 @@ named_enum! {
         NameConflict,
         /// A Secret that the spec names is missing, or has no usable password.
         PasswordUnavailable,
+        /// The members that run Zabra have refused every login of one of the source's users.
+        LoginsFail,
         /// Apache's pods cannot return.
         NoWayBack,
     }

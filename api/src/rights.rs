@@ -31,11 +31,14 @@ const DELETE_DATA: Right = ("delete", "persistentvolumeclaims");
 const ADOPTION: &[Right] = &[
     PODS,
     DELETE_PODS,
+    // The operator takes the passwords of the source's users.
+    READ_SECRETS,
     ("patch", "configmaps"),
     ("patch", "networkpolicies.networking.k8s.io"),
     ("patch", "persistentvolumeclaims"),
     ("patch", "poddisruptionbudgets.policy"),
     ("patch", "pods"),
+    ("patch", "secrets"),
     ("patch", "serviceaccounts"),
     ("patch", "services"),
     ("patch", "statefulsets.apps"),

@@ -250,6 +250,14 @@ pub(crate) fn generated_secret_can_be_named() -> Rule {
     .field_path(".name")
 }
 
+/// Whether a user can have this name.
+pub fn is_user_name(name: &str) -> bool {
+    name != "super"
+        && name.len() <= USER_NAME_LENGTH_MAX
+        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._@-".contains(c))
+}
+
 pub(crate) fn required_login_has_users() -> Rule {
     rule(
         "!(has(self.requireAuthentication) && self.requireAuthentication) || has(self.kerberos) || \
@@ -426,7 +434,7 @@ pub(crate) fn adoption_ends_with_a_plain_spec() -> Rule {
         "has(self.adopt) || !has(oldSelf.adopt) || \
          (oldSelf.adopt.?goal.orValue('') == 'Finish' && has(self.compatibility))",
         "to remove adopt, set adopt.goal to Finish, wait for the phase Finished, and apply the manifest that \
-         `kubectl zk adopt` prints",
+         `kubectl zk adopt --manifest` prints",
     )
     .field_path(".adopt")
 }

@@ -195,7 +195,7 @@ custom_resource! {
 
         /// Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
         /// you approve the plan in `status.adoption`. The source's volumes, settings and placement become
-        /// the defaults of this spec. Once the adoption is finished, `kubectl zk adopt` prints a manifest that has
+        /// the defaults of this spec. Once the adoption is finished, `kubectl zk adopt --manifest` prints one that has
         /// them in place of this field. Defaults to none.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub adopt: Option<Adopt>,
@@ -620,6 +620,11 @@ pub struct User {
     /// else that a client needs to connect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<SecretKeyRef>,
+    /// Position of the password, from 0, if the entry of `passwordSecretRef` is a list, as in Bitnami's
+    /// chart. Commas, semicolons and spaces separate its items. Defaults to the whole entry.
+    #[schemars(range(min = 0, max = 1000))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password_index: Option<i32>,
 }
 
 /// The superuser.

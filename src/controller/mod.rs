@@ -343,7 +343,11 @@ impl Operator {
         };
         let (before, after) = (trouble(old), trouble(Some(&new)));
         let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
-        self.metrics.set_degraded(&namespace, &name, after.is_some());
+        // Asking for a plan raises no alert.
+        let is_unapproved_plan =
+            resource.spec.adopt.as_ref().is_some_and(|adopt| adopt.approved_plan.is_none())
+                && new.adoption.as_ref().is_some_and(|adoption| adoption.moved_members == 0);
+        self.metrics.set_degraded(&namespace, &name, after.is_some() && !is_unapproved_plan);
         // The alert for a lost quorum must not end while nobody checks the members.
         if outcome.unobserved_reason().is_some() && new.false_since("QuorumAvailable").is_none() {
             self.metrics.clear_serving_state(&namespace, &name);

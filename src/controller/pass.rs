@@ -123,7 +123,8 @@ impl Operator {
             is_restoring(cluster, observed),
             lacks_archiver && runs,
         );
-        if !runs {
+        // The source's own alerts watch an ensemble that is not adopted yet.
+        if !runs || observed.is_adoption_only_planned() {
             self.metrics.clear_serving_state(namespace, name);
         }
     }

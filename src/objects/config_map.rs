@@ -5,7 +5,7 @@ use super::pod::{has_memory_limits, smallest_memory_bytes};
 use super::secrets::{DIGEST_FILE, USERS_FILE};
 use super::{BuildContext, Kind, archive, kerberos, metadata};
 use crate::certificates::CertificateUse;
-use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_CLIENT, PORT_METRICS, PORT_SECURE_CLIENT};
+use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_CLIENT, PORT_SECURE_CLIENT};
 use crate::crd::spec::Plaintext;
 use crate::spec::{EffectiveCluster, ServerId};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -18,6 +18,8 @@ use zk_admin_api::memory::{COMMIT_LOG_BYTES_MIN, CONNECTION_BYTES_MIN, WATCH_BYT
 pub(crate) const ZOO_CFG_FILE: &str = "zoo.cfg";
 /// The file that says which members may vote with an empty disk.
 pub(crate) const BOOTSTRAP_FILE: &str = "bootstrap";
+/// The file with the id of an unfinished adoption. It is no argument, so that its end restarts no pod.
+const ADOPTION_ID_FILE: &str = "adoption";
 
 /// The file with the [`RenderedConfig`](super::RenderedConfig) that the pods start from.
 pub(crate) const RENDERED_FILE: &str = "rendered.json";
@@ -28,6 +30,11 @@ pub(crate) const FORMED_FILE: &str = "formed";
 
 /// The file with the consent to a recovery of the quorum, and its time.
 pub(crate) const RECOVERY_FILE: &str = "recovery";
+
+/// The key with which an adoption keeps Apache's passwords of sessions. Its removal waits for the next
+/// restart, so that the end of an adoption causes no outage of an only member. `spec.config` can't
+/// have the prefix.
+pub(super) const APACHE_PASSWORDS_KEY: &str = "zookeeper.keyedPasswordsDelayMs";
 
 /// The members that may vote with an empty disk. `zabra init` reads the formatted text.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -68,6 +75,7 @@ pub(super) fn config_map(cluster: &EffectiveCluster, context: &BuildContext<'_>)
             .into_iter()
             .chain(formed)
             .chain(recovery)
+            .chain(cluster.constraints.adoption_id.clone().map(|id| (ADOPTION_ID_FILE, id)))
             .chain(cluster.kerberos.is_some().then(kerberos::jaas_file))
             .map(|(file, text)| (file.to_owned(), text))
             .collect(),
@@ -107,7 +115,7 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
         "metricsProvider.className",
         &"org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
     );
-    line("metricsProvider.httpPort", &PORT_METRICS);
+    line("metricsProvider.httpPort", &cluster.constraints.metrics_port);
     // Behind a service mesh, a member's name may not resolve to one of its own addresses.
     line("quorumListenOnAllIPs", &true);
     // A single member runs as an ensemble of one, so that members can be added later.
@@ -115,7 +123,7 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     line("reconfigEnabled", &cluster.constraints.reconfig_enabled);
     if cluster.constraints.may_run_apache {
         // Apache's server cannot check keyed passwords of sessions.
-        line("keyedPasswordsDelayMs", &-1);
+        line(APACHE_PASSWORDS_KEY, &-1);
     }
     if cluster.constraints.skips_acl {
         line("skipACL", &"yes");

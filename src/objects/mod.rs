@@ -30,7 +30,7 @@ pub use config_map::{peer_tls_in, zoo_cfg};
 pub(crate) use hash::short_hash;
 pub(crate) use kerberos::stored_keytab;
 pub(crate) use network_policy::NetworkAccess;
-pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH, smallest_memory_bytes};
+pub(crate) use pod::{INIT_CONTAINER, READY_PATH, smallest_memory_bytes};
 pub(crate) use rendered::RenderedConfig;
 pub(crate) use secrets::{
     ADOPTION_FILE, LoginVersions, adoption_secret, connection_entries, is_known_login, known_users,
@@ -38,7 +38,7 @@ pub(crate) use secrets::{
 };
 pub use secrets::{ConnectionEntries, Password, text_files};
 pub(crate) use services::expand_placeholders;
-pub(crate) use stateful_set::{claim_name, claim_templates, member_of_claim, request_text};
+pub(crate) use stateful_set::{claim_templates, member_of_claim, request_text};
 pub use trust_store::trust_store;
 pub use user_secret::{Credentials, user_secret};
 pub(crate) use user_secret::{shared_user_secret, user_identity};

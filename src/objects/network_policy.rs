@@ -4,9 +4,7 @@
 //! the operator writes a policy only where one is needed: a needless one would close other ports.
 
 use super::{BuildContext, Kind, metadata, selector};
-use crate::crd::names::{
-    PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT,
-};
+use crate::crd::names::{PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM, PORT_SECURE_CLIENT};
 use crate::spec::ValidCluster;
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -72,7 +70,7 @@ pub(super) fn network_policy(
         ingress(&operator_ports, operator(cluster)),
     ];
     let clients = others(cluster.client_ports(), &options.clients);
-    let metrics = others(&[PORT_METRICS], &options.metrics);
+    let metrics = others(&[cluster.constraints.metrics_port], &options.metrics);
     Some(NetworkPolicy {
         metadata: metadata(cluster, Kind::NetworkPolicy),
         spec: Some(NetworkPolicySpec {

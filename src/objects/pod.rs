@@ -4,14 +4,15 @@
 use super::merge::strategic_merge;
 use super::{archive, labels, labels_of, selector, selector_labels, to_json};
 use crate::crd::compatibility::FileOwner;
+use crate::crd::names::DATA_VOLUME;
 use crate::crd::names::{
-    ANNOTATION_BOOTSTRAP, ANNOTATION_DESTINATION, ANNOTATION_RESTARTED_AT, LABEL_ZONE, PORT_ADMIN,
-    PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
+    ANNOTATION_BOOTSTRAP, ANNOTATION_DESTINATION, ANNOTATION_RESTARTED_AT, LABEL_ZONE,
+    SERVER_CONTAINER, ports,
 };
 use crate::crd::quantity::parse_bytes;
 use crate::crd::rules::OBSERVER_ID_OFFSET;
 use crate::crd::spec::{ImagePullPolicy, PodOptions};
-use crate::spec::{DATA_VOLUME, EffectiveCluster, MemberGroup, ValidCluster};
+use crate::spec::{EffectiveCluster, MemberGroup, ValidCluster};
 use k8s_openapi::api::core::v1::{
     Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource,
     ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler, PodAffinityTerm, PodAntiAffinity,
@@ -43,16 +44,6 @@ const SHUTDOWN_SECONDS: i64 = 10;
 pub(crate) const READY_PATH: &str = "/ready";
 /// The name of the init container.
 pub(crate) const INIT_CONTAINER: &str = "init";
-/// The names and numbers of the server's ports.
-pub(crate) const PORTS: [(&str, i32); 6] = [
-    ("client", PORT_CLIENT),
-    ("client-tls", PORT_SECURE_CLIENT),
-    ("quorum", PORT_QUORUM),
-    ("election", PORT_ELECTION),
-    ("admin", PORT_ADMIN as i32),
-    ("metrics", PORT_METRICS),
-];
-
 /// The pod template without the hashes that [`RenderedConfig`](super::RenderedConfig) adds.
 pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
     let options = &cluster.group(role).pod;
@@ -188,11 +179,12 @@ fn init(cluster: &EffectiveCluster, role: Role) -> Container {
         &cluster.cluster_id,
         "--bootstrap-file",
         "/conf/bootstrap",
+        "--adopt-file",
+        "/conf/adoption",
     ];
     let group = cluster.group(role);
     let (mut base, mut command) =
         (base_container(cluster, group), command("init", cluster, group, &arguments));
-    command.extend(cluster.constraints.adoption_id.iter().map(|id| format!("--adopt={id}")));
     if cluster.constraints.changes_file_owner {
         // `fsGroup` has no effect on some kinds of volumes, such as NFS.
         let FileOwner { user, group, .. } = cluster.constraints.file_owner;
@@ -231,7 +223,7 @@ fn server(cluster: &EffectiveCluster, group: &MemberGroup) -> Container {
     Container {
         name: SERVER_CONTAINER.to_owned(),
         command: Some(command("run", cluster, group, &["--log-format", "json"])),
-        ports: Some(PORTS.map(port).into()),
+        ports: Some(ports(cluster.constraints.metrics_port).map(port).into()),
         // Reading a large snapshot can take minutes.
         startup_probe: Some(probe("/live", 1, 600, 2)),
         // A restart does not bring back a lost quorum, so this probe does not check for one.

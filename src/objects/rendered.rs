@@ -3,6 +3,7 @@
 //! The ConfigMap stores them together with the request. So the next release can tell changes of the
 //! spec, which it applies at once, from its own changes, which wait for the cluster's update.
 
+use super::config_map::APACHE_PASSWORDS_KEY;
 use super::merge::{three_way_merge, three_way_merge_lines};
 use super::{peer_tls_in, pod, short_hash, zoo_cfg};
 use crate::crd::backup::RestoreFrom;
@@ -126,7 +127,7 @@ impl RenderedConfig {
         let Some(before) = self.request.clone().render(cluster) else {
             return newest.clone();
         };
-        if before.renders_same_pods(newest) {
+        if before.renders_same_pods(newest) && before.zoo_cfg == newest.zoo_cfg {
             return self;
         }
         let zoo_cfg = three_way_merge_lines(&self.zoo_cfg, &before.zoo_cfg, &newest.zoo_cfg);
@@ -220,7 +221,9 @@ fn with_hashes(mut template: Value, zoo_cfg: &str) -> Value {
     if let Some(annotations) = annotations.as_object_mut() {
         annotations.remove(ANNOTATION_TEMPLATE_HASH);
     }
-    let lines: Vec<&str> = zoo_cfg.lines().filter(|line| live_settings(line).is_empty()).collect();
+    let needs_restart =
+        |line: &&str| live_settings(line).is_empty() && !line.starts_with(APACHE_PASSWORDS_KEY);
+    let lines: Vec<&str> = zoo_cfg.lines().filter(needs_restart).collect();
     annotations[ANNOTATION_CONFIG_HASH] = Value::String(short_hash(lines.join("\n").as_bytes()));
     let hash = short_hash(template.to_string().as_bytes());
     template["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH] = Value::String(hash);

@@ -2,9 +2,7 @@
 //! observers, and to each member.
 
 use super::{Kind, metadata, selector_labels};
-use crate::crd::names::{
-    LABEL_POD_NAME, PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM,
-};
+use crate::crd::names::{LABEL_POD_NAME, PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
 use crate::crd::rules::OBSERVER_ID_OFFSET;
 use crate::crd::spec::{ClientService, IpFamilyPolicy};
 use crate::spec::{ClusterMember, ValidCluster};
@@ -43,7 +41,7 @@ pub(super) fn headless_service(cluster: &ValidCluster) -> Service {
         port("quorum", PORT_QUORUM),
         port("election", PORT_ELECTION),
         port("admin", i32::from(PORT_ADMIN)),
-        port("metrics", PORT_METRICS),
+        port("metrics", cluster.constraints.metrics_port),
     ]);
     Service {
         metadata: metadata(cluster, Kind::HeadlessService),

@@ -20,11 +20,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 use zk_protocol::server_list::Role;
 
-/// The name of a pod's volume claim, as the StatefulSet controller chooses it.
-pub(crate) fn claim_name(volume: &str, pod: &str) -> String {
-    format!("{volume}-{pod}")
-}
-
 /// The member whose claim has this name.
 pub(crate) fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<ClusterMember> {
     // `data` also matches claims of `data-log`, but what remains of those is no pod's name.

@@ -2,27 +2,33 @@
 
 use super::own_objects::split_by_owner;
 use super::{ObserveError, get_existing, live_object, read_error, read_object};
-use crate::crd::names::LABEL_ACCEPTS_CLIENTS;
-use crate::objects::{ADOPTION_FILE, Kind, claim_name, text_files};
-use crate::plan::adoption::{
-    ObservedAdoption, Record, SourceKind, SourceObjects, SourceRef, survey,
+use crate::crd::survey::{
+    Adopter, LISTED_KINDS, LiveObject, Record, SourceKind, SourceObjects, SourceRef, named_objects,
+    selects_pods, survey,
 };
-use crate::plan::own_objects::LiveObject;
+use crate::objects::{ADOPTION_FILE, Kind, text_files};
+use crate::plan::adoption::ObservedAdoption;
 use crate::plan::ownership::foreign_owner;
-use crate::spec::{ValidCluster, is_object_name};
+use crate::spec::{RequestedCluster, is_object_name};
 use futures::future::try_join_all;
-use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
-use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 /// Observes the adoption of a cluster that has `spec.adopt`.
 pub(crate) async fn observe_adoption(
     client: &Client,
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
 ) -> Result<ObservedAdoption, ObserveError> {
+    let adopter = Adopter {
+        name: &cluster.name,
+        namespace: &cluster.namespace,
+        spec: &cluster.spec,
+        cluster_domain: Some(&cluster.settings.cluster_domain),
+        assigns_user_ids: cluster.settings.assigns_user_ids,
+    };
     let name = [Kind::AdoptionSecret.name(&cluster.name)];
     let secret: Option<Secret> = get_existing(client, cluster, &name, "Secret").await?.pop();
     let stored: Option<Record> = match &secret {
@@ -39,7 +45,7 @@ pub(crate) async fn observe_adoption(
     };
     let objects = match &stored {
         Some(record) if record.inheritance.way_back.is_none() => SourceObjects::new(),
-        record => read_source(client, cluster, record.as_ref().map(|it| &it.stateful_set)).await?,
+        record => read_source(client, adopter, record.as_ref().map(|it| &it.stateful_set)).await?,
     };
     let has_begun = stored.is_some();
     let (record, obstacles) = match stored {
@@ -48,7 +54,7 @@ pub(crate) async fn observe_adoption(
             "the {} is damaged, or belongs to somebody else: delete it",
             Kind::AdoptionSecret.describe(cluster)
         )),
-        None => survey(cluster, &objects),
+        None => survey(adopter, &objects),
     };
     Ok(ObservedAdoption { record, has_begun, secret, obstacles, objects })
 }
@@ -57,10 +63,10 @@ pub(crate) async fn observe_adoption(
 /// its earlier form.
 async fn read_source(
     client: &Client,
-    cluster: &ValidCluster,
+    adopter: Adopter<'_>,
     recorded: Option<&Value>,
 ) -> Result<SourceObjects, ObserveError> {
-    let namespace = &cluster.namespace;
+    let namespace = adopter.namespace;
     let api = |kind: SourceKind| {
         Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind.resource())
     };
@@ -72,40 +78,18 @@ async fn read_source(
             Err(error) => Err(read_error(format!("{object} in {namespace}"))(error)),
         }
     };
-    let named = |kind| SourceRef(kind, cluster.name.clone());
-    let live: Option<(_, LiveObject)> = read(named(SourceKind::StatefulSet)).await?;
+    let own = SourceRef(SourceKind::StatefulSet, adopter.name.to_owned());
+    let live: Option<(_, LiveObject)> = read(own).await?;
     let set = recorded.or(live.as_ref().map(|(_, it)| &it.json)).unwrap_or(&Value::Null);
-    let spec = StatefulSetSpec::deserialize(&set["spec"]).unwrap_or_default();
-    let pod = spec.template.spec.unwrap_or_default();
-    let mut wanted =
-        vec![named(SourceKind::PodDisruptionBudget), named(SourceKind::ZookeeperCluster)];
-    wanted.extend(pod.service_account_name.map(|it| SourceRef(SourceKind::ServiceAccount, it)));
-    let config_maps = pod.volumes.into_iter().flatten().filter_map(|it| it.config_map);
-    wanted.extend(config_maps.map(|it| SourceRef(SourceKind::ConfigMap, it.name)));
-    for member in &cluster.members {
-        wanted.push(SourceRef(SourceKind::Pod, member.pod.clone()));
-        wanted.extend(spec.volume_claim_templates.iter().flatten().map(|it| {
-            SourceRef(SourceKind::PersistentVolumeClaim, claim_name(&it.name_any(), &member.pod))
-        }));
-    }
-    wanted.retain(|it| is_object_name(&it.1));
-    let found = try_join_all(wanted.into_iter().map(read)).await?;
+
+    let mut named = named_objects(adopter, set);
+    named.retain(|object| is_object_name(&object.1));
+    let found = try_join_all(named.into_iter().map(read)).await?;
     let mut objects: SourceObjects = found.into_iter().flatten().collect();
-    let labels = &set["spec"]["template"]["metadata"]["labels"];
-    // Only the adoption adds its label to a selector, and has to find that Service even without a record.
-    let selects_pods = |selector: &Map<String, Value>| {
-        selector.contains_key(LABEL_ACCEPTS_CLIENTS)
-            || selector.iter().all(|(key, value)| labels[key] == *value)
-    };
-    for (kind, field) in [
-        (SourceKind::Service, "/spec/selector"),
-        (SourceKind::NetworkPolicy, "/spec/podSelector/matchLabels"),
-    ] {
+    for kind in LISTED_KINDS {
         let all = api(kind).list(&ListParams::default()).await;
         for object in all.map_err(read_error(format!("each {kind:?} in {namespace}")))? {
-            let selector = object.data.pointer(field).and_then(Value::as_object);
-            let selector = selector.filter(|it| !it.is_empty());
-            if selector.is_some_and(selects_pods) {
+            if selects_pods(&object.data, set) {
                 objects.insert(SourceRef(kind, object.name_any()), live_object(&object));
             }
         }

@@ -39,9 +39,15 @@ pub(super) async fn read(
     let mut synced_followers = 0;
     if state == MemberState::Leading {
         let mntr = members.four_letter_word(ip, "mntr").await?;
-        let count = |key| field(&mntr, key)?.parse::<usize>().ok();
+        // With the provider for Prometheus, every number has a fraction.
+        let count = |key| field(&mntr, key)?.parse::<f64>().ok().map(|number| number as usize);
         synced_followers = count("zk_synced_followers\t").ok_or_else(|| {
-            ReportError::Unreachable("add mntr to its 4lw.commands.whitelist".to_owned())
+            let problem = if mntr.contains("not in the whitelist") {
+                "add mntr to its 4lw.commands.whitelist"
+            } else {
+                "its answer to mntr has no zk_synced_followers"
+            };
+            ReportError::Unreachable(problem.to_owned())
         })?;
         // From version 3.6 on.
         let voters = count("zk_quorum_size\t").unwrap_or(synced_followers.saturating_add(1));

@@ -28,10 +28,12 @@ pub(crate) use shared_users::{
 pub(crate) use zones::ZoneCache;
 
 use crate::crd::ZooKeeperCluster;
+use crate::crd::names::claim_name;
+use crate::crd::quantity::requested_size;
 use crate::error_text::describe;
 use crate::members::tls::OperatorTls;
 use crate::members::zookeeper::EnsembleAdmin;
-use crate::objects::{Kind, claim_name, member_of_claim};
+use crate::objects::{Kind, member_of_claim};
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
 use crate::plan::bootstrap::{has_formed, may_bootstrap};
 use crate::plan::observed::{CertManager, ClaimView, Observed, PodView, ReportError};
@@ -40,7 +42,6 @@ use crate::plan::ownership::{
     CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner_of_kind,
 };
 use crate::plan::shared_nodes::ObservedNodes;
-use crate::plan::storage::requested_size;
 use crate::spec::{InvalidSpec, OperatorSettings, ROLES, RequestedCluster, ServerId, ValidCluster};
 use futures::TryFutureExt;
 use futures::future::{join_all, try_join_all};

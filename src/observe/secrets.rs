@@ -1,6 +1,7 @@
 //! Reads passwords, keytabs and certificates from Secrets.
 
 use super::{ObserveError, get_existing, read_error};
+use crate::crd::common::list_item;
 use crate::objects::{Kind, Password, known_users};
 use crate::plan::observed::{Secrets, SuperuserPassword, TlsSecret, UserPassword};
 use crate::plan::ownership::{ForeignOwner, foreign_owner};
@@ -49,14 +50,23 @@ pub(crate) async fn read_secrets(
     }))
     .await?;
     let found: BTreeMap<(&str, &str), Secret> = read.into_iter().flatten().collect();
-    let password = |secret: (&str, &str), key: &str| {
+    let password = |secret: (&str, &str), key: &str, index: Option<i32>| {
         let value = found.get(&secret).and_then(|secret| secret.data.as_ref()?.get(key));
-        value.map_or(UserPassword::Missing, |value| check_password(&value.0))
+        match (value, index) {
+            (None, _) => UserPassword::Missing,
+            (Some(value), None) => check_password(&value.0),
+            (Some(list), Some(index)) => {
+                match list_item(&String::from_utf8_lossy(&list.0), index) {
+                    Some(item) => check_password(item.as_bytes()),
+                    None => UserPassword::Unusable("its list has no item at passwordIndex"),
+                }
+            }
+        }
     };
     let unavailable =
         |unusable| SuperuserPassword::Unavailable { secret: superuser.clone(), unusable };
     let password_of_user = |user: &ValidUser| {
-        let value = password(user.secret(), &user.key);
+        let value = password(user.secret(), &user.key, user.index);
         let is_generated = user.source == PasswordSource::Generated;
         let secret = found.get(&user.secret()).filter(|_| is_generated);
         match secret.and_then(|secret| foreign_owner(cluster, &secret.metadata)) {
@@ -77,7 +87,7 @@ pub(crate) async fn read_secrets(
     let owner =
         found.get(&superuser_secret).and_then(|secret| foreign_owner(cluster, &secret.metadata));
     Ok(Secrets {
-        superuser: match password(superuser_secret, cluster.superuser_password_key()) {
+        superuser: match password(superuser_secret, cluster.superuser_password_key(), None) {
             _ if is_generated && owner == Some(ForeignOwner::DeletedCluster) => {
                 SuperuserPassword::OfDeletedCluster
             }

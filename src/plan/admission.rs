@@ -5,12 +5,12 @@
 //! old pod still counts, so quotas are computed here.
 
 use super::observed::{ClaimView, Observed};
-use super::storage::requested_size;
 use super::{Action, Plan};
+use crate::crd::names::claim_name;
 use crate::crd::names::{LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_REVISION};
 use crate::crd::quantity::parse_quantity;
+use crate::crd::quantity::requested_size;
 use crate::crd::spec::DryRunPolicy;
-use crate::objects::claim_name;
 use crate::spec::{ClusterMember, group_name};
 use k8s_openapi::api::core::v1::{
     Container, PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, PodSpec,

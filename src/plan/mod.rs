@@ -322,7 +322,10 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
     };
     let adoption = Adoption::new(requested, observed);
     plan.adoption = adoption.map(|adoption| adoption.status(&plan));
-    let next = decide(requested, observed, &mut plan);
+    let mut next = decide(requested, observed, &mut plan);
+    if let Some(adoption) = adoption {
+        next = adoption.keep_apache_pods(next, &plan);
+    }
     plan.restarting = match &next {
         Action::Restart(restart) => Some(restart.id),
         Action::HandOver(request) if plan.is_stale(&request.member) => Some(request.member.id),
@@ -346,8 +349,14 @@ fn effective(
     shared_nodes: &SharedNodes,
     unsupported: Option<&version::UnsupportedVersion>,
 ) -> EffectiveCluster {
+    // Apache's only member has nobody whom its successor would have to understand.
+    let peer_tls = if requested.constraints.may_run_apache && requested.members.len() == 1 {
+        requested.peer_tls
+    } else {
+        certificates::peer_tls(requested.peer_tls, observed, ensemble, roster)
+    };
     let mut effective = EffectiveCluster {
-        peer_tls: certificates::peer_tls(requested.peer_tls, observed, ensemble, roster),
+        peer_tls,
         domain: addresses::domain(requested, observed),
         ..EffectiveCluster::as_requested(requested.clone())
     };

@@ -11,10 +11,12 @@ use super::shared_nodes::ObservedNodes;
 use super::shared_users::SharedUsers;
 use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
+use crate::crd::names::claim_name;
+use crate::crd::names::is_log_volume;
 use crate::crd::status::UpdateState;
-use crate::objects::{Kind, Password, claim_name};
+use crate::objects::{Kind, Password};
 use crate::reasons::Reason;
-use crate::spec::{ClusterMember, Keytab, ServerId, VOLUMES, ValidCluster, is_log_volume};
+use crate::spec::{ClusterMember, Keytab, ServerId, VOLUMES, ValidCluster};
 use k8s_openapi::api::core::v1::{PodTemplateSpec, ResourceRequirements, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -73,6 +75,11 @@ pub(crate) struct Observed {
 pub(crate) type Zones = BTreeMap<String, Option<String>>;
 
 impl Observed {
+    /// Whether the ensemble is somebody else's, because its adoption has not begun or is reverted.
+    pub(crate) fn is_adoption_only_planned(&self) -> bool {
+        self.adoption.as_ref().is_some_and(|adoption| !adoption.has_begun)
+    }
+
     /// The volume claims of a pod, each with the name of its volume and its own name.
     pub(crate) fn claims_of(
         &self,

@@ -1,14 +1,14 @@
 //! The cluster's own objects as the planner reads them. `observe::own_objects` parses them.
 
+use crate::crd::names::is_log_volume;
+pub(crate) use crate::crd::survey::LiveObject;
+
 use super::membership::Membership;
 use super::recovery::Recovery;
 use crate::certificates::CertificateFiles;
 use crate::objects::{Kind, ObjectVersion, RenderedConfig};
-use crate::spec::is_log_volume;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodTemplateSpec, Secret};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
-use serde_json::Value;
 use std::collections::BTreeMap;
 use zk_admin_api::member::PeerTlsMode;
 use zk_protocol::server_list::Role;
@@ -56,15 +56,6 @@ impl OwnObjects {
     pub(crate) fn version(&self, kind: Kind) -> Option<ObjectVersion> {
         Some(ObjectVersion::of(&self.live.get(&kind)?.metadata))
     }
-}
-
-/// An object of any kind, as the API server has it.
-#[derive(Clone, Debug)]
-pub(crate) struct LiveObject {
-    /// Its metadata.
-    pub metadata: ObjectMeta,
-    /// All its fields.
-    pub json: Value,
 }
 
 /// The properties of the StatefulSet that the planner uses.

@@ -12,8 +12,9 @@ use super::retention::ClaimChange;
 use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE};
 use super::stale::RestartReason;
 use super::storage::can_lose_volumes;
+use crate::crd::names::is_log_volume;
 use crate::reasons::Predicate;
-use crate::spec::{ClusterMember, ValidCluster, is_log_volume};
+use crate::spec::{ClusterMember, ValidCluster};
 use zk_protocol::server_list::Role;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.

@@ -8,11 +8,12 @@
 use super::membership::Roster;
 use super::observed::{ClaimView, Observed};
 use super::quorum::Ensemble;
+use crate::crd::names::claim_name;
 use crate::crd::names::{
     ANNOTATION_DELETE_WHEN_SCALED, ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH,
 };
 use crate::crd::spec::Retention;
-use crate::objects::{ObjectVersion, claim_name, claim_templates, member_of_claim};
+use crate::objects::{ObjectVersion, claim_templates, member_of_claim};
 use crate::spec::{ClusterMember, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde_json::{Value, json};

@@ -60,6 +60,7 @@ fn login(namespace: &str, name: &str, owner: Option<String>) -> ValidUser {
         namespace: namespace.to_owned(),
         secret: format!("{name}-zookeeper"),
         key: "password".to_owned(),
+        index: None,
         source: PasswordSource::Shared(owner),
     }
 }

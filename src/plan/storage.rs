@@ -5,12 +5,12 @@ use super::observed::{ClaimView, Observed};
 use super::quorum::Ensemble;
 use super::retention::{ClaimAction, ClaimChange};
 use super::rollout::IDLE_GRACE;
+use crate::crd::names::claim_name;
 use crate::crd::names::{ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH};
 use crate::crd::quantity::parse_quantity;
 use crate::crd::spec::VolumeMismatchPolicy;
-use crate::objects::{claim_name, claim_templates, member_of_claim, request_text};
+use crate::objects::{claim_templates, member_of_claim, request_text};
 use crate::spec::{ClusterMember, ValidCluster, ValidVolume};
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::SignedDuration;
 use kube::ResourceExt;
 use std::cmp::Ordering;
@@ -74,11 +74,6 @@ impl fmt::Display for DifferingClaim {
 fn volume_of(claim: &ClaimView) -> ValidVolume {
     let size = claim.requested.clone().unwrap_or_default();
     ValidVolume { size, storage_class: claim.storage_class.clone() }
-}
-
-/// The size that a claim requests.
-pub(crate) fn requested_size(claim: &PersistentVolumeClaim) -> Option<&str> {
-    Some(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
 }
 
 fn wanted_volume<'a>(cluster: &'a ValidCluster, role: Role, name: &str) -> Option<&'a ValidVolume> {

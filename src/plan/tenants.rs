@@ -2,11 +2,12 @@
 
 use crate::crd::kerberos::PRINCIPALS_MAX;
 use crate::crd::quantity::parse_bytes;
+use crate::crd::rules::is_user_name;
 use crate::crd::user::{
     GRANT_PATH_LENGTH_MAX, GRANTS_MAX, GrantAccess, UserGrant, ZooKeeperUserSpec,
 };
 use crate::objects::smallest_memory_bytes;
-use crate::spec::{ValidCluster, is_user_name, parse_quota};
+use crate::spec::{ValidCluster, parse_quota};
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use zk_protocol::client::{Acl, Id, Perms};

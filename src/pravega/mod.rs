@@ -12,8 +12,8 @@ pub(crate) use status::status;
 
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{LABEL_CLUSTER, LABEL_SERVES};
+use crate::crd::survey::{SourceKind, SourceObjects, SourceRef};
 use crate::objects::{to_json, with_applied_hash};
-use crate::plan::adoption::{SourceKind, SourceObjects, SourceRef};
 use crate::plan::drift::differs;
 use crate::spec::is_object_name;
 use k8s_openapi::NamespaceResourceScope;

@@ -3,8 +3,8 @@
 
 use super::Surroundings;
 use crate::crd::names::{PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM};
-use crate::plan::adoption::{Server, SourceObjects};
-use crate::spec::{accepts_setting, is_operator_key};
+use crate::crd::survey::{Server, SourceObjects, accepts_setting};
+use crate::spec::is_operator_key;
 use k8s_openapi::api::core::v1::{Container, PodSpec};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};

@@ -1,6 +1,6 @@
 use super::*;
+use crate::crd::survey::{SourceKind, SourceRef};
 use crate::observe::live_object;
-use crate::plan::adoption::{SourceKind, SourceRef};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::from_value;

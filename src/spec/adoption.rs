@@ -1,44 +1,11 @@
 //! What an adopted cluster keeps of its source.
 
 use super::groups::with_defaults;
-use super::{InvalidSpec, OperatorSettings, RequestedCluster, config, invalid};
-use crate::crd::rules::NUMERIC_KEYS;
-use crate::crd::spec::{ClientService, Retention, StorageType, VolumeMismatchPolicy};
+use super::{Inheritance, InvalidSpec, OperatorSettings, RequestedCluster, invalid};
+use crate::crd::spec::{ClientService, Retention, StorageType, User, VolumeMismatchPolicy};
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterSpec};
-use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
 use zk_admin_api::member::PeerTlsMode;
-
-/// What an adopted cluster keeps of its source. It is stored, so every later release must parse it.
-#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Inheritance {
-    /// The values of the fields that the spec does not set.
-    pub defaults: Box<ZooKeeperClusterSpec>,
-    /// The source's objects, such as `Service demo-headless`.
-    pub objects: BTreeSet<String>,
-    /// What keeps the way back open. None: the adoption is finished.
-    pub way_back: Option<WayBack>,
-}
-
-/// The settings that members need as long as Apache's server may run beside or after them.
-#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct WayBack {
-    /// The id of the plan.
-    pub plan_id: String,
-    /// The selector of the source's StatefulSet.
-    pub selector: BTreeMap<String, String>,
-    /// The source's `reconfigEnabled`.
-    pub reconfig_enabled: bool,
-    /// Whether the source has `skipACL=yes`.
-    pub skips_acl: bool,
-    /// The source's `jute.maxbuffer`.
-    pub max_buffer: String,
-    /// Whether files may belong to root.
-    pub runs_as_root: bool,
-}
 
 impl RequestedCluster {
     /// Parses and checks a resource that has `spec.adopt`.
@@ -53,8 +20,10 @@ impl RequestedCluster {
         let valid = &mut cluster.valid;
         valid.constraints.inherited_objects.clone_from(&inheritance.objects);
         if let Some(way_back) = &inheritance.way_back {
-            valid.constraints.keep_open(way_back);
-            cluster.peer_tls = PeerTlsMode::Off;
+            valid.constraints.keep_open(way_back, inheritance.is_alone());
+            if !inheritance.is_alone() {
+                cluster.peer_tls = PeerTlsMode::Off;
+            }
             valid.when_deleted = Retention::Retain;
             valid.volume_mismatch = VolumeMismatchPolicy::Keep;
         }
@@ -106,6 +75,14 @@ fn fill_defaults(spec: &mut ZooKeeperClusterSpec, defaults: ZooKeeperClusterSpec
         *recorded = spec.adopt.as_ref().and_then(|adopt| adopt.access_lists).unwrap_or(*recorded);
     }
 
+    if let Some(source) = defaults.auth {
+        let own = spec.auth.get_or_insert_default();
+        own.require_authentication = own.require_authentication.or(source.require_authentication);
+        for user in source.users.unwrap_or_default() {
+            fill_user(own.users.get_or_insert_default(), user);
+        }
+    }
+
     let services = defaults.services.unwrap_or_default();
     if let Some(source) = services.client {
         fill_service(spec.services.get_or_insert_default().client.get_or_insert_default(), source);
@@ -129,22 +106,19 @@ fn fill_defaults(spec: &mut ZooKeeperClusterSpec, defaults: ZooKeeperClusterSpec
     }
 }
 
+/// A generated password would lock the source's clients out, so only a named one replaces the source's.
+fn fill_user(users: &mut Vec<User>, source: User) {
+    match users.iter_mut().find(|user| user.name == source.name) {
+        None => users.push(source),
+        Some(own) if own.password_secret_ref.is_none() => *own = source,
+        Some(_) => {}
+    }
+}
+
 fn fill_service(own: &mut ClientService, source: ClientService) {
     own.type_ = own.type_.or(source.type_);
     own.ip_family_policy = own.ip_family_policy.or(source.ip_family_policy);
     own.annotations = own.annotations.take().or(source.annotations);
     own.load_balancer_source_ranges =
         own.load_balancer_source_ranges.take().or(source.load_balancer_source_ranges);
-}
-
-/// Whether `spec.config` may have this setting.
-pub(crate) fn accepts_setting(key: &str, value: &str) -> bool {
-    // The API server checks this for a person's spec.
-    let is_number = value.parse::<i64>().is_ok()
-        || value.strip_prefix("0x").is_some_and(|digits| u64::from_str_radix(digits, 16).is_ok());
-    if NUMERIC_KEYS.contains(&key) && !is_number {
-        return false;
-    }
-    let setting = Some([(key.to_owned(), value.into())].into());
-    config(&ZooKeeperClusterSpec { config: setting, ..Default::default() }).is_ok()
 }

@@ -3,12 +3,13 @@
 //! The builders and the planner read these values. Only this file and `plan::adoption` know in which step
 //! of an adoption each applies.
 
-use super::groups::{LOG_VOLUME, OFFICIAL_LOG_VOLUME};
 use super::{InvalidSpec, WayBack, invalid};
 use crate::crd::ZooKeeperClusterSpec;
 use crate::crd::adoption::AccessLists;
 use crate::crd::compatibility::FileOwner;
-use crate::crd::names::LABEL_ACCEPTS_CLIENTS;
+use crate::crd::names::{
+    LABEL_ACCEPTS_CLIENTS, LOG_VOLUME, OFFICIAL_LOG_VOLUME, PORT_METRICS, is_free_for_metrics,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 const DEFAULT_OWNER: FileOwner = FileOwner { user: 10001, group: 10001, fs_group: 10001 };
@@ -24,6 +25,8 @@ pub struct Constraints {
     pub file_owner: FileOwner,
     /// Labels by which other objects select the pods.
     pub pod_labels: BTreeMap<String, String>,
+    /// The port of the metrics.
+    pub metrics_port: i32,
     /// Whether access lists are not checked.
     pub skips_acl: bool,
     /// Whether another tool may still list a StatefulSet of this name, and prune it.
@@ -60,6 +63,13 @@ impl Constraints {
             ));
         }
 
+        let metrics_port = compatibility.metrics_port.unwrap_or(PORT_METRICS);
+        if !is_free_for_metrics(metrics_port) {
+            return Err(invalid(format!(
+                "change compatibility.metricsPort: the members use the port {metrics_port} for something else"
+            )));
+        }
+
         let volumes = compatibility.volumes.unwrap_or_default();
         Ok(Self {
             data_sub_path: volumes.data_sub_path,
@@ -69,6 +79,7 @@ impl Constraints {
             },
             file_owner: volumes.owner.unwrap_or(DEFAULT_OWNER),
             pod_labels: compatibility.pod_labels.unwrap_or_default(),
+            metrics_port,
             skips_acl,
             protects_stateful_set: spec.compatibility.is_some(),
             inherited_objects: BTreeSet::new(),
@@ -83,16 +94,21 @@ impl Constraints {
     }
 
     /// Adds those that let Apache's server return.
-    pub(super) fn keep_open(&mut self, way_back: &WayBack) {
+    pub(super) fn keep_open(&mut self, way_back: &WayBack, is_alone: bool) {
         self.may_run_apache = true;
         // A person who deletes the resource to cancel an adoption does not mean to stop the ensemble.
         self.owns_objects = false;
         self.skips_acl = way_back.skips_acl;
-        self.reconfig_enabled = way_back.reconfig_enabled;
-        self.apache_max_buffer = Some(way_back.max_buffer.clone());
-        self.adoption_id = Some(way_back.plan_id.clone());
         self.changes_file_owner = way_back.runs_as_root;
         self.member_selector = Some(way_back.selector.clone());
-        self.pod_labels.insert(LABEL_ACCEPTS_CLIENTS.to_owned(), "true".to_owned());
+        self.adoption_id = Some(way_back.plan_id.clone());
+        // Without access lists, any client could reconfigure.
+        self.reconfig_enabled = way_back.reconfig_enabled || (is_alone && !way_back.skips_acl);
+        // An only member never runs beside Apache's. It starts as it will stay, so that the end of the
+        // adoption need not restart it.
+        if !is_alone {
+            self.apache_max_buffer = Some(way_back.max_buffer.clone());
+            self.pod_labels.insert(LABEL_ACCEPTS_CLIENTS.to_owned(), "true".to_owned());
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Voters and observers: their names, ids, pods and volumes.
 
 use super::{ClusterMember, InvalidSpec, ServerId, ValidCluster, invalid, overrides};
+use crate::crd::names::{DATA_VOLUME, LOG_VOLUME, OFFICIAL_LOG_VOLUME};
 use crate::crd::rules::{
     DEFAULT_VOLUME_SIZE, EPHEMERAL_CANNOT_STOP, EPHEMERAL_HAS_NO_VOLUMES, OBSERVER_ID_OFFSET,
     OBSERVERS_MAX, REPLICAS_MAX, SERVER_IDS,
@@ -11,18 +12,8 @@ use zk_protocol::server_list::Role;
 /// The roles, each of which has a StatefulSet.
 pub const ROLES: [Role; 2] = [Role::Participant, Role::Observer];
 
-/// The volume for snapshots, mounted at /data.
-pub(crate) const DATA_VOLUME: &str = "data";
-/// The volume for the transaction log, mounted at /data-log.
-pub(super) const LOG_VOLUME: &str = "data-log";
-/// Its name in a cluster that was adopted from the official image. Claims cannot be renamed.
-pub(crate) const OFFICIAL_LOG_VOLUME: &str = "datalog";
 /// The names that a member's volumes can have.
 pub(crate) const VOLUMES: [&str; 3] = [DATA_VOLUME, LOG_VOLUME, OFFICIAL_LOG_VOLUME];
-
-pub(crate) fn is_log_volume(name: &str) -> bool {
-    [LOG_VOLUME, OFFICIAL_LOG_VOLUME].contains(&name)
-}
 
 /// One volume of each member.
 #[derive(Clone, Debug, Eq, PartialEq)]

@@ -16,19 +16,16 @@ mod overrides;
 mod schedule;
 mod sharing;
 
-pub(crate) use adoption::accepts_setting;
-pub use adoption::{Inheritance, WayBack};
+pub use crate::crd::survey::{Inheritance, WayBack};
 pub use backup::{ValidBackup, ValidRestore};
 pub(crate) use backup::{parse_restore, parse_zxid};
 pub use constraints::Constraints;
 pub use effective::EffectiveCluster;
-pub(crate) use groups::{
-    DATA_VOLUME, OFFICIAL_LOG_VOLUME, VOLUMES, group_name, is_log_volume, role_label,
-};
 pub use groups::{MemberGroup, ROLES, ValidVolume};
+pub(crate) use groups::{VOLUMES, group_name, role_label};
 pub(crate) use kerberos::Keytab;
 pub use kerberos::ValidKerberos;
-pub(crate) use overrides::{is_operator_key, is_tracking_key};
+pub(crate) use overrides::is_operator_key;
 pub use schedule::Schedule;
 pub(crate) use sharing::parse_quota;
 
@@ -39,13 +36,12 @@ use crate::crd::names::{
     ANNOTATION_ROTATE_AUTHORITIES, ANNOTATION_UPDATE, LABEL_CLUSTER, PORT_CLIENT,
     PORT_SECURE_CLIENT,
 };
-use crate::crd::protections::disabled_protection;
 use crate::crd::rules::{
-    ADOPTION, CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, LIFETIME_DAYS_MAX,
-    NAME_LENGTH_MAX, NAME_WITH_OBSERVERS_LENGTH_MAX, NO_LOGINS, NUMBER_RANGES,
-    ONE_CLIENT_CERTIFICATE, RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS,
-    TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX, name_too_long_for_observers,
+    ADOPTION, CERT_MANAGER, CONFIG_KEYS_MAX, LIFETIME_DAYS_MAX, NAME_LENGTH_MAX,
+    NAME_WITH_OBSERVERS_LENGTH_MAX, NO_LOGINS, ONE_CLIENT_CERTIFICATE, USERS_MAX, is_user_name,
+    name_too_long_for_observers,
 };
+use crate::crd::settings::{DEFAULT_CONFIG, check_setting};
 use crate::crd::spec::{
     AliasService, Auth, ClientService, ClientTls, ImagePullPolicy, MemberServices, MemberTlsMode,
     NetworkPolicyMode, NetworkPolicyOptions, Overrides, Plaintext, Retention, Tls, UpdatePolicy,
@@ -56,7 +52,6 @@ use k8s_openapi::api::core::v1::LocalObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::{Resource, ResourceExt};
-use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -149,16 +144,13 @@ pub struct ValidUser {
     pub namespace: String,
     /// The password's key in the Secret.
     pub key: String,
+    /// The password's position, if that entry is a list.
+    pub index: Option<i32>,
     /// Who wrote it there.
     pub source: PasswordSource,
 }
 
 impl ValidUser {
-    /// Whether a person has chosen the password.
-    pub(crate) fn has_named_password(&self) -> bool {
-        self.source == PasswordSource::Named
-    }
-
     /// The namespace and the name of the Secret.
     pub fn secret(&self) -> (&str, &str) {
         (&self.namespace, &self.secret)
@@ -591,6 +583,11 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
             )));
         }
         let named = user.password_secret_ref.clone();
+        if named.is_none() && user.password_index.is_some() {
+            return Err(invalid(format!(
+                "set passwordSecretRef for {name}, or remove its passwordIndex"
+            )));
+        }
         let source =
             if named.is_some() { PasswordSource::Named } else { PasswordSource::Generated };
         let (secret, key) = named.map(|secret| (secret.name, secret.key)).unzip();
@@ -605,6 +602,7 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
             name: name.clone(),
             secret,
             key: key.flatten().unwrap_or_else(|| PASSWORD_KEY.to_owned()),
+            index: user.password_index,
             namespace: namespace.to_owned(),
             source,
         };
@@ -613,14 +611,6 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
         }
     }
     Ok(users.into_values().collect())
-}
-
-/// Whether a user can have this name.
-pub(crate) fn is_user_name(name: &str) -> bool {
-    name != "super"
-        && name.len() <= USER_NAME_LENGTH_MAX
-        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._@-".contains(c))
 }
 
 /// The beginning of the names of the Secrets that the operator creates for users.
@@ -642,16 +632,6 @@ pub(crate) fn is_object_name(name: &str) -> bool {
     })
 }
 
-/// Values of keys that the spec does not set.
-const DEFAULT_CONFIG: [(&str, &str); 6] = [
-    ("audit.enable", "true"),
-    ("autopurge.purgeInterval", "24"),
-    ("autopurge.snapRetainCount", "3"),
-    ("initLimit", "10"),
-    ("syncLimit", "5"),
-    ("tickTime", "2000"),
-];
-
 /// The default of `maxSessionTimeout`. Apache's 20 ticks would silently cut the 90 s that HBase asks for,
 /// and the 60 s of Flink and Curator.
 const SESSION_TIMEOUT_MS_MAX: i64 = 120_000;
@@ -669,63 +649,11 @@ fn config(spec: &ZooKeeperClusterSpec) -> Result<BTreeMap<String, String>, Inval
                 "config has more than {CONFIG_KEYS_MAX} keys: remove some"
             )));
         }
-        let lower = key.to_ascii_lowercase();
-        if key.is_empty() || !key.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c)) {
-            return Err(invalid(format!(
-                "config has the invalid key '{}': use letters, digits, '.', '_' and '-' only",
-                key.escape_default()
-            )));
-        }
-        if RESERVED_KEYS.iter().any(|reserved| reserved.eq_ignore_ascii_case(key))
-            || RESERVED_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
-        {
-            return Err(invalid(format!("remove {key} from config: the operator sets it")));
-        }
-        if TLS_KEYS.iter().any(|tls| tls.eq_ignore_ascii_case(key))
-            || TLS_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
-        {
-            return Err(invalid(format!(
-                "remove {key} from config: the operator sets up TLS; spec.tls has its options"
-            )));
-        }
-        if SECRET_PREFIXES.iter().any(|prefix| lower.starts_with(&prefix.to_ascii_lowercase())) {
-            return Err(invalid(format!(
-                "remove {key} from config, where everyone can read it: name a Secret in auth.users"
-            )));
-        }
-        if lower.starts_with("zookeeper.") {
-            return Err(invalid(format!("write {key} in config without its prefix 'zookeeper.'")));
-        }
-        if let Some((exact, _)) =
-            DEFAULT_CONFIG.iter().find(|(known, _)| known.eq_ignore_ascii_case(key))
-            && exact != key
-        {
-            return Err(invalid(format!(
-                "write {exact} instead of {key} in config: keys are case-sensitive"
-            )));
-        }
-        if !spellings.insert(lower) {
+        let value = check_setting(key, value).map_err(invalid)?;
+        if !spellings.insert(key.to_ascii_lowercase()) {
             return Err(invalid(format!(
                 "config has {key} twice, in two spellings of upper and lower case: keep one"
             )));
-        }
-        let value = match value {
-            Value::String(text) => text.trim().to_owned(),
-            Value::Number(_) | Value::Bool(_) => value.to_string(),
-            _ => return Err(invalid(format!("set config.{key} to a text, a number or a boolean"))),
-        };
-        if value.len() > CONFIG_VALUE_LENGTH_MAX as usize || value.contains(['\n', '\r', '\\']) {
-            return Err(invalid(format!(
-                "config.{key} must be one line of at most {CONFIG_VALUE_LENGTH_MAX} bytes without a backslash"
-            )));
-        }
-        if let Some(sentence) = disabled_protection(key, &value) {
-            return Err(invalid(sentence));
-        }
-        if let Some(range) = NUMBER_RANGES.iter().find(|range| range.key == key)
-            && !value.parse().is_ok_and(|number| (range.min..=range.max).contains(&number))
-        {
-            return Err(invalid(range.message()));
         }
         config.insert(key.clone(), value);
     }

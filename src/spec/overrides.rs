@@ -2,6 +2,7 @@
 
 use super::{InvalidSpec, invalid};
 use crate::crd::common::Metadata;
+use crate::crd::names::is_tracking_key;
 use crate::crd::names::{GROUP, SERVER_CONTAINER};
 use crate::crd::protections::disabled_protection_in_overrides;
 use crate::crd::spec::{Overrides, PodOptions};
@@ -14,23 +15,6 @@ use serde_json::Value;
 /// Labels that monitors and other tools select by.
 const SELECTED_LABELS: [&str; 3] =
     ["app.kubernetes.io/name", "app.kubernetes.io/instance", "app.kubernetes.io/managed-by"];
-
-/// The beginnings of the keys by which deployment tools recognise their own objects. A tool deletes such an
-/// object if its manifests lack it. Charts and the Solr operator copy these keys with all others.
-const TRACKING_KEYS: [&str; 8] = [
-    "applyset.kubernetes.io/part-of",
-    "argocd.argoproj.io/instance",
-    "argocd.argoproj.io/tracking-id",
-    "helm.toolkit.fluxcd.io/name",
-    "kapp.k14s.io/",
-    "kubectl.kubernetes.io/last-applied-configuration",
-    "kustomize.toolkit.fluxcd.io/name",
-    "meta.helm.sh/",
-];
-
-pub(crate) fn is_tracking_key(key: &str) -> bool {
-    TRACKING_KEYS.iter().any(|tracking| key.starts_with(tracking))
-}
 
 /// The part of `spec.metadata` that generated objects get. A chart's usual labels describe the chart's own
 /// objects, so they are no error.

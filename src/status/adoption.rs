@@ -21,7 +21,7 @@ pub(super) fn advice(plan: &Plan) -> Explanation {
     let waiting = status.filter(|it| it.phase == AdoptionPhase::AwaitingApproval);
     problem(plan).unwrap_or_else(|| match waiting.and_then(|it| it.plan_id.as_ref()) {
         Some(id) => Reason::AwaitingApproval.with(format!(
-            "read status.adoption.plan, and approve it: kubectl patch --namespace {namespace} \
+            "read the plan with `kubectl zk adopt {name}`, or in status.adoption.plan, and approve it: kubectl patch --namespace {namespace} \
              zookeeperclusters.{GROUP} {name} --type merge \
              --patch '{{\"spec\":{{\"adopt\":{{\"approvedPlan\":\"{id}\"}}}}}}'"
         )),

@@ -572,6 +572,10 @@ fn quorum_condition(
         );
         return condition_state("QuorumAvailable", None, Reason::NameConflict.with(message));
     }
+    if observed.is_adoption_only_planned() && observed.reports.values().any(Result::is_err) {
+        let message = "the operator can't read the state of each of the source's members";
+        return condition_state("QuorumAvailable", None, Reason::AdoptionRefused.with(message));
+    }
     let reason = match (ensemble.leader, &observed.cluster_id) {
         (Some(_), _) => Reason::NoSyncedMajority,
         (None, Some(_)) if observed.was_stopped() => Reason::Stopped,

@@ -2,12 +2,15 @@
 
 use crate::reconcile::fake_api::{STATEFUL_SET, claim_path, path, pod_path};
 use crate::reconcile::server_config::{parse_config, pod_volumes};
-use crate::reconcile::test_cluster::{CLUSTER, TestCluster};
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster, new_operator};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use zabra_operator::crd::adoption::AdoptionPhase::*;
 use zabra_operator::crd::adoption::{AdoptionPhase, AdoptionStatus};
+use zabra_operator::metrics::Metrics;
+use zk_admin_api::member::LoginOutcome;
 use zk_protocol::server_list::Role;
 
 /// The name of a StatefulSet, and the manifest with it.
@@ -264,7 +267,9 @@ async fn a_finished_adoption_leaves_a_plain_spec_for_the_same_ensemble_here_and_
         cluster.settle_ready().await;
         cluster.assert_only_status_written_since(writes);
 
-        let elsewhere = TestCluster::ready(plain).await;
+        let mut elsewhere = TestCluster::new(plain);
+        elsewhere.put_secret("demo-client-auth", "server-password", "one,two");
+        elsewhere.settle_ready().await;
         assert_eq!(elsewhere.object(STATEFUL_SET)["spec"], cluster.object(STATEFUL_SET)["spec"]);
         assert_eq!(elsewhere.config_file("zoo.cfg").contains("skipACL"), source == PRAVEGA);
         for cluster in [cluster, elsewhere] {
@@ -333,13 +338,110 @@ async fn a_pod_whose_successor_would_be_refused_stays_in_the_clients_service() {
     cluster.assert_degraded("PodRefused");
 }
 
-#[tokio::test]
-async fn the_only_pod_stays_in_the_clients_service() {
-    let cluster = planned_with(BITNAMI, |set| {
+async fn planned_alone() -> TestCluster {
+    planned_with(BITNAMI, |set| {
         set["replicas"] = json!(1);
         set_variable(set, "ZOO_SERVERS", "demo-0.demo-headless:2888:3888::1");
     })
-    .await;
+    .await
+}
+
+#[tokio::test]
+async fn the_only_member_restarts_once_as_the_plan_says() {
+    let mut cluster = planned_alone().await;
+    let plan = cluster.adoption().plan;
+    assert!(
+        plan.contains("That is one outage") && plan.contains("Finish does not restart"),
+        "{plan}"
+    );
+    cluster.approve();
+    cluster.reach("Hold", Holding).await;
+    // With it, a later adoption discards the membership that this one has stored.
+    assert_eq!(Some(cluster.config_file("adoption")), cluster.adoption().plan_id);
+    cluster.reach("Finish", Finished).await;
+    cluster.settle_ready().await;
+    cluster.set_spec(cluster.adoption().plain_spec.unwrap());
+    cluster.settle_ready().await;
+    cluster.assert_restarts(1);
+    assert!(!cluster.config_file("zoo.cfg").contains("keyedPasswords"));
+}
+
+#[tokio::test]
+async fn each_user_gets_its_password_from_the_sources_list_and_no_other() {
+    let cluster = planned(BITNAMI).await;
+    let whole_list = json!({"name": "demo-client-auth", "key": "server-password"});
+    cluster.set("auth", json!({"users": [{"name": "solr", "passwordSecretRef": whole_list}]}));
+    cluster.run(1).await;
+    assert!(
+        cluster.assert_degraded("AdoptionRefused").contains("remove solr from spec.auth.users")
+    );
+
+    cluster.set("auth", Value::Null);
+    cluster.run(1).await;
+    assert!(!cluster.adoption().plan.contains("one,two"));
+    cluster.approve();
+    cluster.reach("Hold", Holding).await;
+    assert_eq!(super::authentication::users(&cluster), ["kafka=one", "solr=two"]);
+}
+
+#[tokio::test]
+async fn a_source_that_requires_logins_keeps_requiring_them() {
+    let option = "-Dzookeeper.sessionRequireClientSASLAuth=true";
+    let cluster = planned_with(BITNAMI, |set| set_variable(set, "JVMFLAGS", option)).await;
+    cluster.approve();
+    cluster.reach("Hold", Holding).await;
+    assert!(cluster.config_file("zoo.cfg").contains("enforce.auth.enabled=true"));
+}
+
+#[tokio::test]
+async fn no_further_pod_is_replaced_while_all_logins_of_a_user_fail() {
+    let cluster = planned(BITNAMI).await;
+    let report = |outcome| cluster.state().ensemble.password_logins.insert("solr".into(), outcome);
+    report(LoginOutcome::Refused);
+    cluster.approve();
+    for _ in 0..40 {
+        cluster.step().await;
+    }
+    cluster.assert_restarts(1);
+    assert_eq!(cluster.adoption().obstacles.unwrap()[0].reason, "LoginsFail");
+    assert_eq!(cluster.pods_outside_of("demo"), [""; 0]);
+    cluster.fork().reach("Revert", Reverted).await;
+
+    report(LoginOutcome::Accepted);
+    cluster.reach("Hold", Holding).await;
+}
+
+#[tokio::test]
+async fn the_metrics_stay_on_the_sources_port() {
+    let mut cluster = planned(BITNAMI).await;
+    cluster.approve();
+    for (goal, phase) in [("Hold", Holding), ("Finish", Finished)] {
+        cluster.reach(goal, phase).await;
+        cluster.settle_ready().await;
+        assert!(cluster.config_file("zoo.cfg").contains("metricsProvider.httpPort=9141\n"));
+        let ports = cluster.object(&pod_path(0))["spec"]["containers"][0]["ports"].take();
+        let metrics = ports.as_array().unwrap().iter().find(|port| port["name"] == "metrics");
+        assert_eq!(metrics.unwrap()["containerPort"], 9141);
+        assert_eq!(cluster.pods_outside_of("demo-metrics"), [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn a_plan_raises_no_alert_even_if_it_is_refused() {
+    let mut cluster = planned(BITNAMI).await;
+    let metrics = Arc::new(Metrics::default());
+    cluster.operator = new_operator(&cluster.api, cluster.settings.clone(), metrics.clone());
+    cluster.state().lose_quorum(&[1, 2]);
+    cluster.run(2).await;
+    assert_eq!(cluster.adoption().phase, Refused);
+    let text = metrics.encode();
+    let is_degraded = |line: &str| line.contains("cluster_degraded{") && line.ends_with(" 1");
+    assert!(!text.contains("quorum_available{") && !text.lines().any(is_degraded), "{text}");
+}
+
+#[tokio::test]
+async fn the_only_pod_stays_in_the_clients_service() {
+    let cluster = planned_alone().await;
     cluster.approve();
     cluster
         .step_until(|status| {
@@ -558,7 +660,7 @@ async fn a_revert_does_not_begin_without_the_objects_that_apaches_pods_need() {
     let holding = planned(BITNAMI).await;
     holding.approve();
     holding.reach("Hold", Holding).await;
-    for name in ["demo-headless", "demo-scripts"] {
+    for name in ["demo-headless", "demo-scripts", "demo-client-auth"] {
         let cluster = holding.fork();
         cluster.state().remove_objects(name);
         cluster.run(2).await;
@@ -570,7 +672,7 @@ async fn a_revert_does_not_begin_without_the_objects_that_apaches_pods_need() {
 #[tokio::test]
 async fn the_plan_names_what_cannot_be_taken_over() {
     type Change = fn(&mut Value);
-    let cases: [(Source, Change, &str); 14] = [
+    let cases: [(Source, Change, &str); 15] = [
         (
             BITNAMI,
             |it| {
@@ -587,15 +689,13 @@ async fn the_plan_names_what_cannot_be_taken_over() {
         (
             BITNAMI,
             |it| {
-                set_variable(it, "ZOO_ENABLE_AUTH", "yes");
-                set_variable(it, "ZOO_SERVER_USERS", "kafka,solr");
+                set_variable(it, "ZOO_SERVER_USERS", "kafka,solr,pinot");
             },
-            "add the user solr",
+            "add the user pinot",
         ),
         (
             BITNAMI,
             |it| {
-                set_variable(it, "ZOO_ENABLE_AUTH", "yes");
                 let mounts = it["template"]["spec"]["containers"][0]["volumeMounts"].as_array_mut();
                 let path = "/opt/bitnami/zookeeper/conf/zoo_jaas.conf";
                 mounts.expect("mounts").push(json!({"name": "jaas", "mountPath": path}));
@@ -607,6 +707,7 @@ async fn the_plan_names_what_cannot_be_taken_over() {
             |it| set_variable(it, "JVMFLAGS", "-Djava.security.auth.login.config=/j"),
             "Kerberos",
         ),
+        (BITNAMI, |it| set_variable(it, "ZOO_SERVER_USERS", "kafka,super"), "the user super"),
         (PRAVEGA, |it| set_variable(it, "SEED_NODE", "elsewhere"), "SEED_NODE"),
         (PINOT, |it| set_variable(it, "ZOO_CFG_EXTRA", "server.9=far:2888:3888"), "outside of"),
         (PINOT, |it| set_variable(it, "JVMFLAGS", "$(FLAGS)"), "JVMFLAGS"),

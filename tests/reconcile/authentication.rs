@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 /// The file of users in the Secret that the members mount, without comments.
-fn users(cluster: &TestCluster) -> Vec<String> {
+pub(super) fn users(cluster: &TestCluster) -> Vec<String> {
     let text = cluster.secret("demo-auth", "users");
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     lines.map(str::to_owned).collect()

@@ -18,7 +18,7 @@ async fn one_member_restores_and_the_ensemble_is_ready_only_at_full_size() {
     cluster.run(3).await;
     let command = &cluster.object(&pod_path(0))["spec"]["initContainers"][0]["command"];
     assert_eq!(
-        command.as_array().unwrap()[10..],
+        command.as_array().unwrap()[12..],
         [
             "--restore-from=s3://bucket/old",
             "--restore-credentials-dir=/restore-credentials",

@@ -14,7 +14,6 @@
 //! | [`doctor`] | finds problems |
 //! | `undo` | `history`, `restore` and `get` |
 //! | `actions` | only in the plugin: `restart`, `hand-over`, `backup` and `annotate` |
-//! | `adopt` | only in the plugin: the manifest that takes over a StatefulSet |
 //! | `cluster` | only in the plugin: `status`, `logs` and `report` |
 //! | `terminal` | colours and confirmations |
 //! | `manuals` | completions and man pages |
@@ -36,7 +35,6 @@
 //! ```
 
 mod actions;
-mod adopt;
 pub mod arguments;
 mod cluster;
 pub mod command_line;

@@ -1,7 +1,6 @@
 //! The program `kubectl-zk`, which kubectl runs for `kubectl zk`.
 
 use crate::actions::Action;
-use crate::adopt::Adopt;
 use crate::cluster::Inspection;
 use crate::command_line::{candidates, definition, parse};
 use crate::doctor::NoDataDirectory;
@@ -29,11 +28,6 @@ Here, bank is the ZooKeeperCluster. Omit the name if the namespace has only one.
 enum Plugin {
     #[command(flatten)]
     Inspection(Inspection),
-    /// Print the ZooKeeperCluster that takes over a running ensemble of Apache ZooKeeper.
-    ///
-    /// Changes nothing. Apply the manifest, and approve the plan in its status. Once the adoption is
-    /// finished, the same command prints a manifest without spec.adopt: apply it, and keep it.
-    Adopt(Adopt),
     #[command(flatten)]
     Tool(Tool<ClusterOptions, NoDataDirectory>),
     #[command(flatten)]
@@ -49,7 +43,6 @@ pub fn main() -> ExitCode {
     } else {
         match parse() {
             Plugin::Inspection(inspection) => inspection.execute(),
-            Plugin::Adopt(adopt) => adopt.execute().map(|()| ExitCode::SUCCESS),
             Plugin::Tool(tool) => tool.execute(definition::<Plugin>),
             Plugin::Action(action) => action.execute().map(|()| ExitCode::SUCCESS),
         }

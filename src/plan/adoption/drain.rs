@@ -7,9 +7,10 @@
 //! select by one more label while Apache's pods are replaced, and the next pod loses that label. The
 //! operator's pod template has it, so a new pod gets clients even if no operator runs.
 
-use super::{Adoption, SourceKind, SourcePatch, SourceRef, if_any};
+use super::{Adoption, SourcePatch, if_any};
 use crate::crd::adoption::AdoptionGoal;
 use crate::crd::names::{ANNOTATION_DRAINED_AT, LABEL_ACCEPTS_CLIENTS};
+use crate::crd::survey::{SourceKind, SourceRef};
 use crate::plan::observed::PodView;
 use crate::plan::{Action, Waiting};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -31,7 +32,7 @@ impl Adoption<'_> {
     /// The step that has to come before `next`. A drained pod returns if `next` is no longer its restart.
     pub(in crate::plan) fn drain_before(self, next: &Action) -> Option<Action> {
         // Without its only pod, a Service would refuse all clients until the operator's next step.
-        let is_alone = self.record.inheritance.defaults.replicas == 1;
+        let is_alone = self.record.inheritance.is_alone();
         if !self.source.has_begun || self.cluster.paused || is_alone {
             return None;
         }

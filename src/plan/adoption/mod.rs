@@ -1,38 +1,36 @@
 //! Adopts a running ensemble of Apache ZooKeeper, the *source*, and gives it back.
 //!
-//! `survey` derives a [`Record`] from the source's objects. It is stored once a person approves it.
+//! `crd::survey` derives a [`Record`] from the source's objects. It is stored once a person approves it.
 //! Each [`Step`] follows from the record, the goal, and whose StatefulSet exists. In both
 //! directions the StatefulSet is replaced around its pods, and the usual rollout replaces the pods.
 
 mod drain;
-mod edits;
-mod settings;
-mod survey;
+mod patch;
 
-pub(crate) use edits::{SourceKind, SourceObjects, SourcePatch, SourceRef};
-pub(crate) use settings::Server;
-pub(crate) use survey::survey;
+pub(crate) use patch::SourcePatch;
 
 use super::drift::user_secret_differs;
-use super::observed::Observed;
+use super::observed::{Observed, UserPassword};
 use super::ownership::foreign_owner;
 use super::quorum::Ensemble;
 use super::{Action, Plan, Waiting, change_members, pods_not_serving};
 use crate::crd::ZooKeeperClusterSpec;
 use crate::crd::adoption::{AdoptionGoal, AdoptionPhase, AdoptionStatus, Obstacle};
+use crate::crd::common::list_item;
 use crate::crd::names::{ANNOTATION_FROZEN_AT, CREATION_MANAGER};
-use crate::crd::spec::{Plaintext, StorageType};
+use crate::crd::spec::{Plaintext, StorageType, User};
+use crate::crd::survey::{
+    Edit, MAX_BUFFER, Record, SourceKind, SourceObjects, SourceRef, freeze, read_entry, section,
+};
 use crate::objects::{
     DesiredObject, Kind, ObjectVersion, adoption_secret, selector_labels, to_json,
 };
 use crate::reasons::ObstacleReason;
-use crate::spec::{ClusterMember, Inheritance, RequestedCluster, ValidCluster, WayBack};
-use edits::{Edit, freeze};
+use crate::spec::{ClusterMember, RequestedCluster, ValidCluster, WayBack};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use survey::section;
+use zk_admin_api::member::LoginOutcome;
 use zk_protocol::server_list::Role;
 
 /// A manager counts as stopped once it has left a changed StatefulSet alone for this long. pravega's
@@ -46,34 +44,6 @@ const FREEZE_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 const COMMIT_LOG_COUNT_MIN: i64 = 500;
 
 const VOTERS: Kind = Kind::StatefulSet(Role::Participant);
-
-/// The content of the Secret `<name>-adoption`. Every later release must parse it.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct Record {
-    pub inheritance: Inheritance,
-    /// The source's StatefulSet at the approval. Null: there is no way back.
-    pub stateful_set: Value,
-    /// The plan's text.
-    plan: String,
-    /// The managers that write by themselves, each with the way to stop it.
-    managers: Vec<String>,
-    edits: Vec<Edit>,
-}
-
-impl Record {
-    /// A record without a way back.
-    pub(crate) fn new(inheritance: Inheritance) -> Self {
-        Self { inheritance, ..Self::default() }
-    }
-
-    /// The result of a survey that has ended at an obstacle.
-    pub(crate) fn refused(obstacle: String) -> (Self, Vec<String>) {
-        let unfinished =
-            Inheritance { way_back: Some(WayBack::default()), ..Inheritance::default() };
-        (Self::new(unfinished), vec![obstacle])
-    }
-}
 
 /// The observed state of an adoption.
 #[derive(Clone, Debug)]
@@ -166,11 +136,14 @@ impl<'a> Adoption<'a> {
         let members = section("Members", &members.collect::<Vec<_>>());
         let messages: Vec<String> =
             obstacles.iter().map(|obstacle| obstacle.message.clone()).collect();
+        let apache_pods = self.observed.pods.iter().filter(|(_, pod)| pod.runs_apache());
+        let apache_pods: Vec<String> = apache_pods.map(|(name, _)| name.clone()).collect();
         AdoptionStatus {
             phase,
             plan_id: if obstacles.is_empty() { plan_id } else { None },
             plan: members + &self.record.plan + &section("Obstacles", &messages),
             moved_members: self.moved_members().try_into().unwrap_or(i32::MAX),
+            apache_pods: (!apache_pods.is_empty()).then_some(apache_pods),
             obstacles: (!obstacles.is_empty()).then_some(obstacles),
             plain_spec: self.plain_spec(),
         }
@@ -211,6 +184,8 @@ impl<'a> Adoption<'a> {
         match phase {
             // The pods are not left without a StatefulSet.
             AdoptionPhase::AwaitingApproval if self.is_replacing_set() => Step::Reconcile,
+            // A corrected password has to reach the members.
+            AdoptionPhase::Refused if self.waits_only_for_logins(plan) => Step::Reconcile,
             AdoptionPhase::Refused | AdoptionPhase::AwaitingApproval | AdoptionPhase::Reverted => {
                 Step::AwaitPerson
             }
@@ -228,6 +203,57 @@ impl<'a> Adoption<'a> {
                 .or_else(|| if_any(self.pod_labels(true)).map(Step::LabelPods))
                 .unwrap_or(Step::Reconcile),
         }
+    }
+
+    fn waits_only_for_logins(self, plan: &Plan) -> bool {
+        let mut obstacles = plan.adoption.iter().flat_map(|status| &status.obstacles).flatten();
+        let approved =
+            self.cluster.spec.adopt.as_ref().and_then(|adopt| adopt.approved_plan.as_ref());
+        approved == self.way_back().map(|way_back| &way_back.plan_id)
+            && obstacles.all(|obstacle| obstacle.reason == ObstacleReason::LoginsFail.name())
+    }
+
+    /// Keeps Apache's remaining pods while the adoption is refused: their clients could not log in elsewhere.
+    pub(super) fn keep_apache_pods(self, next: Action, plan: &Plan) -> Action {
+        let is_refused =
+            plan.adoption.as_ref().is_some_and(|status| status.phase == AdoptionPhase::Refused);
+        let runs_apache =
+            |pod: &String| self.observed.pods.get(pod).is_some_and(|pod| pod.runs_apache());
+        match &next {
+            Action::Restart(restart) if is_refused && runs_apache(&restart.permit.target().pod) => {
+                Action::Wait(Waiting::Person)
+            }
+            _ => next,
+        }
+    }
+
+    /// The users that a member has refused, and that none has accepted.
+    fn refused_users(self) -> impl Iterator<Item = &'a str> {
+        let reports = self.observed.reports.values().flatten();
+        self.cluster.users.iter().map(|user| user.name.as_str()).filter(move |name| {
+            let outcomes = reports.clone().filter_map(|report| report.password_logins.get(*name));
+            outcomes.copied().max() == Some(LoginOutcome::Refused)
+        })
+    }
+
+    /// The source's users to whom the spec gives another password.
+    fn users_with_other_passwords(self) -> impl Iterator<Item = &'a User> {
+        let users =
+            self.record.inheritance.defaults.auth.iter().flat_map(|auth| &auth.users).flatten();
+        users.filter(move |user| {
+            let list = user
+                .password_secret_ref
+                .as_ref()
+                .and_then(|entry| read_entry(&self.source.objects, entry));
+            let of_source = list
+                .as_deref()
+                .zip(user.password_index)
+                .and_then(|(list, index)| list_item(list, index));
+            matches!(
+                self.observed.secrets.users.get(&user.name),
+                Some(UserPassword::Known(password)) if Some(password.0.as_str()) != of_source
+            )
+        })
     }
 
     fn step_back(self) -> Step {
@@ -295,7 +321,7 @@ impl<'a> Adoption<'a> {
         let recorded = self.record.edits.iter().map(|edit| &edit.object);
         recorded.filter(move |object| {
             let is_needed = match object.0 {
-                SourceKind::ConfigMap | SourceKind::ServiceAccount => true,
+                SourceKind::ConfigMap | SourceKind::Secret | SourceKind::ServiceAccount => true,
                 SourceKind::Service => object.1 == self.cluster.headless_service(),
                 _ => false,
             };
@@ -328,7 +354,10 @@ impl<'a> Adoption<'a> {
         let Some(way_back) = self.way_back().filter(|way_back| !way_back.plan_id.is_empty()) else {
             return all;
         };
-        all.extend(obstacles(SpecConflict, conflicts(cluster, &record.inheritance.defaults)));
+        all.extend(obstacles(
+            SpecConflict,
+            conflicts(cluster, &record.inheritance.defaults, way_back),
+        ));
 
         if self.goal == AdoptionGoal::Revert {
             if self.has_own_set() {
@@ -356,6 +385,10 @@ impl<'a> Adoption<'a> {
             let missing =
                 plan.unavailable_passwords.iter().map(|password| format!("provide {password}"));
             all.extend(obstacles(PasswordUnavailable, missing));
+            let differing = self.users_with_other_passwords().map(|User { name, .. }| {
+                format!("remove {name} from spec.auth.users: it has another password there than in the source")
+            });
+            all.extend(obstacles(SpecConflict, differing));
             let absent =
                 cluster.members.iter().filter_map(|member| self.absence(&plan.ensemble, member));
             all.extend(obstacles(SourceNotReady, absent));
@@ -364,6 +397,14 @@ impl<'a> Adoption<'a> {
                  then to Hold for a new plan";
             all.extend(obstacles(SourceChanged, [message.to_owned()]));
         }
+        let refused = self.refused_users().map(|name| {
+            format!(
+                "the replaced members have refused every login of {name}: correct its password in the Secret, \
+                 or set spec.adopt.goal to Revert. If the password is right and a client is wrong, log in once \
+                 as {name} at a replaced member"
+            )
+        });
+        all.extend(obstacles(LoginsFail, refused));
         all
     }
 
@@ -543,7 +584,11 @@ fn obstacles(
 }
 
 /// What the spec asks for, and Apache's pods could not return from.
-fn conflicts(cluster: &ValidCluster, source: &ZooKeeperClusterSpec) -> Vec<String> {
+fn conflicts(
+    cluster: &ValidCluster,
+    source: &ZooKeeperClusterSpec,
+    way_back: &WayBack,
+) -> Vec<String> {
     let storage = source.storage.clone().unwrap_or_default();
     let fields = [
         (cluster.observers.count > 0, "observers"),
@@ -552,6 +597,15 @@ fn conflicts(cluster: &ValidCluster, source: &ZooKeeperClusterSpec) -> Vec<Strin
         (!cluster.user_namespaces.is_empty(), "auth.userNamespaces"),
         (cluster.plaintext == Plaintext::Denied, "tls.clients.plaintext"),
         (cluster.voters.log.is_some() && storage.log.is_none(), "storage.log"),
+        // With several members, an option overrides this key.
+        (
+            source.replicas == 1
+                && cluster
+                    .config
+                    .get(MAX_BUFFER)
+                    .is_some_and(|bytes| *bytes != way_back.max_buffer),
+            "config.jute.maxbuffer",
+        ),
     ];
     let fields = fields.into_iter().filter(|(is_set, _)| *is_set);
     let mut conflicts: Vec<String> =

@@ -1,6 +1,6 @@
-# The objects of the release `zookeeper` of Bitnami's chart 13.8.8 with `replicaCount=3`
-# (bitnami/charts, bitnami/zookeeper/templates). The image and the script are ours.
-# Tests replace the word NAMESPACE.
+# The objects of the release `zookeeper` of Bitnami's chart 13.8.8 (bitnami/charts, bitnami/zookeeper/templates),
+# with `replicaCount=3`, `metrics.enabled=true`, and `auth.client` for the users kafka and solr.
+# It differs only in the image and in the text of the scripts, which are ours. Tests replace the word NAMESPACE.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -35,7 +35,7 @@ spec:
   policyTypes: [Ingress, Egress]
   egress: [{}]
   ingress:
-    - ports: [{port: 2181}]
+    - ports: [{port: 2181}, {port: 9141}]
     - ports: [{port: 2888}, {port: 3888}]
       from:
         - podSelector:
@@ -62,6 +62,24 @@ spec:
       app.kubernetes.io/instance: zookeeper
       app.kubernetes.io/name: zookeeper
       app.kubernetes.io/component: zookeeper
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: zookeeper-client-auth
+  annotations:
+    meta.helm.sh/release-name: zookeeper
+    meta.helm.sh/release-namespace: NAMESPACE
+  labels:
+    app.kubernetes.io/instance: zookeeper
+    app.kubernetes.io/name: zookeeper
+    app.kubernetes.io/component: zookeeper
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/version: 3.9.3
+    helm.sh/chart: zookeeper-13.8.8
+type: Opaque
+# `one`, and `one,two`.
+data: {client-password: b25l, server-password: b25lLHR3bw==}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -135,6 +153,32 @@ spec:
     app.kubernetes.io/name: zookeeper
     app.kubernetes.io/component: zookeeper
 ---
+apiVersion: v1
+kind: Service
+metadata:
+  name: zookeeper-metrics
+  annotations:
+    meta.helm.sh/release-name: zookeeper
+    meta.helm.sh/release-namespace: NAMESPACE
+    prometheus.io/path: /metrics
+    prometheus.io/port: "9141"
+    prometheus.io/scrape: "true"
+  labels:
+    app.kubernetes.io/instance: zookeeper
+    app.kubernetes.io/name: zookeeper
+    app.kubernetes.io/component: metrics
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/version: 3.9.3
+    helm.sh/chart: zookeeper-13.8.8
+spec:
+  type: ClusterIP
+  ports:
+    - {name: http-metrics, port: 9141, targetPort: metrics}
+  selector:
+    app.kubernetes.io/instance: zookeeper
+    app.kubernetes.io/name: zookeeper
+    app.kubernetes.io/component: zookeeper
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -161,6 +205,7 @@ spec:
       app.kubernetes.io/component: zookeeper
   template:
     metadata:
+      annotations: {checksum/secrets: 47f7bd8a8c3e128a03213f6e82eb1cbb13d06b0026ee4f20ce3c23b78a031750}
       labels:
         app.kubernetes.io/instance: zookeeper
         app.kubernetes.io/name: zookeeper
@@ -222,17 +267,24 @@ spec:
                 zookeeper-0.zookeeper-headless.NAMESPACE.svc.cluster.local:2888:3888::1
                 zookeeper-1.zookeeper-headless.NAMESPACE.svc.cluster.local:2888:3888::2
                 zookeeper-2.zookeeper-headless.NAMESPACE.svc.cluster.local:2888:3888::3
-            - {name: ZOO_ENABLE_AUTH, value: "no"}
+            - {name: ZOO_ENABLE_AUTH, value: "yes"}
+            - {name: ZOO_CLIENT_USER, value: kafka}
+            - {name: ZOO_CLIENT_PASSWORD_FILE, value: /opt/bitnami/zookeeper/secrets/client-password}
+            - {name: ZOO_SERVER_USERS, value: "kafka,solr"}
+            - {name: ZOO_SERVER_PASSWORDS_FILE, value: /opt/bitnami/zookeeper/secrets/server-password}
             - {name: ZOO_ENABLE_QUORUM_AUTH, value: "no"}
             - {name: ZOO_HEAP_SIZE, value: "1024"}
             - {name: ZOO_LOG_LEVEL, value: "ERROR"}
-            - {name: ALLOW_ANONYMOUS_LOGIN, value: "yes"}
+            - {name: ALLOW_ANONYMOUS_LOGIN, value: "no"}
+            - {name: ZOO_ENABLE_PROMETHEUS_METRICS, value: "yes"}
+            - {name: ZOO_PROMETHEUS_METRICS_PORT_NUMBER, value: "9141"}
             - {name: POD_NAME, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}}
             - {name: ZOO_ADMIN_SERVER_PORT_NUMBER, value: "8080"}
           ports:
             - {name: client, containerPort: 2181}
             - {name: follower, containerPort: 2888}
             - {name: election, containerPort: 3888}
+            - {name: metrics, containerPort: 9141}
             - {name: http-admin, containerPort: 8080}
           livenessProbe:
             exec: {command: [/bin/bash, -ec, ZOO_HC_TIMEOUT=3 /opt/bitnami/scripts/zookeeper/healthcheck.sh]}
@@ -252,9 +304,11 @@ spec:
             - {name: empty-dir, mountPath: /opt/bitnami/zookeeper/logs, subPath: app-logs-dir}
             - {name: scripts, mountPath: /scripts/setup.sh, subPath: setup.sh}
             - {name: data, mountPath: /bitnami/zookeeper}
+            - {name: zookeeper-secrets, mountPath: /opt/bitnami/zookeeper/secrets}
       volumes:
         - {name: empty-dir, emptyDir: {}}
         - {name: scripts, configMap: {name: zookeeper-scripts, defaultMode: 493}}
+        - {name: zookeeper-secrets, projected: {sources: [{secret: {name: zookeeper-client-auth}}]}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -29,7 +29,7 @@ use zabra_operator::spec::{ClusterMember, ServerId};
 use zk_admin_api::kerberos::{KerberosReport, KeyReport};
 use zk_admin_api::member::PeerTlsMode;
 use zk_admin_api::member::{
-    CertificateReport, CertificateReports, LearnerReport, MemberReport, MemberState,
+    CertificateReport, CertificateReports, LearnerReport, LoginOutcome, MemberReport, MemberState,
 };
 use zk_admin_api::settings::{SettingsReport, live_settings};
 use zk_protocol::ids::Zxid;
@@ -71,6 +71,8 @@ pub(crate) struct Ensemble {
     pub(crate) initial_config: BTreeMap<u8, String>,
     /// The membership that an impostor reports in the leader's place.
     pub(crate) forged_config: Option<String>,
+    /// The logins that each member reports, by user.
+    pub(crate) password_logins: BTreeMap<String, LoginOutcome>,
 }
 
 impl Ensemble {
@@ -598,6 +600,7 @@ impl State {
                 .map(|it| Deserialize::deserialize(it).expect("a valid report")),
             settings: self.settings(id),
             kerberos: self.kerberos(id),
+            password_logins: ensemble.password_logins.clone(),
             users_version: self.old_users_versions.get(&id).copied().unwrap_or_else(|| {
                 let file = self.data(&path("secrets", "demo-auth"), "users")?;
                 zk_auth::users::file_version(&STANDARD.decode(file).expect("base64"))
@@ -615,8 +618,9 @@ impl State {
             _ if !serving.contains(&id) => {
                 "This ZooKeeper instance is not currently serving requests".to_owned()
             }
+            // The provider for Prometheus gives every number a fraction.
             "mntr" => {
-                format!("zk_synced_followers\t{}", (&serving - &self.ensemble.lagging).len() - 1)
+                format!("zk_synced_followers\t{}.0", (&serving - &self.ensemble.lagging).len() - 1)
             }
             _ => format!("Zookeeper version: 3.9.3-c26634f\nZxid: 0x100000001\nMode: {mode}"),
         })

@@ -39,11 +39,19 @@ const RECONFIGURE: &str = "Reconfigure.java";
 const PROGRAMS: [&str; 9] =
     ["bash", "cat", "chown", "getent", "grep", "mkdir", "setpriv", "sleep", "tail"];
 
-const MODULES: &str = "java.naming,java.security.jgss,java.sql,jdk.management,jdk.unsupported";
+/// The provider for Prometheus is that of release 3.9. It needs these interfaces, which 3.7 lacks.
+const PROVIDER_INTERFACES: [&str; 2] = [
+    "org/apache/zookeeper/metrics/CounterSet.class",
+    "org/apache/zookeeper/metrics/GaugeSet.class",
+];
+
+const MODULES: &str =
+    "java.naming,java.security.jgss,jdk.security.auth,java.sql,jdk.management,jdk.unsupported";
 
 const CONFIG: ImageConfig = ImageConfig {
     entrypoint: "/bin/bash",
     command: &[],
+    variables: &[],
     starts_as_root: true,
     volumes: &[],
     ports: &[],
@@ -66,6 +74,7 @@ pub(crate) fn load(
     let cached = project.cached("apache-image", &inputs.concat(), |dir| {
         let tools = [debian("jlink", "default-jdk-headless"), debian("setpriv", "util-linux")];
         ensure_installed(project, progress, &tools)?;
+        extract_provider_interfaces(project, progress, &dir.join("opt/classes"))?;
         let entries = entries(&project.root.join(SOURCES), &classpath, &dir.join("opt"))?;
         let image = Archive::new(&entries, &CONFIG, Platform::host()?.name())?;
         let names = vec![format!("localhost/apache-zookeeper:{release}")];
@@ -78,6 +87,14 @@ pub(crate) fn load(
         fs::write(marker, cached.as_os_str().as_encoded_bytes())?;
     }
     Ok(())
+}
+
+fn extract_provider_interfaces(project: &Project, progress: &Progress, to: &Path) -> Result<()> {
+    let jars = PathBuf::from(java::release_classpath(project, progress, "3.9.3")?);
+    fs::create_dir_all(to)?;
+    let mut jar = Command::new("jar");
+    jar.arg("xf").arg(jars.with_file_name("zookeeper-3.9.3.jar")).args(PROVIDER_INTERFACES);
+    command::run(jar.current_dir(to))
 }
 
 /// The files of the image. `opt` is a temporary directory.

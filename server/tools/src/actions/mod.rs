@@ -1,12 +1,15 @@
-//! The plugin's commands that act on a cluster. `restart` and `backup` ask the operator, and `wait`
+//! The plugin's commands that act on a cluster. `restart`, `backup` and `adopt` ask the operator, and `wait`
 //! for it. `hand-over` asks the leader, so it needs no operator.
 
+mod adopt;
 mod annotate;
 mod backup;
 mod diff;
 mod hand_over;
 mod restart;
 mod wait;
+
+pub(crate) use adopt::open_decision;
 
 use crate::arguments::Printing;
 use crate::process::{Exit, Failure, run};
@@ -39,6 +42,11 @@ pub(crate) enum Action {
     ///
     /// The exit code is 3 if members would restart or be removed.
     Diff(diff::Diff),
+    /// Take over a running ensemble of Apache ZooKeeper, or give it back.
+    ///
+    /// Without an option, this shows the plan and changes nothing. Approve it, watch your
+    /// applications, and then finish or revert.
+    Adopt(adopt::Adopt),
 }
 
 impl Action {
@@ -49,6 +57,7 @@ impl Action {
             Action::Backup(backup) => run(backup.run()),
             Action::Annotate(annotate) => run(annotate.run()),
             Action::Diff(diff) => run(diff.run()),
+            Action::Adopt(adopt) => run(adopt.run()),
         }
     }
 }

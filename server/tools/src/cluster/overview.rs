@@ -1,5 +1,6 @@
 //! Derives what `status` shows, and its text.
 
+use crate::actions::open_decision;
 use crate::doctor::{CERTIFICATE_DAYS_MIN, Condition, LAG_MS_MAX, Severity, staleness};
 use crate::target::{ClusterResource, Target, elements, name, text};
 use crate::terminal::paint;
@@ -41,6 +42,8 @@ pub(super) struct Overview {
     pub(super) stale: Option<String>,
     pub(super) conditions: Vec<Condition>,
     pub(super) members: Vec<Member>,
+    /// The phase of an adoption, and what a person has to decide.
+    pub(super) adoption: Option<String>,
     pub(super) undo_from: Option<String>,
     /// The first expiry of the certificates for `clients` and for `members`.
     pub(super) certificates_expire: BTreeMap<&'static str, String>,
@@ -91,7 +94,9 @@ impl Member {
         let pod = facts.pods.iter().flatten().find(|pod| name(pod) == member);
         let report = facts.reports.get(member);
         let unreachable = facts.unreachable.get(member).cloned();
-        let is_missing = facts.pods.is_some() && pod.is_none() && report.is_none();
+        // Apache's pods lack the cluster's label until their adoption has begun.
+        let runs_apache = facts.resource.apache_pods().contains(&known.pod);
+        let is_missing = facts.pods.is_some() && pod.is_none() && report.is_none() && !runs_apache;
         let idle = report.filter(|it| !it.serving);
         let problem = (pod.and_then(pod_problem))
             .or(is_missing.then(|| "the pod does not exist".to_owned()))
@@ -215,11 +220,15 @@ impl Overview {
         let expiries = expiries.into_iter().filter_map(|(peers, end)| {
             Some((peers, Timestamp::from_second(end?).ok()?.to_string()))
         });
+        let (adoption, choices) = open_decision(resource, target).unzip();
+        let mut next = choices.unwrap_or_default();
+        next.extend(next_commands(facts, &members, &conditions, target));
         Overview {
+            adoption,
             namespace: resource.namespace().to_owned(),
             name: resource.name().to_owned(),
             severity,
-            next: next_commands(facts, &members, &conditions, target),
+            next,
             stale,
             conditions,
             members,
@@ -289,6 +298,7 @@ impl Overview {
             rows.extend(value.map(|value| [format!("{label}:"), value]));
         };
         let time = |time: &Time| time.0.to_string();
+        add("Adoption", self.adoption.clone());
         for check in status.blocked_by.iter().flatten() {
             add("Waits for", Some(format!("{}: {}", check.predicate, check.message)));
         }
@@ -360,7 +370,7 @@ fn next_commands(
     if conditions.iter().any(|it| needs_edit.contains(&it.reason.as_str())) {
         next.push(edit);
     }
-    if !members.is_empty() {
+    if !members.is_empty() && resource.apache_pods().is_empty() {
         next.extend(["doctor", "top"].map(|tool| target.command(tool, &[])));
     }
     next.dedup();

@@ -114,6 +114,8 @@ impl Status {
 pub(super) async fn gather(target: &Target, resource: ClusterResource) -> Facts {
     let (cluster, now) = (target.cluster(), Timestamp::now());
     let pods = resource.expected_members().iter().map(|member| member.pod.as_str());
+    // The operator's status describes Apache's members.
+    let pods = pods.filter(|pod| !resource.apache_pods().iter().any(|apache| apache == pod));
     let members = Vec::from_iter(pods.map(MemberAddress::of_pod));
     let answers = join_all(members.iter().map(async |at| {
         let report = target.member_report(at).await?;

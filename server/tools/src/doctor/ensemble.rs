@@ -279,7 +279,7 @@ fn disk_status(member: &MemberFacts, report: &mut DoctorReport) {
             Severity::error_if(!is_repaired),
             Check::Damage,
             format!("{name} {verb} a damaged file: {problem}."),
-            "Check the disk's hardware.",
+            "Check the disk's hardware, and any script that deletes old files.",
         );
     }
 }

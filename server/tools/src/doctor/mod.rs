@@ -138,6 +138,13 @@ async fn examine_ensemble(
         // Few users may read the operator's namespace.
         let lease = operator_lease(cluster, &cluster.resource).await.unwrap_or_default();
         conditions::check(&cluster.resource, &lease, Timestamp::now(), report);
+        if !cluster.resource.apache_pods().is_empty() {
+            report.skip(
+                Check::Members,
+                "Some members run Apache's server, which doctor can't examine.",
+            );
+            return Ok(());
+        }
         manifest::check_settings(&cluster.resource.json, report);
         manifest::check_status(&cluster.resource.status, report);
         principals.extend(cluster.resource.status.kerberos_principals.iter().flatten().cloned());

@@ -19,6 +19,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
+use zabra_api::common::list_item;
 use zabra_api::names::LABEL_CLUSTER;
 use zabra_api::status::MemberRole;
 use zk_admin_api::api_group::CLUSTERS;
@@ -65,11 +66,6 @@ impl KubectlOptions {
             None => only_cluster(&kubectl, &kubectl.get(&[CLUSTERS]).await?)?,
         };
         Ok(kubectl.into_target(resource.into(), timeout))
-    }
-
-    /// Reads the object `KIND/NAME`.
-    pub(crate) async fn get(&self, object: &str) -> Result<Value, TargetError> {
-        self.resolve().await.get(&[object]).await
     }
 }
 
@@ -219,7 +215,9 @@ impl Kubernetes {
     async fn password(&self, user: &str) -> Result<String, TargetError> {
         let (cluster, auth) = (self.name(), self.resource.spec.auth.clone().unwrap_or_default());
         let mut users = auth.users.into_iter().flatten();
-        let (named, generated) = match users.find(|spec| spec.name == user) {
+        let listed = users.find(|spec| spec.name == user);
+        let index = listed.as_ref().and_then(|spec| spec.password_index);
+        let (named, generated) = match listed {
             Some(spec) => (spec.password_secret_ref, format!("{cluster}-user-{user}")),
             None if user == SUPERUSER => (
                 auth.superuser.and_then(|spec| spec.password_secret_ref),
@@ -238,6 +236,10 @@ impl Kubernetes {
             .as_str()
             .and_then(|text| BASE64_STANDARD.decode(text).ok())
             .map(|password| String::from_utf8_lossy(&password).trim().to_owned())
+            .and_then(|entry| match index {
+                Some(index) => list_item(&entry, index).map(str::to_owned),
+                None => Some(entry),
+            })
             .ok_or_else(|| {
                 TargetError::Kubernetes(Exit::Denied, format!("the Secret {name} has no key {key}"))
             })
@@ -316,9 +318,11 @@ impl Kubectl {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Fails if the object exists.
+    /// Fails if the object exists. A later `kubectl apply` removes the fields that it lacks.
     pub(crate) async fn create(&self, object: &Value) -> Result<(), TargetError> {
-        self.run_with_input(&["create", "--filename=-"], &object.to_string()).await.map(drop)
+        self.run_with_input(&["create", "--save-config", "--filename=-"], &object.to_string())
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn run_with_input(

@@ -350,6 +350,14 @@ impl Target {
         path: &str,
         proof: Option<&str>,
     ) -> Result<T, TargetError> {
+        if self
+            .kubernetes()
+            .is_some_and(|cluster| cluster.resource.apache_pods().contains(&member.name))
+        {
+            let text =
+                format!("{} runs Apache's server, which this command can't ask", member.name);
+            return Err(TargetError::Kubernetes(Exit::Unavailable, text));
+        }
         let host = self.host_header(member);
         let request = Request { method, host: &host, path, digest: proof };
         let Response { status, body } = self

@@ -87,6 +87,13 @@ impl ClusterResource {
         self.status.members.as_deref().unwrap_or_default()
     }
 
+    /// The pods that run Apache's server during an adoption.
+    pub(crate) fn apache_pods(&self) -> &[String] {
+        let pods =
+            self.status.adoption.as_ref().and_then(|adoption| adoption.apache_pods.as_deref());
+        pods.unwrap_or_default()
+    }
+
     /// The members that should run.
     pub(crate) fn expected_members(&self) -> &[MemberStatus] {
         if self.spec.replicas == 0 { &[] } else { self.members() }

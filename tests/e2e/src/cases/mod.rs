@@ -180,6 +180,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         Alone(adoption::pinot_with_crashes),
     ),
     ("the_page_for_bitnami_finishes_an_adoption", InLane(First, adoption::bitnami_page)),
+    (
+        "the_only_member_of_bitnamis_chart_is_adopted_with_one_outage",
+        InLane(First, adoption::bitnami_alone),
+    ),
     ("the_page_for_pravega_finishes_an_adoption", InLane(Second, adoption::pravega_page)),
     (
         "a_rolling_restart_and_a_lost_node_disconnect_only_the_clients_of_the_stopped_member",

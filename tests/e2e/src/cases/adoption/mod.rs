@@ -3,20 +3,23 @@
 mod page;
 mod source;
 
+use super::users;
 use crate::crash_proxy::{CrashPoint, CrashProxy};
 use crate::ensemble::{Ensemble, ensure_ready, member_report, warning_events};
 use crate::kube::Background;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::{Writer, now};
-use crate::{operator, processes};
+use crate::{network, operator, processes};
 use harness::Outcome;
 use serde_json::{Value, json};
-use source::{MEMBERS, Source};
+use source::Source;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{fs, thread};
 
+/// The size of all sources but one.
+const MEMBERS: usize = 3;
 const SESSIONS: &str = "200";
 const WRITES_PER_SECOND: u32 = 20;
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -38,6 +41,15 @@ pub(super) fn solr_and_back(suite: &mut Suite) -> Outcome {
 
 pub(super) fn bitnami_page(suite: &mut Suite) -> Outcome {
     run(suite, "bitnami-page", Source::Bitnami, |test| test.follow_page())
+}
+
+pub(super) fn bitnami_alone(suite: &mut Suite) -> Outcome {
+    run(suite, "bitnami-alone", Source::BitnamiAlone, |test| {
+        test.follow_page()?;
+        let events = test.suite.kube.list(&["events", "--field-selector=reason=Killing"])?;
+        let stopped: Vec<_> = events.iter().map(|event| &event["involvedObject"]["uid"]).collect();
+        ensure(stopped.len() == 1, || format!("the pods {stopped:?} were stopped"))
+    })
 }
 
 /// The page turns on the controller for pravega's resources, so no other case may have one meanwhile.
@@ -157,6 +169,9 @@ impl<'a> Test<'a> {
         let mut warnings = warning_events(&self.suite.kube)?;
         // The question about access lists.
         warnings.retain(|warning| !warning.contains("skipACL"));
+        // An only member is on a single node.
+        warnings
+            .retain(|warning| self.source.size() > 1 || !warning.contains("SingleFailureDomain"));
         ensure(warnings.is_empty(), || format!("the operator warned: {warnings:?}"))
     }
 
@@ -172,7 +187,9 @@ impl<'a> Test<'a> {
             ])
         };
         let before = specs()?;
-        let manifest = kube.plugin(&["adopt", self.source.name()])?;
+        let preview = kube.plugin(&["adopt", self.source.name()])?;
+        ensure(kube.list(&["zk"])?.is_empty(), || "the preview has created a resource".to_owned())?;
+        let manifest = kube.plugin(&["adopt", self.source.name(), "--manifest"])?;
         kube.run_with_input(&["apply", "--filename=-"], &manifest)?;
         if self.source.is_pravega() {
             self.wait_for_phase("Refused")?;
@@ -180,7 +197,10 @@ impl<'a> Test<'a> {
         }
         let mut resource = self.wait_for_phase("AwaitingApproval")?;
         ensure(specs()? == before, || "objects were changed without approval".to_owned())?;
-        Ok(resource["status"]["adoption"]["planId"].take())
+        let id = resource["status"]["adoption"]["planId"].take();
+        let is_same = id.as_str().is_some_and(|id| preview.contains(id));
+        ensure(is_same, || format!("the operator's plan {id} is not this one: {preview}"))?;
+        Ok(id)
     }
 
     fn patch(&self, adopt: &Value) -> Outcome {
@@ -284,11 +304,28 @@ impl<'a> Test<'a> {
         for (name, uid) in &self.lasting_objects {
             ensure(objects.get(name) == Some(uid), || format!("{name} was deleted"))?;
         }
+        if self.source.is_bitnami() {
+            self.check_logins_and_metrics(&ensemble)?;
+        }
         self.writer.wait_for_writes(20)?;
         fs::write(self.suite.directory().join(check), "")
             .map_err(|error| format!("write the file {check}: {error}"))?;
         self.wait_for_watchers(check)?;
         Ok(ensemble)
+    }
+
+    /// With the chart's passwords, and through its Service and NetworkPolicy.
+    fn check_logins_and_metrics(&self, ensemble: &Ensemble) -> Outcome {
+        for login in [["kafka", "one"], ["solr", "two"]] {
+            let result = users::connect(self.suite, &ensemble.service, &login)?;
+            ensure(result == "served", || format!("{login:?}: {result}"))?;
+        }
+        let service = self.suite.kube.get(&["service", "zookeeper-metrics"])?;
+        let address = format!("{}:9141", service["spec"]["clusterIP"].as_str().unwrap_or_default());
+        let metrics = wait("the metrics are served", || {
+            network::get(&self.suite.environment, &address, "/metrics")
+        })?;
+        ensure(metrics.contains("\nznode_count "), || metrics)
     }
 
     fn wait_for_watchers(&mut self, line: &str) -> Outcome {

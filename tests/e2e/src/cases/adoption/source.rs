@@ -13,11 +13,13 @@ use std::fs;
 /// The name in `sources/pravega.yaml`.
 pub(super) const PRAVEGA_NAME: &str = "events";
 const PRAVEGA_RESOURCE: &str = "zookeeperclusters.zookeeper.pravega.io";
-pub(super) const MEMBERS: usize = 3;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Source {
+    /// With logins and metrics.
     Bitnami,
+    /// The same with the chart's default of one member.
+    BitnamiAlone,
     Pinot,
     Pravega,
     /// pravega's layout without volumes, and with a long name.
@@ -37,11 +39,19 @@ impl Source {
     /// The name of the StatefulSet.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Self::Bitnami => "zookeeper",
+            Self::Bitnami | Self::BitnamiAlone => "zookeeper",
             Self::Pinot => "pinot-zookeeper",
             Self::Pravega => PRAVEGA_NAME,
             Self::Solr => "product-catalogue-search-spain-solrcloud-zookeeper",
         }
+    }
+
+    pub(super) fn size(self) -> usize {
+        if self == Self::BitnamiAlone { 1 } else { 3 }
+    }
+
+    pub(super) fn is_bitnami(self) -> bool {
+        matches!(self, Self::Bitnami | Self::BitnamiAlone)
     }
 
     pub(super) fn is_pravega(self) -> bool {
@@ -51,20 +61,20 @@ impl Source {
     /// Creates the source's objects.
     pub(super) fn install(self, suite: &Suite) -> Outcome {
         let (file, release, claims): (_, _, &[&str]) = match self {
-            Self::Bitnami => ("bitnami", "3.9.3", &["data"]),
+            Self::Bitnami | Self::BitnamiAlone => ("bitnami", "3.9.3", &["data"]),
             Self::Pinot => ("pinot", "3.9.3", &["data", "datalog"]),
             Self::Pravega => ("pravega", "3.7.1", &["data"]),
             Self::Solr => ("pravega", "3.7.1", &[]),
         };
         suite.xtask(&["load-apache", release])?;
         let namespace = &suite.kube.namespace;
-        if self != Self::Bitnami {
+        if !self.is_bitnami() {
             // The others start as root.
             let label = "pod-security.kubernetes.io/enforce=baseline";
             suite.kube.run(&["label", "namespace", namespace, label, "--overwrite"])?;
         }
         for claim in claims {
-            for ordinal in 0..MEMBERS {
+            for ordinal in 0..self.size() {
                 create_volume(suite, &format!("{claim}-{}-{ordinal}", self.name()))?;
             }
         }
@@ -77,6 +87,7 @@ impl Source {
         let manifest = with_quick_readiness(&manifest)?;
         match self {
             Self::Bitnami => install_release(suite, "zookeeper", &manifest),
+            Self::BitnamiAlone => install_release(suite, "zookeeper", &with_one_member(&manifest)),
             Self::Pinot => install_release(suite, "pinot", &manifest),
             Self::Pravega | Self::Solr => {
                 self.install_with_owner(suite, &manifest.replace(PRAVEGA_NAME, self.name()))
@@ -118,8 +129,14 @@ impl Source {
     pub(super) fn ensemble(self, suite: &Suite) -> Outcome<Ensemble> {
         let members = members(suite)?;
         let in_mode = |mode| members.iter().filter(move |it| it.mode.as_deref() == Some(mode));
-        ensure(in_mode("follower").count() == MEMBERS - 1, || format!("{members:?}"))?;
-        let leader = in_mode("leader").next().ok_or("no member leads")?.pod.pod.clone();
+        ensure(in_mode("follower").count() == self.size() - 1, || format!("{members:?}"))?;
+        let leader = in_mode("leader")
+            .chain(in_mode("standalone"))
+            .next()
+            .ok_or("no member leads")?
+            .pod
+            .pod
+            .clone();
         let suffix = if self.is_pravega() { "-client" } else { "" };
         let service = suite.kube.get(&["service", &format!("{}{suffix}", self.name())])?;
         Ok(Ensemble {
@@ -171,6 +188,12 @@ fn with_quick_readiness(manifest: &str) -> Outcome<String> {
     let (before, probe) = manifest.rsplit_once("readinessProbe:").ok_or("there is no probe")?;
     let probe = probe.replace("initialDelaySeconds: 10", "initialDelaySeconds: 3");
     Ok(format!("{before}readinessProbe:{}", probe.replace("periodSeconds: 10", "periodSeconds: 3")))
+}
+
+/// Changes Bitnami's manifest as `replicaCount=1` does.
+fn with_one_member(manifest: &str) -> String {
+    let lines = manifest.lines().filter(|line| !line.ends_with("::2") && !line.ends_with("::3"));
+    lines.collect::<Vec<_>>().join("\n").replace("replicas: 3", "replicas: 1")
 }
 
 /// Installs a chart that consists of the manifest.

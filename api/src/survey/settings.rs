@@ -3,20 +3,22 @@
 //! Sources: `libzookeeper.sh` of Bitnami's image, `docker-entrypoint.sh` of the official image, and
 //! `generators.go` and `zookeeperStart.sh` of pravega's operator.
 
-use super::edits::{SourceKind, SourceObjects, SourceRef};
-use k8s_openapi::api::core::v1::{Container, PodSpec, VolumeMount};
+use super::objects::{SourceKind, SourceObjects, SourceRef};
+use crate::common::{SecretKeyRef, list_items};
+use k8s_openapi::api::core::v1::{Container, KeyToPath, PodSpec, VolumeMount};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use zk_protocol::properties;
 
-pub(super) const MAX_BUFFER: &str = "jute.maxbuffer";
+/// The key of the longest request.
+pub const MAX_BUFFER: &str = "jute.maxbuffer";
 /// Apache's server reads these only from `-D` options, and without the prefix `zookeeper.`.
 const PLAIN_PROPERTIES: [&str; 4] =
     [MAX_BUFFER, "readonlymode.enabled", "znode.container.", "java.security.auth.login.config"];
 
 /// The variables of Bitnami's image and of the official one that set one key each.
-const VARIABLES: [(&str, &str); 21] = [
+const VARIABLES: [(&str, &str); 23] = [
     ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist"),
     ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval"),
     ("ZOO_AUTOPURGE_PURGEINTERVAL", "autopurge.purgeInterval"),
@@ -24,6 +26,7 @@ const VARIABLES: [(&str, &str); 21] = [
     ("ZOO_AUTOPURGE_SNAPRETAINCOUNT", "autopurge.snapRetainCount"),
     ("ZOO_DATA_DIR", "dataDir"),
     ("ZOO_DATA_LOG_DIR", "dataLogDir"),
+    ("ZOO_ENABLE_PROMETHEUS_METRICS", "metricsProvider.className"),
     ("ZOO_ENABLE_QUORUM_AUTH", "quorum.auth.enableSasl"),
     ("ZOO_INIT_LIMIT", "initLimit"),
     ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns"),
@@ -32,6 +35,7 @@ const VARIABLES: [(&str, &str); 21] = [
     ("ZOO_PEER_TYPE", "peerType"),
     ("ZOO_PORT_NUMBER", "clientPort"),
     ("ZOO_PRE_ALLOC_SIZE", "preAllocSize"),
+    ("ZOO_PROMETHEUS_METRICS_PORT_NUMBER", "metricsProvider.httpPort"),
     ("ZOO_RECONFIG_ENABLED", "reconfigEnabled"),
     ("ZOO_SNAPCOUNT", "snapCount"),
     ("ZOO_SYNC_LIMIT", "syncLimit"),
@@ -60,7 +64,7 @@ impl fmt::Display for Vendor {
 
 /// The settings of the source's servers.
 #[derive(Debug, Default)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// By their keys in zoo.cfg.
     pub values: BTreeMap<String, String>,
     /// The users who log in by SASL.
@@ -73,9 +77,12 @@ pub(crate) struct Settings {
 
 /// The container with Apache's server.
 #[derive(Clone, Copy)]
-pub(crate) struct Server<'a> {
+pub struct Server<'a> {
+    /// Its pod.
     pub pod: &'a PodSpec,
+    /// The container.
     pub container: &'a Container,
+    /// The objects that the pod may mount.
     pub objects: &'a SourceObjects,
 }
 
@@ -123,7 +130,7 @@ impl<'a> Server<'a> {
         self.read_options_and_file(&text, &mut settings);
         if self.variable("ZOO_ENABLE_AUTH", &mut settings).is_some_and(is_on) {
             let users = self.variable("ZOO_SERVER_USERS", &mut settings).unwrap_or_default();
-            settings.users = words(users).map(str::to_owned).collect();
+            settings.users = list_items(users).map(str::to_owned).collect();
             // The image generates this file from the users, unless it is mounted.
             let jaas = format!("{directory}/zoo_jaas.conf");
             if self.file(&jaas, &mut settings).is_some() {
@@ -141,8 +148,42 @@ impl<'a> Server<'a> {
         settings
     }
 
+    /// The entries of Secrets that may have Bitnami's list of passwords. A projected volume does not
+    /// say which of its Secrets has a file.
+    pub(super) fn password_entries(self) -> Vec<SecretKeyRef> {
+        let variable = |name| self.container.env.iter().flatten().rfind(|found| found.name == name);
+        let entry =
+            |name: &str, key: &str| SecretKeyRef { name: name.into(), key: Some(key.into()) };
+        let Some(path) = variable("ZOO_SERVER_PASSWORDS_FILE").and_then(|file| file.value.as_ref())
+        else {
+            let source = variable("ZOO_SERVER_PASSWORDS").and_then(|list| list.value_from.as_ref());
+            let selector = source.and_then(|source| source.secret_key_ref.as_ref());
+            return selector
+                .map(|selector| entry(&selector.name, &selector.key))
+                .into_iter()
+                .collect();
+        };
+
+        let Some((mount, file)) = self.mount_of(path) else {
+            return Vec::new();
+        };
+        let mut secrets = Vec::new();
+        for volume in self.pod.volumes.iter().flatten().filter(|volume| volume.name == mount.name) {
+            let direct = volume.secret.iter();
+            secrets.extend(
+                direct.filter_map(|secret| Some((secret.secret_name.as_ref()?, &secret.items))),
+            );
+            let sources =
+                volume.projected.iter().flat_map(|projected| &projected.sources).flatten();
+            let projected = sources.filter_map(|source| source.secret.as_ref());
+            secrets.extend(projected.map(|secret| (&secret.name, &secret.items)));
+        }
+        let entries = secrets.into_iter();
+        entries.filter_map(|(name, items)| Some(entry(name, key_of_file(items, &file)?))).collect()
+    }
+
     /// What the variables and volumes of pravega's resource add to its `config`, or replace.
-    pub(crate) fn pravega_settings(self) -> Settings {
+    pub fn pravega_settings(self) -> Settings {
         let mut settings = Settings::default();
         let text = self.file("/conf/zoo.cfg", &mut settings);
         self.read_options_and_file(text.unwrap_or_default(), &mut settings);
@@ -196,10 +237,7 @@ impl<'a> Server<'a> {
             }
             return None;
         };
-        let key = match &source.items {
-            Some(items) => &items.iter().find(|item| item.path == inner)?.key,
-            None => &inner,
-        };
+        let key = key_of_file(&source.items, &inner)?;
         let config_map = self.objects.get(&SourceRef(SourceKind::ConfigMap, source.name.clone()));
         if config_map.is_none() {
             settings.unreadable.push(format!("the missing ConfigMap {}", source.name));
@@ -218,12 +256,12 @@ impl<'a> Server<'a> {
         }
         let servers = self.variable("ZOO_SERVERS", settings).unwrap_or_default();
         if vendor == Vendor::Bitnami {
-            lines.extend(words(servers).zip(1..).map(
-                |(server, id)| match server.split_once("::") {
+            lines.extend(list_items(servers).zip(1..).map(|(server, id)| {
+                match server.split_once("::") {
                     Some((address, id)) => format!("server.{id}={address}"),
                     None => format!("server.{id}={server}"),
-                },
-            ));
+                }
+            }));
             let names = self.container.env.iter().flatten().map(|it| &it.name);
             let more = names.filter(|name| name.starts_with("ZOO_CFG_"));
             settings.unreadable.extend(more.map(|name| format!("the variable {name}")));
@@ -249,7 +287,10 @@ impl<'a> Server<'a> {
     }
 }
 
-/// The items of a list in one of Bitnami's variables.
-fn words(list: &str) -> impl Iterator<Item = &str> {
-    list.split([',', ';', ' ', '\n']).filter(|word| !word.is_empty())
+/// The key of a ConfigMap or a Secret that a volume with these `items` shows as `file`.
+fn key_of_file<'a>(items: &'a Option<Vec<KeyToPath>>, file: &'a str) -> Option<&'a str> {
+    match items {
+        Some(items) => items.iter().find(|item| item.path == file).map(|item| item.key.as_str()),
+        None => Some(file),
+    }
 }

@@ -1,27 +1,29 @@
 //! Derives the plan of an adoption from the source's objects.
 
-use super::Record;
-use super::edits::{PRAVEGA_GROUP, SourceKind, SourceObjects, SourceRef, edits};
+use super::edits::edits;
+use super::objects::{PRAVEGA_GROUP, SourceKind, SourceObjects, SourceRef};
 use super::settings::{MAX_BUFFER, Server, Settings, Vendor, is_on};
-use crate::crd::compatibility::{Compatibility, FileOwner, VolumeLayout};
-use crate::crd::names::{
-    KEEP_ANNOTATIONS, LABEL_ACCEPTS_CLIENTS, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM,
-    SERVER_CONTAINER,
+use super::{Adopter, Inheritance, Record, WayBack};
+use crate::common::{SecretKeyRef, list_items};
+use crate::compatibility::{Compatibility, FileOwner, VolumeLayout};
+use crate::names::{
+    DATA_VOLUME, KEEP_ANNOTATIONS, LABEL_ACCEPTS_CLIENTS, OFFICIAL_LOG_VOLUME, PORT_CLIENT,
+    PORT_ELECTION, PORT_METRICS, PORT_QUORUM, SERVER_CONTAINER, is_free_for_metrics, is_log_volume,
+    is_tracking_key, ports,
 };
-use crate::crd::spec::{AliasService, ClientService, PodOptions, Storage, StorageType, Volume};
-use crate::objects::short_hash;
-use crate::plan::storage::requested_size;
-use crate::spec::{
-    DATA_VOLUME, Inheritance, OFFICIAL_LOG_VOLUME, ValidCluster, WayBack, accepts_setting,
-    is_log_volume, is_tracking_key,
-};
+use crate::quantity::requested_size;
+use crate::rules::{NUMERIC_KEYS, is_user_name};
+use crate::settings::check_setting;
+use crate::spec::{AliasService, ClientService, PodOptions, Storage, StorageType, User, Volume};
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Secret, Service};
+use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPort};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
 use serde::Deserialize;
 use serde_json::json;
+use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
 const HELM_RELEASE: &str = "meta.helm.sh/release-name";
@@ -40,18 +42,17 @@ const UNSUPPORTED: [(&str, &str); 9] = [
 ];
 
 /// Labels and annotations that describe Apache's pods only.
-const OUTDATED_METADATA: [&str; 6] = [
+const OUTDATED_METADATA: [&str; 5] = [
     "app.kubernetes.io/managed-by",
     "app.kubernetes.io/version",
     "checksum/",
     "helm.sh/",
     "kubectl.kubernetes.io/",
-    "prometheus.io/",
 ];
 
 /// The plan in the making.
 struct Survey<'a> {
-    cluster: &'a ValidCluster,
+    cluster: Adopter<'a>,
     set: &'a StatefulSetSpec,
     server: Server<'a>,
     vendor: Vendor,
@@ -59,22 +60,24 @@ struct Survey<'a> {
     way_back: WayBack,
     layout: VolumeLayout,
     pod_labels: BTreeMap<String, String>,
+    /// The port of the source's metrics for Prometheus, if it has them.
+    metrics_port: Option<i32>,
     /// Lines of the plan.
     found: Vec<String>,
     obstacles: Vec<String>,
 }
 
 /// The record to store once a person approves it, and the obstacles in the source.
-pub(crate) fn survey(cluster: &ValidCluster, objects: &SourceObjects) -> (Record, Vec<String>) {
-    let name = &cluster.name;
-    let live = objects.get(&SourceRef(SourceKind::StatefulSet, name.clone()));
+pub fn survey(cluster: Adopter<'_>, objects: &SourceObjects) -> (Record, Vec<String>) {
+    let name = cluster.name;
+    let live = objects.get(&SourceRef(SourceKind::StatefulSet, name.to_owned()));
     let Some((live, set)) =
         live.and_then(|it| Some((it, StatefulSet::deserialize(&it.json).ok()?)))
     else {
         return Record::refused(format!(
             "there is no StatefulSet {name} in the namespace {}: delete this resource. It belongs \
              beside the StatefulSet, and has its name. To create an ensemble that was adopted earlier, apply the \
-             manifest that `kubectl zk adopt` has printed at the end",
+             manifest that `kubectl zk adopt --manifest` has printed at the end",
             cluster.namespace
         ));
     };
@@ -100,33 +103,40 @@ pub(crate) fn survey(cluster: &ValidCluster, objects: &SourceObjects) -> (Record
         way_back,
         layout,
         pod_labels,
+        metrics_port: None,
         found,
         obstacles,
     };
-    let pods: Vec<String> = cluster.members.iter().map(|it| it.pod.clone()).collect();
-    let mut settings = server.settings(vendor, &pods);
+    let mut settings = server.settings(vendor, &cluster.pods());
     survey.check_stateful_set(&set);
     survey.check_members(&mut settings);
     survey.inherit_volumes(&mut settings);
+    survey.inherit_metrics(&mut settings);
     survey.inherit_pod();
     survey.inherit_services();
+    survey.inherit_users(&settings.users);
     survey.check_logins(&mut settings);
     survey.inherit_settings(settings);
+    let (monitoring, metrics_port) = (survey.monitoring(), survey.metrics_port);
     let Survey { mut inheritance, mut way_back, layout, pod_labels, found, obstacles, .. } = survey;
     let user = layout.owner.map_or(0, |owner| owner.user);
     inheritance.defaults.compatibility = Some(Compatibility {
         volumes: Some(layout),
         pod_labels: Some(pod_labels),
+        metrics_port: metrics_port.filter(|port| *port != PORT_METRICS),
         access_lists: None,
     });
     let shared = objects.keys().filter(|it| it.0 != SourceKind::Pod);
     inheritance.objects = shared.map(SourceRef::to_string).collect();
     let facts = json!([set.uid(), live.json["spec"], inheritance, way_back]).to_string();
-    way_back.plan_id = format!("p-{}", &short_hash(facts.as_bytes())[..8]);
+    let hash: String =
+        Sha256::digest(facts)[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+    way_back.plan_id = format!("p-{hash}");
     let (active, passive) = managers(&set, objects);
     let plan = [
         section(&format!("StatefulSet {name}, laid out as by {vendor}"), &found),
         section("What else manages it", &[&active[..], &passive].concat()),
+        section("Monitoring", &monitoring),
         changes(&inheritance, &way_back, user, objects),
     ];
     let record = Record {
@@ -140,7 +150,7 @@ pub(crate) fn survey(cluster: &ValidCluster, objects: &SourceObjects) -> (Record
 }
 
 /// A part of the plan's text. Empty without lines.
-pub(super) fn section(title: &str, lines: &[String]) -> String {
+pub fn section(title: &str, lines: &[String]) -> String {
     let items: String = lines.iter().map(|line| format!("  - {line}\n")).collect();
     if lines.is_empty() { items } else { format!("{title}:\n{items}") }
 }
@@ -156,7 +166,7 @@ impl Survey<'_> {
     }
 
     fn check_stateful_set(&mut self, set: &StatefulSet) {
-        let service = self.cluster.headless_service();
+        let service = format!("{}-headless", self.cluster.name);
         self.require(
             self.set.service_name.as_ref() == Some(&service),
             format!("its serviceName is not {service}, so the members' host names would change"),
@@ -190,31 +200,34 @@ impl Survey<'_> {
         let listed: BTreeMap<String, String> =
             settings.values.extract_if(.., |key, _| key.starts_with("server.")).collect();
         // `conflicts` reports another number of members.
-        if usize::try_from(replicas) != Ok(cluster.members.len()) {
+        if replicas != cluster.spec.replicas {
             return;
         }
         let is_standalone = replicas == 1 && listed.is_empty();
-        let differing = cluster.members.iter().filter(|_| !is_standalone).find_map(|member| {
-            let host = cluster.host_in(&cluster.settings.cluster_domain, member);
-            let (key, ports) =
-                (format!("server.{}", member.id), format!(":{PORT_QUORUM}:{PORT_ELECTION}"));
-            let is_same = listed.get(&key).and_then(|it| it.split_once(&ports)).is_some_and(
-                // The pods' search domains complete a shorter name.
-                |(name, rest)| {
-                    format!("{host}.").starts_with(&format!("{name}."))
-                        && !rest.contains("observer")
+        let members = (cluster.spec.first_server_id.unwrap_or(1)..).zip(cluster.pods());
+        let differing = members.filter(|_| !is_standalone).find_map(|(id, pod)| {
+            let Adopter { name, namespace, cluster_domain, .. } = cluster;
+            let host =
+                format!("{pod}.{name}-headless.{namespace}.svc.{}", cluster_domain.unwrap_or(""));
+            let (key, ports) = (format!("server.{id}"), format!(":{PORT_QUORUM}:{PORT_ELECTION}"));
+            let is_same = listed.get(&key).and_then(|line| line.split_once(&ports)).is_some_and(
+                |(listed, rest)| {
+                    // The pods' search domains complete a shorter name.
+                    let is_host = format!("{host}.").starts_with(&format!("{listed}."))
+                        || (cluster_domain.is_none() && listed.starts_with(&host));
+                    is_host && !rest.contains("observer")
                 },
             );
             (!is_same).then(|| format!("{key}={host}{ports}"))
         });
         if let Some(line) = differing {
             self.obstacles.push(format!(
-                "its server list lacks the voter {line}. For other ids, create this resource again \
+                "its server list lacks the voter {line}. For other ids, create the resource \
                  with spec.firstServerId. For another domain, set the operator's clusterDomain"
             ));
         }
         self.require(
-            listed.len() <= cluster.members.len(),
+            listed.len() <= cluster.pods().len(),
             "its server list has members outside of the StatefulSet: remove them first",
         );
     }
@@ -283,7 +296,7 @@ impl Survey<'_> {
         let is_bitnami = self.vendor == Vendor::Bitnami;
         let user = own.run_as_user.or(shared.run_as_user).or(is_bitnami.then_some(1001));
         let user = user.filter(|user| *user != 0);
-        self.way_back.runs_as_root = user.is_none() && !self.cluster.settings.assigns_user_ids;
+        self.way_back.runs_as_root = user.is_none() && !self.cluster.assigns_user_ids;
         let user = user.unwrap_or(if is_bitnami { 1001 } else { 1000 });
         let group = own.run_as_group.or(shared.run_as_group);
         let group = group.unwrap_or(if is_bitnami { 0 } else { user });
@@ -299,6 +312,13 @@ impl Survey<'_> {
         self.way_back.selector = self.set.selector.match_labels.clone().unwrap_or_default();
         self.pod_labels = current(metadata.labels);
         self.pod_labels.extend(self.way_back.selector.clone());
+        let mut annotations = current(metadata.annotations);
+        let scraped = annotations.get("prometheus.io/port");
+        let served = self.metrics_port.unwrap_or(PORT_METRICS);
+        if scraped.is_some_and(|port| *port != served.to_string()) {
+            let dropped = annotations.extract_if(.., |key, _| key.starts_with("prometheus.io/"));
+            self.list("annotations that are dropped", dropped.map(|(key, _)| key));
+        }
         let defaults = &mut self.inheritance.defaults;
         defaults.image_pull_secrets = pod.image_pull_secrets;
         defaults.pod = Some(PodOptions {
@@ -307,9 +327,9 @@ impl Survey<'_> {
             topology_spread_constraints: pod.topology_spread_constraints,
             tolerations: pod.tolerations,
             node_selector: pod.node_selector,
-            annotations: Some(current(metadata.annotations)),
+            annotations: Some(annotations),
             // An account with the cluster's name becomes its own.
-            service_account_name: pod.service_account_name.filter(|it| *it != self.cluster.name),
+            service_account_name: pod.service_account_name.filter(|it| it != self.cluster.name),
             priority_class_name: pod.priority_class_name,
             ..PodOptions::default()
         });
@@ -331,7 +351,7 @@ impl Survey<'_> {
 
             let (name, port) = (service.name_any(), self.client_port_of(&service));
             let inherited = &mut self.inheritance.defaults.services;
-            if name == self.cluster.client_service() {
+            if name == format!("{}-client", self.cluster.name) {
                 inherited.get_or_insert_default().client = Some(options_of(service));
             } else if name == self.cluster.name
                 && port.is_some()
@@ -358,29 +378,119 @@ impl Survey<'_> {
         Some(found?.port)
     }
 
-    /// The operator reads no Secret that the spec does not name.
-    fn check_logins(&mut self, settings: &mut Settings) {
-        let cluster = self.cluster;
-        for name in &settings.users {
-            self.require(
-                cluster.users.iter().any(|it| it.name == *name && it.has_named_password()),
-                format!(
-                    "add the user {name} to spec.auth.users, with a passwordSecretRef to a copy of \
-                     its password"
-                ),
-            );
+    /// The members keep the source's port, so that its monitors and NetworkPolicies stay valid.
+    fn inherit_metrics(&mut self, settings: &mut Settings) {
+        let provider = settings.values.remove("metricsProvider.className");
+        let port = settings.values.remove("metricsProvider.httpPort");
+        if !provider.is_some_and(|provider| is_on(&provider)) {
+            return;
         }
-        self.list("users", settings.users.clone());
+        let port = port.unwrap_or_else(|| PORT_METRICS.to_string());
+        self.metrics_port = port
+            .parse()
+            .ok()
+            .filter(|port| (1024..=65535).contains(port) && is_free_for_metrics(*port));
+        self.require(
+            self.metrics_port.is_some(),
+            format!("its metrics are on the port {port}, which the members can't use for them: choose another one"),
+        );
+    }
+
+    /// What becomes of the ports that monitors use.
+    fn monitoring(&self) -> Vec<String> {
+        let port = self.metrics_port.unwrap_or(PORT_METRICS);
+        let mut lines = vec![match self.metrics_port {
+            Some(_) => {
+                format!("the metrics stay on port {port}, with their names. Those of the JVM end")
+            }
+            None => format!("the members have metrics on port {port}"),
+        }];
+
+        let policies =
+            self.server.objects.iter().filter(|(object, _)| object.0 == SourceKind::NetworkPolicy);
+        let policies: Vec<_> =
+            policies.filter_map(|(_, live)| NetworkPolicy::deserialize(&live.json).ok()).collect();
+        if policies.iter().any(|policy| admits(policy, port)) {
+            lines.push(format!("the NetworkPolicies stay, and have a rule for port {port}"));
+        } else if !policies.is_empty() {
+            lines.push(format!("the NetworkPolicies stay, and close port {port}. To open it, set spec.networkPolicy.metrics"));
+        }
+
+        let declared =
+            self.server.pod.containers.iter().flat_map(|container| &container.ports).flatten();
+        let closed =
+            declared.filter(|old| ports(port).iter().all(|(_, new)| *new != old.container_port));
+        lines.extend(closed.map(|old| {
+            let name = old.name.as_deref().unwrap_or("unnamed");
+            format!("nothing listens on port {} ({name}) any more", old.container_port)
+        }));
+        lines.push("the AdminServer is on port 8080. There is no JMX".to_owned());
+        lines
+    }
+
+    /// The users get their passwords from the source's list.
+    fn inherit_users(&mut self, names: &[String]) {
+        if names.is_empty() {
+            return;
+        }
+        let is_unfit = |(position, name): &(usize, &String)| {
+            !is_user_name(name) || names[..*position].contains(name)
+        };
+        if let Some((_, name)) = names.iter().enumerate().find(is_unfit) {
+            return self.obstacles.push(format!(
+                "it has the user {name} twice, or no user here can have that name: rename it"
+            ));
+        }
+
+        let mut entries = self.server.password_entries().into_iter();
+        let has_all = |entry: &SecretKeyRef| {
+            read_entry(self.server.objects, entry)
+                .is_some_and(|list| list_items(&list).count() == names.len())
+        };
+        let Some(entry) = entries.find(has_all) else {
+            let written = self.cluster.spec.auth.iter().flat_map(|auth| &auth.users).flatten();
+            for name in names {
+                self.require(
+                    written.clone().any(|user| user.name == *name && user.password_secret_ref.is_some()),
+                    format!(
+                        "no Secret of the pod has one password for each user: add the user {name} to \
+                         spec.auth.users, with a passwordSecretRef"
+                    ),
+                );
+            }
+            return self.list("users", names.to_vec());
+        };
+
+        self.list(
+            &format!("users, with their passwords from the Secret {}", entry.name),
+            names.to_vec(),
+        );
+        let user = |(index, name): (i32, &String)| User {
+            name: name.clone(),
+            password_secret_ref: Some(entry.clone()),
+            password_index: Some(index),
+        };
+        let auth = self.inheritance.defaults.auth.get_or_insert_default();
+        auth.users = Some((0..).zip(names).map(user).collect());
+    }
+
+    fn check_logins(&mut self, settings: &mut Settings) {
+        let auth = self.cluster.spec.auth.clone().unwrap_or_default();
+        let superuser = auth.superuser.and_then(|superuser| superuser.password_secret_ref);
         let mut has = |key: &str| settings.values.remove(key).is_some_and(|it| is_on(&it));
         self.require(
-            !has("DigestAuthenticationProvider.superDigest") || cluster.superuser_secret.is_some(),
+            !has("DigestAuthenticationProvider.superDigest") || superuser.is_some(),
             "it has a superuser: name a Secret with its password in spec.auth.superuser",
         );
         let requires_login = has("sessionRequireClientSASLAuth") | has("enforce.auth.enabled");
-        self.require(
-            !requires_login || cluster.authentication_required,
-            "its clients have to log in: set spec.auth.requireAuthentication",
-        );
+        match &mut self.inheritance.defaults.auth {
+            Some(inherited) => inherited.require_authentication = requires_login.then_some(true),
+            None => self.require(
+                !requires_login || auth.require_authentication == Some(true),
+                "its clients have to log in: set spec.auth.requireAuthentication, and list their users",
+            ),
+        }
+        self.found.extend(requires_login.then(|| "clients have to log in".to_owned()));
     }
 
     fn inherit_settings(&mut self, Settings { mut values, mut unreadable, .. }: Settings) {
@@ -416,6 +526,34 @@ impl Survey<'_> {
         let config = kept.into_iter().map(|(key, value)| (key, value.into()));
         self.inheritance.defaults.config = Some(config.collect());
     }
+}
+
+/// The text in an entry of one of the source's Secrets.
+pub fn read_entry(objects: &SourceObjects, entry: &SecretKeyRef) -> Option<String> {
+    let live = objects.get(&SourceRef(SourceKind::Secret, entry.name.clone()))?;
+    let value = Secret::deserialize(&live.json).ok()?.data?.remove(entry.key.as_ref()?)?;
+    String::from_utf8(value.0).ok()
+}
+
+/// Whether a policy lets anybody connect to the port of the metrics.
+fn admits(policy: &NetworkPolicy, port: i32) -> bool {
+    let includes = |listed: &NetworkPolicyPort| match &listed.port {
+        None => true,
+        Some(IntOrString::Int(first)) => {
+            (*first..=listed.end_port.unwrap_or(*first)).contains(&port)
+        }
+        Some(IntOrString::String(name)) => name == "metrics",
+    };
+    let mut rules = policy.spec.iter().flat_map(|spec| &spec.ingress).flatten();
+    rules.any(|rule| rule.ports.as_ref().is_none_or(|listed| listed.iter().any(includes)))
+}
+
+/// Whether `spec.config` may have this setting.
+pub fn accepts_setting(key: &str, value: &str) -> bool {
+    // The API server checks this for a person's spec.
+    let is_number = value.parse::<i64>().is_ok()
+        || value.strip_prefix("0x").is_some_and(|digits| u64::from_str_radix(digits, 16).is_ok());
+    (is_number || !NUMERIC_KEYS.contains(&key)) && check_setting(key, &value.into()).is_ok()
 }
 
 /// With its annotations and ranges, so that an internal load balancer is not created again as a public one.
@@ -481,17 +619,22 @@ fn changes(
         all.collect::<Vec<_>>().join(", ")
     };
     let services = names(SourceKind::Service);
+    let is_alone = inheritance.is_alone();
     let steps = [
         (
             !names(SourceKind::ZookeeperCluster).is_empty(),
             "pravega's resource loses its finalizer and its objects, so that deleting it keeps the volumes",
         ),
         (true, "the operator labels pods and claims, and replaces the StatefulSet around its pods"),
-        (true, "each pod is replaced under its own name, the leader last. Its clients reconnect"),
         (
-            inheritance.defaults.replicas < 3,
-            "with fewer than three members, each replacement interrupts service",
+            !is_alone,
+            "each pod is replaced under its own name, the leader last. Its clients reconnect",
         ),
+        (
+            is_alone,
+            "the only pod is replaced under its own name. That is one outage, until the new pod is ready",
+        ),
+        (inheritance.defaults.replicas == 2, "with two members, each replacement is an outage"),
         (true, &format!("these Services keep their addresses: {services}")),
         (
             inheritance.defaults.replicas > 1,
@@ -499,19 +642,23 @@ fn changes(
         ),
         (true, &format!("the server runs as user {user}, with the same resources and placement")),
         (way_back.runs_as_root, "an init container runs as root, and gives the files to that user"),
-        (true, "metrics are on port 7000, and the AdminServer is on port 8080. There is no JMX"),
-        (
-            !names(SourceKind::NetworkPolicy).is_empty(),
-            "the NetworkPolicies stay. If they close port 7000, set spec.networkPolicy.metrics",
-        ),
     ];
+    let finish_restarts = way_back.runs_as_root || way_back.skips_acl;
     let ends = [
         (true, "Revert: the source's StatefulSet and pods return, with all writes until then"),
         (
             true,
-            "Finish: reconfiguration and TLS between members are turned on, with up to three \
-             rolling restarts. This resource then owns the headless Service, the Service for clients, and the \
-             source's other objects whose names it needs. There is no way back",
+            "Finish: this resource then owns the headless Service, the Service for clients, and the source's \
+             other objects whose names it needs. There is no way back",
+        ),
+        (
+            !is_alone,
+            "Finish turns on reconfiguration and TLS between members, with up to three rolling restarts",
+        ),
+        (is_alone && !finish_restarts, "Finish does not restart the member"),
+        (
+            is_alone && finish_restarts,
+            "Finish restarts the member once more, which is a second outage",
         ),
         (way_back.skips_acl, "skipACL=yes stays until Finish. Then spec.adopt.accessLists applies"),
     ];
@@ -519,5 +666,5 @@ fn changes(
         all.iter().filter(|(applies, _)| *applies).map(|(_, line)| (*line).to_owned()).collect()
     };
     section("After your approval", &lines(&steps))
-        + &section("Then the adoption holds until you set spec.adopt.goal", &lines(&ends))
+        + &section("Then the adoption holds until you choose a goal", &lines(&ends))
 }

@@ -1,97 +1,29 @@
 //! The changes to the source's objects, each with its inverse.
 
-use crate::crd::names::{ANNOTATION_FROZEN_AT, KEEP_ANNOTATIONS, LABEL_CLUSTER};
-use crate::objects::{Kind, PORTS};
-use crate::plan::own_objects::LiveObject;
-use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod};
+use super::objects::{LiveObject, SourceKind, SourceObjects, SourceRef};
+use crate::names::{ANNOTATION_FROZEN_AT, KEEP_ANNOTATIONS, LABEL_CLUSTER, PORT_METRICS, ports};
+use k8s_openapi::api::core::v1::Container;
 use k8s_openapi::jiff::Timestamp;
-use kube::core::{ApiResource, GroupVersionKind};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
-use std::fmt;
-use zk_protocol::server_list::Role;
 
 /// With it, deleting pravega's resource deletes the claims whose label `uid` names the resource.
 /// Source: `reconcileFinalizers` in pravega's controller.
 const PRAVEGA_FINALIZER: &str = "cleanUpZookeeperPVC";
-pub(super) const PRAVEGA_GROUP: &str = "zookeeper.pravega.io";
-
-/// The kinds of the source's objects, in the order of their changes. pravega's resource is last: if it
-/// is being deleted, the end of its finalizer deletes all that it still owns.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-pub(crate) enum SourceKind {
-    PersistentVolumeClaim,
-    StatefulSet,
-    Service,
-    ConfigMap,
-    ServiceAccount,
-    PodDisruptionBudget,
-    NetworkPolicy,
-    Pod,
-    ZookeeperCluster,
-}
-
-impl SourceKind {
-    /// The type in Kubernetes' API.
-    pub(crate) fn resource(self) -> ApiResource {
-        match self {
-            Self::PersistentVolumeClaim => ApiResource::erase::<PersistentVolumeClaim>(&()),
-            Self::StatefulSet => Kind::StatefulSet(Role::Participant).resource(),
-            Self::Service => Kind::ClientService.resource(),
-            Self::ConfigMap => Kind::ConfigMap.resource(),
-            Self::ServiceAccount => Kind::ServiceAccount.resource(),
-            Self::PodDisruptionBudget => Kind::PodDisruptionBudget(Role::Participant).resource(),
-            Self::NetworkPolicy => Kind::NetworkPolicy.resource(),
-            Self::Pod => ApiResource::erase::<Pod>(&()),
-            Self::ZookeeperCluster => {
-                let kind = GroupVersionKind::gvk(PRAVEGA_GROUP, "v1beta1", "ZookeeperCluster");
-                ApiResource::from_gvk(&kind)
-            }
-        }
-    }
-}
-
-/// The kind and the name of an object.
-#[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-pub(crate) struct SourceRef(pub SourceKind, pub String);
-
-impl fmt::Display for SourceRef {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{:?} {}", self.0, self.1)
-    }
-}
-
-/// The source's objects that exist.
-pub(crate) type SourceObjects = BTreeMap<SourceRef, LiveObject>;
-
-/// A JSON merge patch (RFC 7386) that names the object's resourceVersion.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct SourcePatch {
-    pub object: SourceRef,
-    pub patch: Value,
-}
-
-impl SourcePatch {
-    /// None if the object is missing, or the patch would not change it.
-    pub(super) fn new(objects: &SourceObjects, object: &SourceRef, patch: &Value) -> Option<Self> {
-        let live = objects.get(object).filter(|live| inverse(&live.json, patch) != *patch)?;
-        let mut patch = patch.clone();
-        patch["metadata"]["resourceVersion"] = json!(live.metadata.resource_version);
-        Some(Self { object: object.clone(), patch })
-    }
-}
 
 /// The merge patches that prepare one object for the adoption, and that undo this.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub(super) struct Edit {
+pub struct Edit {
+    /// The object.
     pub object: SourceRef,
+    /// The patch for the way in.
     pub prepare: Value,
+    /// The patch for the way back.
     pub undo: Value,
 }
 
 /// The current values of the fields that `patch` sets.
-fn inverse(live: &Value, patch: &Value) -> Value {
+pub fn inverse(live: &Value, patch: &Value) -> Value {
     match patch.as_object() {
         Some(fields) => fields.iter().map(|(key, it)| (key, inverse(&live[key], it))).collect(),
         None => live.clone(),
@@ -99,7 +31,7 @@ fn inverse(live: &Value, patch: &Value) -> Value {
 }
 
 /// The patch that keeps a StatefulSet from restarting pods. A manager that still runs sets it back.
-pub(super) fn freeze(now: Timestamp) -> Value {
+pub fn freeze(now: Timestamp) -> Value {
     json!({
         "metadata": {"annotations": {ANNOTATION_FROZEN_AT: now.to_string()}},
         "spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}},
@@ -137,7 +69,7 @@ pub(super) fn edits(name: &str, objects: &SourceObjects, container: &Container) 
             }
             SourceKind::Service => {
                 // Members need each other's names before they are ready.
-                if object.1 == Kind::HeadlessService.name(name) {
+                if object.1 == format!("{name}-headless") {
                     prepare["spec"]["publishNotReadyAddresses"] = json!(true);
                 }
                 let ports = with_known_targets(&live["spec"]["ports"], container);
@@ -161,10 +93,11 @@ pub(super) fn edits(name: &str, objects: &SourceObjects, container: &Container) 
 }
 
 /// A Service's ports, with numbers in place of the names that only Apache's pods have.
-fn with_known_targets(ports: &Value, container: &Container) -> Value {
-    let mut ports = ports.clone();
+fn with_known_targets(service_ports: &Value, container: &Container) -> Value {
+    let own_names = ports(PORT_METRICS).map(|(name, _)| name);
+    let mut ports = service_ports.clone();
     for port in ports.as_array_mut().into_iter().flatten() {
-        let name = port["targetPort"].as_str().filter(|it| PORTS.iter().all(|(own, _)| own != it));
+        let name = port["targetPort"].as_str().filter(|name| !own_names.contains(name));
         let mut named = container.ports.iter().flatten();
         if let Some(target) = named.find(|it| name.is_some() && it.name.as_deref() == name) {
             port["targetPort"] = json!(target.container_port);

@@ -1,0 +1,115 @@
+//! Derives the plan of an adoption from the objects of a running ensemble of Apache ZooKeeper, the
+//! *source*. The operator and `kubectl zk adopt` both use it, so that a plan has one id in both.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | `objects` | which objects belong to a source |
+//! | `settings` | recognises a source, and finds the settings that its servers run with |
+//! | `plan` | what the cluster keeps, what stands in the way, and the plan's text |
+//! | `edits` | the changes to the source's objects, each with its inverse |
+
+mod edits;
+mod objects;
+mod plan;
+mod settings;
+
+pub use edits::{Edit, freeze, inverse};
+pub use objects::{
+    LISTED_KINDS, LiveObject, SourceKind, SourceObjects, SourceRef, named_objects, selects_pods,
+};
+pub use plan::{accepts_setting, read_entry, section, survey};
+pub use settings::{MAX_BUFFER, Server, Settings};
+
+use crate::ZooKeeperClusterSpec;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The ZooKeeperCluster that is to adopt the StatefulSet of its name.
+#[derive(Clone, Copy)]
+pub struct Adopter<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// Its namespace.
+    pub namespace: &'a str,
+    /// Its spec as a person has written it.
+    pub spec: &'a ZooKeeperClusterSpec,
+    /// The operator's `clusterDomain`. `None`: unknown, so any domain passes.
+    pub cluster_domain: Option<&'a str>,
+    /// Whether Kubernetes assigns the pods' user ids, as OpenShift does.
+    pub assigns_user_ids: bool,
+}
+
+impl Adopter<'_> {
+    /// The names of the members' pods.
+    pub fn pods(self) -> Vec<String> {
+        (0..self.spec.replicas).map(|ordinal| format!("{}-{ordinal}", self.name)).collect()
+    }
+}
+
+/// The content of the Secret `<name>-adoption`. Every later release must parse it.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Record {
+    /// What the cluster keeps.
+    pub inheritance: Inheritance,
+    /// The source's StatefulSet at the approval. Null: there is no way back.
+    pub stateful_set: Value,
+    /// The plan's text.
+    pub plan: String,
+    /// The managers that write by themselves, each with the way to stop it.
+    pub managers: Vec<String>,
+    /// The changes to the source's objects.
+    pub edits: Vec<Edit>,
+}
+
+impl Record {
+    /// A record without a way back.
+    pub fn new(inheritance: Inheritance) -> Self {
+        Self { inheritance, ..Self::default() }
+    }
+
+    /// The result of a survey that has ended at an obstacle.
+    pub fn refused(obstacle: String) -> (Self, Vec<String>) {
+        let unfinished =
+            Inheritance { way_back: Some(WayBack::default()), ..Inheritance::default() };
+        (Self::new(unfinished), vec![obstacle])
+    }
+}
+
+/// What an adopted cluster keeps of its source. It is stored, so every later release must parse it.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Inheritance {
+    /// The values of the fields that the spec does not set.
+    pub defaults: Box<ZooKeeperClusterSpec>,
+    /// The source's objects, such as `Service demo-headless`.
+    pub objects: BTreeSet<String>,
+    /// What keeps the way back open. None: the adoption is finished.
+    pub way_back: Option<WayBack>,
+}
+
+impl Inheritance {
+    /// Whether the source has one member.
+    pub fn is_alone(&self) -> bool {
+        self.defaults.replicas == 1
+    }
+}
+
+/// The settings that members need as long as Apache's server may run beside or after them.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct WayBack {
+    /// The id of the plan.
+    pub plan_id: String,
+    /// The selector of the source's StatefulSet.
+    pub selector: BTreeMap<String, String>,
+    /// The source's `reconfigEnabled`.
+    pub reconfig_enabled: bool,
+    /// Whether the source has `skipACL=yes`.
+    pub skips_acl: bool,
+    /// The source's `jute.maxbuffer`.
+    pub max_buffer: String,
+    /// Whether files may belong to root.
+    pub runs_as_root: bool,
+}
