@@ -45,7 +45,10 @@ pub(crate) async fn observe_adoption(
     };
     let objects = match &stored {
         Some(record) if record.inheritance.way_back.is_none() => SourceObjects::new(),
-        record => read_source(client, adopter, record.as_ref().map(|it| &it.stateful_set)).await?,
+        _ => {
+            let recorded = stored.as_ref().map(|record| &record.stateful_set);
+            read_source(client, adopter, recorded).await?
+        }
     };
     let has_begun = stored.is_some();
     let (record, obstacles) = match stored {

@@ -15,16 +15,14 @@ use std::fmt::Display;
 use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, lookup_host};
 use zk_admin_api::member::MemberReport;
+use zk_client::four_letter_word;
 use zk_client::http::{Method, Response};
 use zk_protocol::server_list::Role;
 
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBER_BODY_BYTES_MAX: usize = 64 * 1024;
-/// `mntr` has several lines for each top-level node.
-const WORD_BYTES_MAX: u64 = 4 << 20;
 
 /// Queries members for their reports. Tests use a simulated ensemble.
 pub trait MemberReader: Send + Sync {
@@ -93,11 +91,7 @@ async fn with_timeout<T>(
 }
 
 async fn send_word(ip: &str, word: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect((ip, PORT_CLIENT as u16)).await?;
-    stream.write_all(word.as_bytes()).await?;
-    let mut answer = Vec::new();
-    stream.take(WORD_BYTES_MAX).read_to_end(&mut answer).await?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    four_letter_word(TcpStream::connect((ip, PORT_CLIENT as u16)).await?, word).await
 }
 
 /// The reports of the members that the spec asks for, and of those that still have a pod.

@@ -199,13 +199,14 @@ impl Survey<'_> {
         );
         let listed: BTreeMap<String, String> =
             settings.values.extract_if(.., |key, _| key.starts_with("server.")).collect();
+        let is_standalone = replicas == 1 && listed.is_empty();
         // `conflicts` reports another number of members.
-        if replicas != cluster.spec.replicas {
+        if is_standalone || replicas != cluster.spec.replicas {
             return;
         }
-        let is_standalone = replicas == 1 && listed.is_empty();
-        let members = (cluster.spec.first_server_id.unwrap_or(1)..).zip(cluster.pods());
-        let differing = members.filter(|_| !is_standalone).find_map(|(id, pod)| {
+
+        let mut members = (cluster.spec.first_server_id.unwrap_or(1)..).zip(cluster.pods());
+        let differing = members.find_map(|(id, pod)| {
             let Adopter { name, namespace, cluster_domain, .. } = cluster;
             let host =
                 format!("{pod}.{name}-headless.{namespace}.svc.{}", cluster_domain.unwrap_or(""));
@@ -329,7 +330,7 @@ impl Survey<'_> {
             node_selector: pod.node_selector,
             annotations: Some(annotations),
             // An account with the cluster's name becomes its own.
-            service_account_name: pod.service_account_name.filter(|it| it != self.cluster.name),
+            service_account_name: pod.service_account_name.filter(|name| name != self.cluster.name),
             priority_class_name: pod.priority_class_name,
             ..PodOptions::default()
         });

@@ -7,6 +7,7 @@
 //! | `session` | [`Session`]: the requests, and the task that keeps the session alive |
 //! | `connect` | [`Connector`], which the caller implements, and the [`Handshake`] with its logins |
 //! | `wire` | frames |
+//! | `words` | [`four_letter_word`] |
 //! | [`http`] | one request on one connection |
 //!
 //! ```
@@ -36,9 +37,11 @@ mod connect;
 pub mod http;
 mod session;
 mod wire;
+mod words;
 
 pub use connect::{Connector, Handshake, Login, SessionOptions};
 pub use session::{
     Event, RequestError, Session, WatchKind, read_children, read_data, read_multi_error, relative,
 };
 pub use wire::{RESPONSE_BYTES_MAX, within};
+pub use words::four_letter_word;

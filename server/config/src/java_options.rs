@@ -46,7 +46,8 @@ pub(crate) fn system_properties(jvm_flags: &str) -> Vec<(String, String)> {
 
 /// The names of the ZooKeeper and JAAS properties that a script sets, except those for Java's logging.
 fn script_properties(script: &str) -> Vec<String> {
-    let has_prefix = |key: &str, prefixes: &[&str]| prefixes.iter().any(|it| key.starts_with(it));
+    let has_prefix =
+        |key: &str, prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
     script
         .lines()
         .filter(|line| !line.trim_start().starts_with('#'))

@@ -239,6 +239,7 @@ impl Container {
     pub(super) fn execute(self) -> ExitCode {
         let prepared = Setup::read(self.config).and_then(|mut setup| {
             setup.define.extend(self.define);
+            // `run` checks only the directory of zoo.cfg, and only after `prepare` has written files.
             let own_dir = setup.environment.get("ZOO_CONF_DIR");
             let dirs = own_dir.into_iter().chain(CONFIG_DIRS).map(Path::new);
             for dir in setup.file.parent().into_iter().chain(dirs) {

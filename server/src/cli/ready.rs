@@ -6,13 +6,14 @@ use crate::admin::client::request;
 use crate::admin::connection::AdminSecurity;
 use clap::Args;
 use serde_json::Value;
-use std::io::{self, Read, Write};
-use std::net::TcpStream;
+use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
+use tokio::net::TcpStream;
 use zk_admin_api::member::MemberReport;
 use zk_client::http::{Method, Response};
+use zk_client::{four_letter_word, within};
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_protocol::server_list::HostPort;
 
@@ -66,7 +67,7 @@ fn print_mode(config: &ServerConfig) -> ExitCode {
         return fail(Exit::Usage, "the check needs clientPort, or the AdminServer and no --mode");
     };
     let server = own_address(&address.host, address.port);
-    match read_srvr(&server) {
+    match block_on(read_srvr(&server)).flatten() {
         Ok(answer) => match answer.lines().find(|line| line.starts_with("Mode: ")) {
             Some(line) => {
                 println!("{line}");
@@ -78,13 +79,13 @@ fn print_mode(config: &ServerConfig) -> ExitCode {
     }
 }
 
-fn read_srvr(server: &HostPort) -> io::Result<String> {
+async fn read_srvr(server: &HostPort) -> io::Result<String> {
     const TIMEOUT: Duration = Duration::from_secs(5);
-    const ANSWER_BYTES_MAX: u64 = 4096;
-    let mut stream = TcpStream::connect((server.host.as_str(), server.port))?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.write_all(b"srvr")?;
-    io::read_to_string(stream.take(ANSWER_BYTES_MAX))
+    let exchange = async {
+        let stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
+        four_letter_word(stream, "srvr").await
+    };
+    within(TIMEOUT, exchange).await
 }
 
 /// Reads `/ready`, unless the AdminServer is another server's.

@@ -94,7 +94,7 @@ impl Run {
             Some(file) => {
                 check_scripts(file.parent().unwrap_or(file), &self.define).and_then(|()| {
                     let config = read_config(file, &self.define, IdNeed::Required)?;
-                    config.auth.kerberos.iter().try_for_each(|it| it.check_keytab())?;
+                    config.auth.kerberos.iter().try_for_each(|kerberos| kerberos.check_keytab())?;
                     Ok(config)
                 })
             }

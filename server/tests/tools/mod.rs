@@ -1,6 +1,7 @@
 //! The tools against real servers, in pipes and in a pseudo-terminal.
 
 mod actions;
+mod adopt;
 mod dev;
 mod doctor;
 mod habits;

@@ -19,6 +19,8 @@ import org.apache.zookeeper.ZooKeeper;
 public class Watchers {
     /** The default of Solr and of Pinot. */
     static final int SESSION_TIMEOUT_MS = 30_000;
+    /** The parent of all nodes. A test may close the root to clients without a login. */
+    static final String PARENT = "/watchers";
 
     public static void main(String[] arguments) throws Exception {
         var count = Integer.parseInt(arguments[1]);
@@ -27,6 +29,9 @@ public class Watchers {
         while (sessions.size() < count) {
             var session = new ZooKeeper(arguments[0], SESSION_TIMEOUT_MS, Watchers::exitIfExpired);
             awaitConnection(session);
+            if (sessions.isEmpty()) {
+                session.create(PARENT, null, Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
+            }
             session.create(node(session), null, Ids.OPEN_ACL_UNSAFE, CreateMode.EPHEMERAL);
             sessions.add(session);
         }
@@ -35,7 +40,7 @@ public class Watchers {
             var pending = new CountDownLatch(count);
             watches.put(check, pending);
             for (var session : sessions) {
-                session.exists("/" + check, event -> {
+                session.exists(PARENT + "/" + check, event -> {
                     if (event.getType() == EventType.NodeCreated) {
                         pending.countDown();
                     }
@@ -48,7 +53,7 @@ public class Watchers {
                 Thread.sleep(100);
             }
             awaitConnection(sessions.get(0));
-            sessions.get(0).create("/" + check, null, Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
+            sessions.get(0).create(PARENT + "/" + check, null, Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
             watches.get(check).await();
             for (var session : sessions) {
                 if (session.setData(node(session), null, -1).getEphemeralOwner() != session.getSessionId()) {
@@ -60,7 +65,7 @@ public class Watchers {
     }
 
     static String node(ZooKeeper session) {
-        return "/session-" + Long.toHexString(session.getSessionId());
+        return PARENT + "/session-" + Long.toHexString(session.getSessionId());
     }
 
     static void awaitConnection(ZooKeeper session) throws InterruptedException {

@@ -334,3 +334,17 @@ impl ConnState {
         (is_only_output && self.output.try_send()).then(|| self.count_sent())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::Ipv4Addr;
+
+    #[test]
+    fn a_ping_does_not_replace_the_last_xid_that_cons_shows() {
+        let mut state = ConnState::new(ConnId(1), Ipv4Addr::LOCALHOST.into());
+        state.count_reply(Xid(7), OpCode::GET_DATA, Zxid(1));
+        state.count_reply(Xid(-2), OpCode::PING, Zxid(1));
+        assert_eq!(state.stats.last_cxid, 7);
+    }
+}

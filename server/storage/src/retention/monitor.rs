@@ -277,9 +277,13 @@ impl DiskMonitor {
         let deleted = self.needed.update(files);
         // Otherwise a leader may have truncated them.
         let has_served = served_since.is_some() && served_since == self.member.serving_since();
-        let Some(path) = deleted.first().filter(|_| has_served) else {
+        if !has_served {
+            return;
+        }
+        let Some(path) = deleted.first() else {
             return;
         };
+
         warn!(
             file = %path.display(),
             files = deleted.len(),
@@ -479,7 +483,7 @@ impl DiskMonitor {
         }
         let is_incomplete = self.needed.lack_a_part_of(self.tree.zxid);
         let has_damaged_log = self.damaged.iter().any(|it| it.next_log.is_some());
-        let base = files.undo_base().filter(|_| !has_damaged_log && !is_incomplete);
+        let base = if has_damaged_log || is_incomplete { None } else { files.undo_base() };
         status.undo_from = base.map(|file| Position { zxid: file.zxid, time: file.modified });
         if base.is_some_and(|file| file.modified.0 <= policy.now.0 - policy.retain_ms) {
             status.is_undo_shortened = false;

@@ -5,9 +5,8 @@ use crate::text::shell_quoted;
 use futures::future::join_all;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use zk_admin_api::api_group::CLUSTERS;
-use zk_client::{Login, within};
+use zk_client::{Login, four_letter_word, within};
 
 fn shell_line(words: Vec<&str>) -> String {
     Vec::from_iter(words.into_iter().map(shell_quoted)).join(" ")
@@ -90,14 +89,12 @@ impl Target {
         let Route::Direct { servers, uses_tls, .. } = &self.route else {
             return false;
         };
-        let first_line = |mut stream: Stream| async move {
-            stream.write_all(b"srvr").await?;
-            stream.flush().await?;
-            BufReader::new(stream.take(1024)).lines().next_line().await
-        };
+        let srvr = |stream: Stream| four_letter_word(stream, "srvr");
         let servers = servers.endpoints(*uses_tls);
-        let ask = |server| within(Duration::from_secs(1), self.connect(server, first_line));
-        let lines = join_all(servers.iter().map(ask)).await.into_iter().flatten().flatten();
+        let ask = |server| within(Duration::from_secs(1), self.connect(server, srvr));
+        let answers = join_all(servers.iter().map(ask)).await;
+
+        let lines = answers.iter().flatten().filter_map(|answer| answer.lines().next());
         let versions = Vec::from_iter(lines.filter(|line| line.starts_with("Zookeeper version: ")));
         !versions.is_empty() && !versions.iter().any(|line| has_own_version(line))
     }

@@ -6,7 +6,7 @@ mod source;
 use super::users;
 use crate::crash_proxy::{CrashPoint, CrashProxy};
 use crate::ensemble::{Ensemble, ensure_ready, member_report, warning_events};
-use crate::kube::Background;
+use crate::kube::{Background, run_command};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::{Writer, now};
@@ -26,6 +26,8 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// The checks of `Watchers.java`, in their order.
 const HOLDING: &str = "holding";
 const END: &str = "end";
+/// The users in `sources/bitnami.yaml`, and their passwords.
+const LOGINS: [[&str; 2]; 2] = [["kafka", "one"], ["solr", "two"]];
 
 pub(super) fn bitnami_and_back(suite: &mut Suite) -> Outcome {
     run(suite, "bitnami", Source::Bitnami, |test| test.move_in_and_back())
@@ -143,6 +145,11 @@ impl<'a> Test<'a> {
             since: now(),
         };
         test.wait_for_watchers("connected")?;
+        if source == Source::Bitnami {
+            test.writer.wait_for_writes(1)?;
+            let mut restrict = environment.script("restrict_root.py");
+            run_command(restrict.arg(&ensemble.service).args(LOGINS.map(|[user, _]| user)))?;
+        }
         Ok(test)
     }
 
@@ -304,7 +311,7 @@ impl<'a> Test<'a> {
         for (name, uid) in &self.lasting_objects {
             ensure(objects.get(name) == Some(uid), || format!("{name} was deleted"))?;
         }
-        if self.source.is_bitnami() {
+        if self.source == Source::Bitnami {
             self.check_logins_and_metrics(&ensemble)?;
         }
         self.writer.wait_for_writes(20)?;
@@ -316,10 +323,13 @@ impl<'a> Test<'a> {
 
     /// With the chart's passwords, and through its Service and NetworkPolicy.
     fn check_logins_and_metrics(&self, ensemble: &Ensemble) -> Outcome {
-        for login in [["kafka", "one"], ["solr", "two"]] {
+        for login in LOGINS {
             let result = users::connect(self.suite, &ensemble.service, &login)?;
             ensure(result == "served", || format!("{login:?}: {result}"))?;
         }
+        let anonymous = users::connect(self.suite, &ensemble.service, &[])?;
+        ensure(anonymous == "refused NoAuthError", || format!("without a login: {anonymous}"))?;
+
         let service = self.suite.kube.get(&["service", "zookeeper-metrics"])?;
         let address = format!("{}:9141", service["spec"]["clusterIP"].as_str().unwrap_or_default());
         let metrics = wait("the metrics are served", || {

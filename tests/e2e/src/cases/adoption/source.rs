@@ -18,7 +18,7 @@ const PRAVEGA_RESOURCE: &str = "zookeeperclusters.zookeeper.pravega.io";
 pub(super) enum Source {
     /// With logins and metrics.
     Bitnami,
-    /// The same with the chart's default of one member.
+    /// With the chart's defaults: one member, no logins and no metrics.
     BitnamiAlone,
     Pinot,
     Pravega,
@@ -87,7 +87,7 @@ impl Source {
         let manifest = with_quick_readiness(&manifest)?;
         match self {
             Self::Bitnami => install_release(suite, "zookeeper", &manifest),
-            Self::BitnamiAlone => install_release(suite, "zookeeper", &with_one_member(&manifest)),
+            Self::BitnamiAlone => install_release(suite, "zookeeper", &with_defaults(&manifest)),
             Self::Pinot => install_release(suite, "pinot", &manifest),
             Self::Pravega | Self::Solr => {
                 self.install_with_owner(suite, &manifest.replace(PRAVEGA_NAME, self.name()))
@@ -190,10 +190,32 @@ fn with_quick_readiness(manifest: &str) -> Outcome<String> {
     Ok(format!("{before}readinessProbe:{}", probe.replace("periodSeconds: 10", "periodSeconds: 3")))
 }
 
-/// Changes Bitnami's manifest as `replicaCount=1` does.
-fn with_one_member(manifest: &str) -> String {
-    let lines = manifest.lines().filter(|line| !line.ends_with("::2") && !line.ends_with("::3"));
-    lines.collect::<Vec<_>>().join("\n").replace("replicas: 3", "replicas: 1")
+/// Removes from Bitnami's manifest what its values for members, logins and metrics have added.
+fn with_defaults(manifest: &str) -> String {
+    const ADDED_OBJECTS: [&str; 2] =
+        ["\n  name: zookeeper-client-auth\n", "\n  name: zookeeper-metrics\n"];
+    const ADDED_LINES: [&str; 9] = [
+        ":3888::2",
+        ":3888::3",
+        "ZOO_CLIENT_",
+        "ZOO_SERVER_USERS",
+        "ZOO_SERVER_PASSWORDS",
+        "PROMETHEUS",
+        "containerPort: 9141",
+        "zookeeper-secrets",
+        "checksum/secrets",
+    ];
+    let has_none = |text: &str, marks: &[&str]| !marks.iter().any(|mark| text.contains(mark));
+
+    let objects = manifest.split("\n---\n").filter(|object| has_none(object, &ADDED_OBJECTS));
+    let manifest = Vec::from_iter(objects).join("\n---\n");
+    let lines = manifest.lines().filter(|line| has_none(line, &ADDED_LINES));
+    Vec::from_iter(lines)
+        .join("\n")
+        .replace("replicas: 3", "replicas: 1")
+        .replace(", {port: 9141}", "")
+        .replace(r#"ZOO_ENABLE_AUTH, value: "yes""#, r#"ZOO_ENABLE_AUTH, value: "no""#)
+        .replace(r#"ANONYMOUS_LOGIN, value: "no""#, r#"ANONYMOUS_LOGIN, value: "yes""#)
 }
 
 /// Installs a chart that consists of the manifest.
