@@ -67,6 +67,15 @@ pub(crate) fn missing_settings(
     missing.map(|(_, text)| text.to_owned()).collect()
 }
 
+/// The schemes in ACLs that no setting provides. Their entries admit nobody.
+pub(crate) fn unknown_schemes(tree: &FrozenDatabase) -> BTreeSet<String> {
+    const KNOWN: [&str; 7] = ["world", "auth", "ip", "digest", "sasl", "x509", "super"];
+    const SCHEMES_MAX: usize = 10;
+    let schemes = BTreeSet::from_iter(tree.acl_identities().map(|id| id.scheme.to_string()));
+    let unknown = schemes.into_iter().filter(|scheme| !KNOWN.contains(&scheme.as_str()));
+    unknown.take(SCHEMES_MAX).collect()
+}
+
 /// The tenants, and the identities in access lists whose passwords or certificates are not in the tree.
 pub(crate) fn logins(tree: &FrozenDatabase) -> BTreeSet<String> {
     let named = tree.acl_identities().filter(|id| id.scheme == "sasl" || id.scheme == "x509");

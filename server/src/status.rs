@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use zk_admin_api::member::MemberState;
+use zk_admin_api::observation::Observation;
 use zk_admin_api::settings::SettingsReport;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
@@ -160,6 +161,8 @@ pub(crate) struct MemberStatus {
     pub(crate) pending_syncs: usize,
     /// Bytes of the committed transactions that are kept in memory for learners.
     pub(crate) commit_log_bytes: usize,
+    /// `None` unless it is an unlisted observer.
+    pub(crate) observation: Option<Observation>,
 }
 
 impl Default for MemberStatus {
@@ -191,6 +194,7 @@ impl Default for MemberStatus {
             serving_since: Instant::now(),
             pending_syncs: 0,
             commit_log_bytes: 0,
+            observation: None,
         }
     }
 }

@@ -5,7 +5,7 @@
 //! | module | page |
 //! | --- | --- |
 //! | [`member`] | `GET /member`: a member's state. It explains how to add a field |
-//! | [`archive`], [`disk`], [`memory`], [`settings`] | parts of `/member` |
+//! | [`archive`], [`disk`], [`memory`], [`observation`], [`settings`] | parts of `/member` |
 //! | [`leave`] | `POST /leave`: whether a member may stop |
 //! | [`commands`] | what all commands share, and those with short answers |
 //! | [`usage`] | `/commands/usage`: the sources of a member's load |
@@ -42,6 +42,7 @@ pub mod kerberos;
 pub mod leave;
 pub mod member;
 pub mod memory;
+pub mod observation;
 mod or_unknown;
 pub mod settings;
 pub mod usage;

@@ -11,6 +11,7 @@ use crate::archive::ArchiveReport;
 use crate::disk::DiskReport;
 use crate::kerberos::KerberosReport;
 use crate::memory::MemoryReport;
+use crate::observation::Observation;
 use crate::settings::SettingsReport;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -86,6 +87,9 @@ pub struct MemberReport {
     pub session_passwords: OrUnknown<SessionPasswordMode>,
     /// Its archiver. `None`: it started without `archive.url`.
     pub archive: Option<ArchiveReport>,
+    /// `None` unless it is an unlisted observer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observation: Option<Observation>,
     /// How it connects to other members.
     pub peer_tls: OrUnknown<PeerTlsMode>,
     /// The certificates that it uses.

@@ -1,7 +1,7 @@
 //! The field `settings` of `/member`, and the keys of zoo.cfg that need no restart.
 
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The keys whose changes in zoo.cfg a running member applies. A name that ends in `*` stands for all
 /// keys with its prefix, so test a key with [`is_live_key`].
@@ -57,6 +57,9 @@ pub struct SettingsReport {
     /// The settings that its data needs and that it lacks, each with the consequence.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
+    /// The schemes in the tree's ACLs that only a plugin of Apache's server knows.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unknown_schemes: BTreeSet<String>,
     /// A sentence for each key that it does not know.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unknown: Vec<String>,

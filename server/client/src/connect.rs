@@ -147,6 +147,11 @@ async fn log_in_with_sasl(
     credentials: &Credentials,
 ) -> io::Result<()> {
     let challenge = sasl_step(stream, &[]).await?;
+    // Source: `ZooKeeperServer.java` processSasl, without a section `Server` in its JAAS file.
+    if challenge.is_empty() {
+        let text = "the server has no SASL logins; for ACLs of the scheme `digest`, add --digest";
+        return Err(io::Error::other(text));
+    }
     let response = Response::new(CLIENT_REALM, credentials, &random_nonce()?, &challenge);
     let response = response.map_err(io::Error::other)?;
     let proof = sasl_step(stream, &response.message).await?;

@@ -22,7 +22,8 @@ section! {
         /// after `leaderTimeoutMs`, and takes part in the next election.
         connect_to_learner_master_limit_ticks: i32 =
             number("connectToLearnerMasterLimit", 0, 1_000_000, 0).default_text("`initLimit`");
-        /// Has no effect: the role in `server.N` applies. The server warns if the two differ.
+        /// The role in `server.N` takes precedence, and the server warns if the two differ. `observer` with a
+        /// `myid` above 4294967295 makes an unlisted observer, as `zabra observe` does.
         peer_type: Role = choice(
             "peerType",
             &[("participant", Role::Participant), ("observer", Role::Observer)],

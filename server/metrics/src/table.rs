@@ -348,6 +348,15 @@ metrics! {
             "Time since all old snapshots and logs were checked. Absent before the first check."
         disk_damaged_files: Number(Counter) "Damaged snapshots and logs that checks or a start found."
         wrong_trees_replaced: Number(Counter) "Trees that differed from a quorum's, and that a leader's snapshot replaced."
+        observer_agreed_transactions: Polled(Counter)
+            "On an unlisted observer: transactions after which its tree had the leader's digest."
+        observer_agreed_seconds: Polled(Counter)
+            "On an unlisted observer: time for which it has followed a leader with such a tree."
+        observer_has_differed: Polled(Gauge)
+            "On an unlisted observer: 1 if its tree has ever had another digest, otherwise 0."
+        observer_peak_memory_bytes: Polled(Gauge) "On an unlisted observer: the most memory that it has used."
+        observer_snapshots: Polled(Counter)
+            "On an unlisted observer: snapshots that leaders have begun to send to it."
         undo_shortened: Polled(Gauge)
             "1 while undo reaches less far than `autopurge.retainHours`, because files were deleted for space."
         undo_range_seconds: Polled(Gauge) "How far back this member's snapshots and logs reach."

@@ -106,6 +106,19 @@ impl fmt::Display for Epoch {
 )]
 pub struct ServerId(pub i64);
 
+impl ServerId {
+    /// The highest id in a list of members.
+    pub const LISTED_MAX: ServerId = ServerId(u32::MAX as i64);
+
+    /// Whether this is the id of an *unlisted observer*, which learns from an ensemble that does not
+    /// know it. No list can give it a vote. And since the member with the higher id opens an election
+    /// connection, it needs no port of its own. Source: `QuorumCnxManager.java` handleConnection.
+    #[must_use]
+    pub fn is_unlisted(self) -> bool {
+        self > Self::LISTED_MAX
+    }
+}
+
 impl fmt::Display for ServerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0)

@@ -59,6 +59,7 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
         password_logins: frontend.logins.credentials().password_logins(),
         session_passwords: session_passwords.into(),
         archive,
+        observation: status.observation.clone(),
         peer_tls: members.mode().into(),
         certificates: CertificateReports {
             clients: clients.as_ref().map(|tls| tls.certificates()),

@@ -6,6 +6,7 @@ use super::version::full_version;
 use rustix::process::{Resource, getrlimit};
 use serde_json::Value;
 use std::fs;
+use zk_admin_api::observation::Observation;
 use zk_frontend::{Frontend, Serving};
 use zk_metrics::{METRICS, OTHER_LABEL, PROPOSAL_SIZES, RESPONSE_SIZES, Report, namespace};
 use zk_protocol::client::Perms;
@@ -96,6 +97,9 @@ pub(super) fn report(context: &AdminContext) -> Report {
     add_clients(&mut report, &context.frontend);
     add_memory(&mut report, &context.frontend);
     add_ensemble(&mut report, context);
+    if let Some(observation) = &context.status.read().observation {
+        add_observation(&mut report, observation);
+    }
     if let Some(at) = *context.last_backup.lock() {
         report.set(&METRICS.last_backup_age_seconds, at.elapsed().as_secs());
     }
@@ -126,6 +130,14 @@ fn is_root_public(frontend: &Frontend, db: &Database) -> bool {
         && auth.enforced_schemes.is_none()
         && db.tree.tenants().is_none()
         && root.is_some_and(|root| root.access_list().allows(Perms::READ, &[]))
+}
+
+fn add_observation(report: &mut Report, observation: &Observation) {
+    report.set(&METRICS.observer_agreed_transactions, observation.agreed_transactions);
+    report.set(&METRICS.observer_agreed_seconds, observation.agreed_ms / 1000);
+    report.set(&METRICS.observer_has_differed, u64::from(observation.first_difference.is_some()));
+    report.set(&METRICS.observer_peak_memory_bytes, observation.peak_memory_bytes);
+    report.set(&METRICS.observer_snapshots, observation.snapshots);
 }
 
 fn add_clients(report: &mut Report, frontend: &Frontend) {

@@ -119,10 +119,12 @@ fn write_origin(
     let (Some(origin), Some(last)) = (origin, ranges.last()) else {
         return Ok(());
     };
-    let minutes =
-        usize::try_from(zk_os::now().0.saturating_sub(last.to.time.0) / 60_000).unwrap_or(0);
+    let seconds =
+        usize::try_from(zk_os::now().0.saturating_sub(last.to.time.0) / 1000).unwrap_or(0);
+    let minutes = seconds / 60;
     let age = match minutes {
-        0..120 => count(minutes, "minute"),
+        0..2 => count(seconds, "second"),
+        2..120 => count(minutes, "minute"),
         120..2880 => count(minutes / 60, "hour"),
         _ => count(minutes / 1440, "day"),
     };

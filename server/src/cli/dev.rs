@@ -1,14 +1,15 @@
 //! `zabra dev`: three members on this machine for developers of applications, or one for their tests.
 
+use super::private_dir::{self, LockError};
 use super::{Exit, block_on, fail};
 use crate::admin::client::request;
 use crate::admin::connection::AdminSecurity;
 use clap::{Args, value_parser};
 use futures::future::select_all;
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{self, Path, PathBuf};
 use std::process::{ExitCode, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -337,20 +338,11 @@ async fn wait_for_exit(members: &mut [MemberProcess]) -> (usize, Outcome<ExitSta
 }
 
 fn lock_directory(dir: &Path) -> Outcome<File> {
-    let unwritable = |error| DevError::Directory(dir.to_owned(), error);
-    let mut builder = fs::DirBuilder::new();
-    builder.recursive(true).mode(0o700).create(dir).map_err(unwritable)?;
-    // Another user could have left a password there, or a link to one of this user's files.
-    let metadata = fs::metadata(dir).map_err(unwritable)?;
-    if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o002 != 0 {
-        return Err(DevError::DirectoryShared(dir.to_owned()));
-    }
-    let file = open_private(&dir.join("dev.lock")).map_err(unwritable)?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(DevError::DirectoryInUse(dir.to_owned())),
-        Err(TryLockError::Error(error)) => Err(unwritable(error)),
-    }
+    private_dir::lock(dir, "dev.lock").map_err(|error| match error {
+        LockError::Shared => DevError::DirectoryShared(dir.to_owned()),
+        LockError::InUse => DevError::DirectoryInUse(dir.to_owned()),
+        LockError::Io(error) => DevError::Directory(dir.to_owned(), error),
+    })
 }
 
 fn check_port(port: u16) -> Outcome {

@@ -4,9 +4,9 @@ use crate::admin::diagnostics::find_largest_nodes;
 use clap::Args;
 use std::io;
 use std::path::{Path, PathBuf};
-use zk_config::ClientConfig;
+use zk_config::{ClientConfig, IdNeed, read_config};
 use zk_storage::{StorageError, VERSION_DIR, list_snapshots, verify_snapshot};
-use zk_tools::doctor::{DataDirectory, DirectoryFacts, Disk};
+use zk_tools::doctor::{ConfigFacts, DataDirectory, DirectoryFacts, Disk};
 use zk_tools::process::{Exit, Failure};
 
 #[derive(Args)]
@@ -17,6 +17,13 @@ pub(super) struct DirectoryOptions {
     /// The dataLogDir. Default: the dataDir.
     #[arg(long, value_name = "DIR", requires = "data_dir")]
     data_log_dir: Option<PathBuf>,
+    /// A member's zoo.cfg: also say whether Zabra would start with it.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Read every node from a member, and compare it with the observer's. That takes two requests for
+    /// each node, 16 nodes at a time.
+    #[arg(long, requires = "observer")]
+    compare: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +47,17 @@ impl DataDirectory for DirectoryOptions {
             };
             Failure { exit, message: error.to_string() }
         }))
+    }
+
+    fn read_config(&self) -> Option<ConfigFacts> {
+        let file = self.config.as_ref()?;
+        let config = read_config(file, &[], IdNeed::Ignored);
+        let warnings = config.map(|config| config.warnings).map_err(Into::into);
+        Some(ConfigFacts { name: file.display().to_string(), warnings })
+    }
+
+    fn wants_comparison(&self) -> bool {
+        self.compare
     }
 }
 

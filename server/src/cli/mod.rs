@@ -16,8 +16,10 @@ mod leave;
 mod line_limit;
 mod logging;
 mod memory;
+mod observe;
 mod open_files;
 mod owner;
+mod private_dir;
 mod purge;
 mod ready;
 mod run;
@@ -57,6 +59,11 @@ enum Command {
     Dev(dev::Dev),
     /// Run a server in the foreground.
     Run(run::Run),
+    /// Follow a running ensemble without a vote, for backups, undo and evidence.
+    ///
+    /// The members may run Apache's server, and need no change or restart. The observer writes nothing to the
+    /// ensemble, and serves no clients. doctor, history, get and restore use it with --observer.
+    Observe(Box<observe::Observe>),
     /// Run a server as the main process of a container.
     ///
     /// Uses the container's zoo.cfg, or creates one from the variables of the official image, Bitnami's
@@ -104,6 +111,7 @@ pub fn main() -> ExitCode {
     match command {
         Command::Dev(dev) => dev.execute(),
         Command::Run(run) => run.execute(),
+        Command::Observe(observe) => observe.execute(),
         Command::Container(container) => container.execute(),
         Command::Ready(ready) => ready.execute(),
         Command::Init(init) => init.execute(),

@@ -78,6 +78,14 @@ pub enum EngineError {
         /// The other lines of that node.
         members: String,
     },
+    /// An unlisted observer can't read what it has recorded.
+    #[error("{} is damaged: {source}; delete it to collect the evidence anew", file.display())]
+    DamagedEvidence {
+        /// The file.
+        file: PathBuf,
+        /// The cause.
+        source: serde_json::Error,
+    },
     /// The engine's thread, or one that it needs, has panicked.
     #[error("the server's engine has stopped unexpectedly")]
     EngineStopped,

@@ -233,6 +233,9 @@ impl Engine {
         if self.tree == TreeState::HistoryDiscarded {
             return Err(EngineError::ReloadDisk("the leader was lost before its snapshot arrived"));
         }
+        if self.unlisted.as_ref().is_some_and(|unlisted| unlisted.pacing.pause().is_some()) {
+            return Err(EngineError::ReloadDisk("this observer pauses before it joins again"));
+        }
         self.delay_votes_until_durable()
     }
 
@@ -254,7 +257,12 @@ impl Engine {
             let announced = member.dialects.of_member(leader);
             let dialect = announced.map(|announced| member.zab.dialect().common(announced));
             let observes = member.zab.role() == Role::Observer;
-            let link = member.peers.connect_to_leader(leader, dialect, observes, member.last_link);
+            let delay = self
+                .unlisted
+                .as_mut()
+                .map_or(Duration::ZERO, |unlisted| unlisted.pacing.begin_link());
+            let link =
+                member.peers.connect_to_leader(leader, dialect, observes, delay, member.last_link);
             member.role = MemberRole::Learner(LearnerRole { link, received_snapshot: None });
         }
     }
@@ -281,7 +289,11 @@ impl Engine {
         self.prepare_for_writes()?;
 
         let role = self.mode.serving_role();
-        info!(role = role.as_str(), "serving clients");
+        if self.unlisted.is_some() {
+            info!("following the leader");
+        } else {
+            info!(role = role.as_str(), "serving clients");
+        }
         self.slow_disk.reset();
         self.measurements.record_serving(role);
         self.status.write().serving_since = Instant::now();

@@ -2,7 +2,7 @@
 //! Also reports the settings that the data needs and zoo.cfg lacks.
 
 use crate::admin::{AdminContext, log_level};
-use crate::data_needs::missing_settings;
+use crate::data_needs::{missing_settings, unknown_schemes};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -142,11 +142,17 @@ impl ConfigWatcher {
         }
         let missing = missing_settings(&tree, self.largest_data_bytes, &config);
         let known = self.context.status.read().settings.missing.clone();
-        for setting in missing.iter().filter(|it| !known.contains(it)) {
+        // An unlisted observer serves nobody. It only reports what the members' data needs as it changes.
+        let is_unlisted = config.is_unlisted();
+        for setting in missing.iter().filter(|setting| !is_unlisted && !known.contains(setting)) {
             warn!("the data needs {setting}");
         }
-        self.data_check_due = (!missing.is_empty()).then(|| Instant::now() + DATA_CHECK_INTERVAL);
-        self.context.status.write().settings.missing = missing;
+        let may_change = is_unlisted || !missing.is_empty();
+        self.data_check_due = may_change.then(|| Instant::now() + DATA_CHECK_INTERVAL);
+
+        let unknown_schemes = unknown_schemes(&tree);
+        let settings = &mut self.context.status.write().settings;
+        (settings.missing, settings.unknown_schemes) = (missing, unknown_schemes);
     }
 
     fn report_problem(&self, problem: String) {

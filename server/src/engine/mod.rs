@@ -32,6 +32,7 @@
 //! 6. `replace`: truncations, and snapshots that replace the tree.
 //! 7. `slow_disk` and `recovery`: a slow, full or damaged disk.
 //! 8. `digests`: a tree that differs from the other members'.
+//! 9. `unlisted`: an observer that the ensemble does not list.
 //!
 //! `live_settings` and `memory_monitor` are tasks beside the engine, which makes no file calls.
 
@@ -73,9 +74,11 @@ mod status;
 mod syncs;
 #[cfg(test)]
 mod tests;
+mod unlisted;
 mod writes;
 
 pub use error::EngineError;
 use events::EngineEvent;
 pub use lifecycle::Transition;
 pub use start::{StopHandle, run};
+pub(crate) use unlisted::forget_recent_snapshots;

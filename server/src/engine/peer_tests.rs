@@ -228,7 +228,7 @@ impl TestMember {
             data_max: DATA_MAX,
             queue_bytes_max: usize::MAX,
         };
-        let net = LearnerNet::start(port.unwrap(), settings, PeerSecurity::plain(), sink);
+        let net = LearnerNet::start(Some(port.unwrap()), settings, PeerSecurity::plain(), sink);
         net.set_leading(true);
         let _election_ports =
             [ports[1], ports[3]].map(|port| TcpListener::bind(("127.0.0.1", port)).unwrap());
@@ -390,6 +390,7 @@ impl Learner {
         let dir = tempfile::tempdir().unwrap();
         let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
         let settings = LinkSettings {
+            extends_init_limit: true,
             first_heartbeat_timeout: None,
             heartbeat_timeout: Duration::from_secs(60),
             security: PeerSecurity::plain(),

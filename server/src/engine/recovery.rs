@@ -139,7 +139,7 @@ impl Engine {
 
     /// Waits for `pause`. Discards the events of clients and other members: they are meant for a
     /// member that participates.
-    fn discard_events_for(&mut self, pause: Duration) -> WaitResult {
+    pub(super) fn discard_events_for(&mut self, pause: Duration) -> WaitResult {
         let until = Instant::now() + pause;
         loop {
             self.status.set_heartbeat(Instant::now());

@@ -16,6 +16,7 @@ use super::sessions::{Revalidation, Sessions};
 use super::shortages::Shortages;
 use super::slow_disk::SlowDisk;
 use super::syncs::SyncOrigin;
+use super::unlisted::Unlisted;
 use super::writes::Writes;
 use super::{EngineError, EngineEvent, settings};
 use crate::peers::PeerEvent;
@@ -59,6 +60,8 @@ pub(super) struct Engine {
     pub(super) full_disk_backoff: FullDiskBackoff,
     pub(super) slow_disk: SlowDisk,
     pub(super) digests: Digests,
+    /// `None` for a member of the ensemble.
+    pub(super) unlisted: Option<Unlisted>,
     pub(super) writes: Writes,
     pub(super) sessions: Sessions,
     pub(super) containers: Containers,
@@ -109,7 +112,9 @@ impl Engine {
     }
 
     fn run_loop(&mut self) -> Result<(), EngineError> {
-        if self.wait_until_loss_accepted()? == WaitResult::Shutdown {
+        if self.wait_until_loss_accepted()? == WaitResult::Shutdown
+            || self.pause_after_snapshots() == WaitResult::Shutdown
+        {
             return Ok(());
         }
         self.start()?;
@@ -183,6 +188,7 @@ impl Engine {
         if has_half_tick_passed {
             self.compare_digests_if_due();
         }
+        self.update_observation()?;
         self.update_sendable_end();
         self.publish_lease();
         if self.state.is_synchronised() {
@@ -353,7 +359,12 @@ impl Engine {
                 Ok(())
             }
             PeerEvent::LeaderActive { .. } => self.step(Input::LeaderActive),
-            PeerEvent::SnapshotStarted { .. } => self.release_tree(),
+            PeerEvent::SnapshotStarted { zxid, .. } => {
+                if self.accept_snapshot(zxid)? {
+                    self.release_tree()?;
+                }
+                Ok(())
+            }
             PeerEvent::SnapshotReceived { snapshot, .. } => {
                 let zxid = snapshot.zxid;
                 let config = read_config_node(&snapshot.database).map(Box::new);
@@ -411,6 +422,9 @@ impl Engine {
     fn receive_from_leader(&mut self, message: FromLeader) -> Result<(), EngineError> {
         match message {
             FromLeader::Zab(message) => {
+                if !self.accept_message(&message)? {
+                    return Ok(());
+                }
                 if let LeaderMessage::Info { dialect, .. } = message {
                     return self.receive_leader_info(dialect, Input::FromLeader { message });
                 }

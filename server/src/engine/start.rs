@@ -20,6 +20,7 @@ use super::sessions::Sessions;
 use super::shortages::Shortages;
 use super::slow_disk::SlowDisk;
 use super::standalone::Standalone;
+use super::unlisted::{EvidenceFile, Unlisted};
 use super::writes::Writes;
 use super::{EngineEvent, settings};
 use crate::admin::{
@@ -50,8 +51,8 @@ use zk_tls::TlsServer;
 use zk_tree::prepare::Preparer;
 use zk_zab::{NowMs, Zab};
 
-/// How long a server that stops waits until the last lines of the audit log are written.
-const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a server that stops waits for the last lines of the audit log, and for an observer's evidence.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lets another thread stop a server.
 #[derive(Clone, Default)]
@@ -127,6 +128,11 @@ pub async fn run(
         tokio::spawn(watch_credentials(Arc::clone(&frontend))),
         start_client_port(&config, &engine, Arc::clone(&words), tls.as_ref()).await?,
     ];
+    let evidence = EvidenceFile::new(&config.data_dir);
+    if let Some(unlisted) = &engine.unlisted {
+        let urgent_change = Arc::clone(&unlisted.urgent_change);
+        listeners.push(tokio::spawn(evidence.clone().run(Arc::clone(&status), urgent_change)));
+    }
     if let Some(tls) = tls.clone() {
         listeners.push(tokio::spawn(async move { tls.reload_changed_files().await }));
     }
@@ -161,7 +167,8 @@ pub async fn run(
     for listener in listeners {
         listener.abort();
     }
-    frontend.audit.log().flush(AUDIT_FLUSH_TIMEOUT);
+    let _disk_hangs = tokio::time::timeout(FLUSH_TIMEOUT, evidence.store(&context.status)).await;
+    frontend.audit.log().flush(FLUSH_TIMEOUT);
     result
 }
 
@@ -306,6 +313,9 @@ pub(super) async fn prepare(
     );
     check_list_against_data(config, &database, last_logged)?;
 
+    let observation =
+        config.is_unlisted().then(|| EvidenceFile::new(&config.data_dir).read()).transpose()?;
+
     let me = frontend_config.server_id;
     let backends = Backends { consensus: Arc::new(events.sender()), audit_log, journal };
     let frontend = Frontend::new(frontend_config, database, backends, now());
@@ -315,6 +325,7 @@ pub(super) async fn prepare(
         config_version: config.ensemble.version,
         config_text: config.ensemble.to_string(),
         settings: live_settings::report_of(config),
+        observation: observation.clone(),
         ..MemberStatus::default()
     });
     let clock = Clock { started: Instant::now() };
@@ -358,6 +369,7 @@ pub(super) async fn prepare(
         full_disk_backoff: FullDiskBackoff::new(),
         slow_disk: SlowDisk::default(),
         digests: Digests::default(),
+        unlisted: observation.map(|observation| Unlisted::new(config, observation)),
         writes: Writes::new(Preparer::new(settings::preparer_settings(config))),
         containers: Containers::new(&config.container, clock.started),
         client_address: watch::Sender::new(config.client.address.clone()),

@@ -348,6 +348,9 @@ impl Engine {
         let sample = sample(Site::ApplyBatch);
         // Only a few at a time, so that they are still in the CPU's cache when they are applied.
         let mut decoded = Vec::with_capacity(OPERATIONS_PER_LOCK.min(count));
+        let checks_before =
+            self.unlisted.is_some().then(|| self.frontend.replica.read().digest_checks());
+        let mut last_time = WallMs(0);
         for (zxid, payload) in deliveries.iter().flat_map(Batch::payloads) {
             match TxnEntry::read_borrowed(&mut Reader::new(payload)) {
                 Ok(entry) => decoded.push(entry),
@@ -356,10 +359,15 @@ impl Engine {
             if decoded.len() == OPERATIONS_PER_LOCK || zxid == last {
                 self.sessions.track_committed(&self.mode, &decoded);
                 self.frontend.apply_part(&decoded, decoded.len() == count);
+                last_time = decoded.last().map_or(last_time, |entry| entry.header.time);
                 decoded.clear();
             }
         }
         drop(decoded);
+        if let (Some(unlisted), Some(before)) = (&mut self.unlisted, checks_before) {
+            let after = self.frontend.replica.read().digest_checks();
+            unlisted.record_applied(count, last_time, before, after);
+        }
         if let Some(sample) = sample {
             record_applied_batch(sample, count);
         }

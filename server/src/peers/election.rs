@@ -118,20 +118,19 @@ pub struct ElectionNet {
 }
 
 impl ElectionNet {
-    /// Listens on `bind`. Connects to `peers` only when there is a message for them.
+    /// Listens on `bind`, if there is one. Connects to `peers` only when there is a message for them.
     ///
     /// # Errors
     /// If it can't listen on `bind`.
     pub async fn start(
         me: ServerId,
         my_address: String,
-        bind: &BindAddress,
+        bind: Option<&BindAddress>,
         peers: impl IntoIterator<Item = (ServerId, HostPort)>,
         timeouts: ElectionTimeouts,
         security: PeerSecurity,
         sink: PeerSink,
     ) -> io::Result<Self> {
-        let listener = super::listen(bind).await?;
         let net = ElectionNet {
             shared: Arc::new(Shared {
                 me,
@@ -149,8 +148,10 @@ impl ElectionNet {
                 net.get_or_add_peer(id, Some(address));
             }
         }
-        let accepting = tokio::spawn(net.clone().accept(listener));
-        net.shared.acceptor.replace_task(accepting);
+        if let Some(bind) = bind {
+            let accepting = tokio::spawn(net.clone().accept(super::listen(bind).await?));
+            net.shared.acceptor.replace_task(accepting);
+        }
         Ok(net)
     }
 
@@ -389,7 +390,9 @@ impl ElectionNet {
         }
         let peer = self.get_or_add_peer(hello.id, None);
         // A peer in no configuration is dialled at the address that it announces.
-        if let Some(mut announced) = parse_address(&hello.addresses) {
+        if !hello.id.is_unlisted()
+            && let Some(mut announced) = parse_address(&hello.addresses)
+        {
             let source = from.ip().to_canonical().to_string();
             if HostScope::of(&announced.host) < HostScope::of(&source) {
                 announced.host = source;
@@ -652,7 +655,7 @@ mod tests {
         let net = ElectionNet::start(
             ServerId(1),
             address.to_string(),
-            &bind,
+            Some(&bind),
             [(ServerId(8), HostPort::new("127.0.0.1", 1))],
             ElectionTimeouts {
                 dial: Duration::from_secs(60),

@@ -35,6 +35,9 @@ use zk_zab::{LeaderMessage, LearnerMessage};
 
 /// Delay between attempts to connect to the leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Apache's leader opens its port when it learns of its election, a little after its followers. One that
+/// refuses for longer has stopped. Java's learners try five times, within 0.4 to 4 s.
+const APACHE_REFUSAL_MAX: Duration = Duration::from_secs(2);
 /// Delay after which a link without an address ends.
 const UNKNOWN_ADDRESS_DELAY: Duration = Duration::from_millis(200);
 
@@ -95,6 +98,9 @@ pub struct LinkSettings {
     /// initLimit: how long the leader waits for the acknowledgement of NEWLEADER while it receives
     /// no byte.
     pub init_limit: Duration,
+    /// Whether Apache's leader is kept waiting beyond initLimit for a slow disk. It queues all new
+    /// transactions in its memory meanwhile.
+    pub extends_init_limit: bool,
     /// leaderTimeoutMs.
     pub heartbeat_timeout: Duration,
     /// How long the leader may take for its first bytes, if it is known to run Zabra. Such a leader always
@@ -274,12 +280,14 @@ async fn dial(
     let mut limits = DialLimits { connect: limit, other_steps: limit };
     let (mut total_limit, mut refusal_limit) =
         (settings.total_dial_timeout, settings.total_dial_timeout);
+    let delay = destinations.first().map_or(Duration::ZERO, |leader| leader.delay);
     if settings.first_heartbeat_timeout.is_some() {
-        let delay = destinations.first().map_or(Duration::ZERO, |leader| leader.delay);
         limits.connect = limit.min(settings.heartbeat_timeout);
         total_limit = delay + total_limit.min(settings.heartbeat_timeout);
         // Only so that the leader can move its port after a reconfiguration.
         refusal_limit = delay + heartbeat_interval(settings.heartbeat_timeout);
+    } else if destinations.len() == 1 {
+        refusal_limit = delay + APACHE_REFUSAL_MAX;
     }
 
     let begun = Instant::now();
@@ -389,7 +397,7 @@ async fn read_all(
     let (mut packets, mut decoder) =
         (PacketReader::new(settings.data_max), LeaderDecoder::default());
     let expect_ack = |epoch_start| {
-        if !outgoing.has_heartbeats.load(Ordering::Relaxed) {
+        if settings.extends_init_limit && !outgoing.has_heartbeats.load(Ordering::Relaxed) {
             *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
         }
     };
@@ -459,7 +467,7 @@ async fn receive_snapshot(
     settings: &LinkSettings,
     sink: &PeerSink,
 ) -> io::Result<Input> {
-    sink(PeerEvent::SnapshotStarted { link });
+    sink(PeerEvent::SnapshotStarted { link, zxid });
     let (snapshots, extended_types) = (&settings.snapshots, settings.extended_types);
     match leader_snapshot::receive(input, zxid, snapshots, extended_types).await {
         Ok((input, snapshot)) => {

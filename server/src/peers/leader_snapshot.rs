@@ -5,9 +5,11 @@
 use super::liveness::MonitoredReader;
 use super::packets::invalid_data;
 use super::stream::PeerReadHalf;
+use parking_lot::Mutex;
 use std::io::{self, Read, Write};
 use std::pin::Pin;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, BufReader};
+use std::sync::{Arc, Weak};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use zk_protocol::ids::Zxid;
@@ -66,14 +68,30 @@ pub(super) async fn receive(
     snapshots: &SnapshotDir,
     extended_types: bool,
 ) -> Result<(Input, LeaderSnapshot), ReceiveError> {
-    let (_wanted, cancelled) = oneshot::channel();
     let snapshots = snapshots.clone();
-    let receiving = tokio::task::spawn_blocking(move || {
-        let mut stream = BlockingReader { input, runtime: Handle::current(), cancelled };
-        let tree = read_snapshot(&mut stream, zxid, &snapshots, extended_types)?;
-        Ok((stream.input, tree))
-    });
-    receiving.await.map_err(io::Error::other)?
+    let read = move |stream: &mut _| read_snapshot(stream, zxid, &snapshots, extended_types);
+    let (input, snapshot) = lend_to_thread(input, read).await?;
+    Ok((input, snapshot?))
+}
+
+/// Runs `read` on a blocking thread. Dropping the future closes `input`, even while that thread waits for a
+/// disk: Apache's leader queues all new transactions for as long as the connection is open.
+async fn lend_to_thread<I: AsyncRead + Send + Unpin + 'static, T: Send + 'static>(
+    input: BufReader<I>,
+    read: impl FnOnce(&mut BlockingReader<I>) -> T + Send + 'static,
+) -> io::Result<(BufReader<I>, T)> {
+    let (_wanted, cancelled) = oneshot::channel();
+    let input = Arc::new(Mutex::new(input));
+    let mut stream =
+        BlockingReader { input: Arc::downgrade(&input), runtime: Handle::current(), cancelled };
+    let result = tokio::task::spawn_blocking(move || read(&mut stream)).await;
+    let result = result.map_err(io::Error::other)?;
+    let input = Arc::into_inner(input).ok_or_else(cancelled_error)?;
+    Ok((input.into_inner(), result))
+}
+
+fn cancelled_error() -> io::Error {
+    io::Error::other("the transfer was cancelled")
 }
 
 fn read_snapshot(
@@ -110,25 +128,28 @@ fn read_snapshot(
 }
 
 /// Blocking reads from a link, until the future that awaits the snapshot is dropped.
-struct BlockingReader {
-    input: Input,
+struct BlockingReader<I = MonitoredReader<PeerReadHalf>> {
+    /// That future owns it.
+    input: Weak<Mutex<BufReader<I>>>,
     runtime: Handle,
     cancelled: oneshot::Receiver<()>,
 }
 
-impl Read for BlockingReader {
+impl<I: AsyncRead + Unpin> Read for BlockingReader<I> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        if self.input.buffer().is_empty() {
-            let (input, given_up) = (&mut self.input, &mut self.cancelled);
+        let input = self.input.upgrade().ok_or_else(cancelled_error)?;
+        let input = &mut *input.lock();
+        if input.buffer().is_empty() {
+            let given_up = &mut self.cancelled;
             self.runtime.block_on(async {
                 tokio::select! {
                     filled = input.fill_buf() => filled.map(drop),
-                    _ = given_up => Err(io::Error::other("the transfer was cancelled")),
+                    _ = given_up => Err(cancelled_error()),
                 }
             })?;
         }
-        let taken = self.input.buffer().read(out)?;
-        Pin::new(&mut self.input).consume(taken);
+        let taken = input.buffer().read(out)?;
+        Pin::new(input).consume(taken);
         Ok(taken)
     }
 }
@@ -149,5 +170,28 @@ impl Read for TeeReader<'_> {
             return Err(io::Error::other("the snapshot could not be written"));
         }
         Ok(read)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+    use tokio::io::AsyncReadExt as _;
+
+    #[tokio::test]
+    async fn a_thread_that_waits_for_its_disk_does_not_keep_the_connection_open() {
+        let (mut leader, learner) = tokio::io::duplex(16);
+        let (has_begun, begun) = oneshot::channel();
+        let (_disk, hung_disk) = std::sync::mpsc::channel::<()>();
+        let receiving = tokio::spawn(lend_to_thread(BufReader::new(learner), move |_stream| {
+            has_begun.send(()).unwrap();
+            hung_disk.recv()
+        }));
+        begun.await.unwrap();
+
+        receiving.abort();
+        let end = tokio::time::timeout(Duration::from_secs(10), leader.read(&mut [0])).await;
+        assert!(matches!(end, Ok(Ok(0))), "{end:?}");
     }
 }

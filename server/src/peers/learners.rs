@@ -192,10 +192,10 @@ pub struct LearnerNet {
 }
 
 impl LearnerNet {
-    /// Accepts learners on `listener`.
+    /// Accepts learners on `listener`, if there is one.
     #[must_use]
     pub fn start(
-        listener: TcpListener,
+        listener: Option<TcpListener>,
         settings: LearnerSettings,
         security: PeerSecurity,
         sink: PeerSink,
@@ -214,9 +214,11 @@ impl LearnerNet {
                 sink,
             }),
         };
-        let accepting = tokio::spawn(net.clone().accept(listener, Port::Quorum));
-        net.shared.acceptor.replace_task(accepting);
-        tokio::spawn(net.clone().send_heartbeats());
+        if let Some(listener) = listener {
+            let accepting = tokio::spawn(net.clone().accept(listener, Port::Quorum));
+            net.shared.acceptor.replace_task(accepting);
+            tokio::spawn(net.clone().send_heartbeats());
+        }
         net
     }
 
@@ -649,7 +651,7 @@ mod tests {
             queue_bytes_max: 1 << 20,
             dialect: Dialect::OWN,
         };
-        (LearnerNet::start(listener, settings, PeerSecurity::plain(), sink), address, events)
+        (LearnerNet::start(Some(listener), settings, PeerSecurity::plain(), sink), address, events)
     }
 
     #[tokio::test]

@@ -113,6 +113,8 @@ pub enum PeerEvent {
     SnapshotStarted {
         /// The link's number.
         link: u64,
+        /// The zxid of SNAP.
+        zxid: Zxid,
     },
     /// The whole snapshot was received.
     SnapshotReceived {
@@ -153,7 +155,7 @@ impl PeerEvent {
             PeerEvent::LeaderConnected { link, .. }
             | PeerEvent::FromLeader { link, .. }
             | PeerEvent::LeaderActive { link }
-            | PeerEvent::SnapshotStarted { link }
+            | PeerEvent::SnapshotStarted { link, .. }
             | PeerEvent::SnapshotReceived { link, .. }
             | PeerEvent::SnapshotWriteFailed { link, .. }
             | PeerEvent::LeaderUnreachable { link, .. }

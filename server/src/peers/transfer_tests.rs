@@ -54,7 +54,7 @@ async fn leader_with_a_connection() -> (LearnerNet, TcpStream, Events) {
         data_max: MB,
         queue_bytes_max: 4 * MB,
     };
-    let net = LearnerNet::start(listener, settings, PeerSecurity::plain(), sink);
+    let net = LearnerNet::start(Some(listener), settings, PeerSecurity::plain(), sink);
     net.set_leading(true);
     (net, TcpStream::connect(address).await.unwrap(), events)
 }
@@ -169,6 +169,7 @@ async fn start_link(
     let port = listener.local_addr().unwrap().port();
     let directories = Directories::open(dir, dir, true).unwrap();
     let settings = LinkSettings {
+        extends_init_limit: true,
         first_heartbeat_timeout: None,
         heartbeat_timeout: Duration::from_secs(60),
         security: PeerSecurity::plain(),

@@ -181,8 +181,11 @@ pub fn quorum(input: &[u8]) {
             if let Ok(decoded) = decode_notification(bytes) {
                 let (notification, dialect) = decoded;
                 let again = decode_notification(&encode_notification(&notification, dialect));
-                // Only a short form shows 3.4, and that is never written.
-                let dialect = if dialect.is_apache() { Dialect::Apache35 } else { dialect };
+                // A notification without a configuration is written in the form of 3.4.
+                let has_config =
+                    !notification.config_text.is_empty() || !notification.proposed_text.is_empty();
+                let apache = if has_config { Dialect::Apache35 } else { Dialect::Apache34 };
+                let dialect = if dialect.is_apache() { apache } else { dialect };
                 assert_eq!(again, Ok((notification, dialect)));
             }
         }

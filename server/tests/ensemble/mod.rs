@@ -19,6 +19,7 @@ mod read_only;
 mod reconfig;
 mod restarts;
 mod tls;
+mod unlisted_observer;
 mod wrong_trees;
 
 use clients::{PERSISTENT, SESSION_TIMEOUT, connect, create, has_node, start_writer};

@@ -4,6 +4,7 @@
 use super::configure;
 use harness::wire::{code, create_mode, op};
 use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Program, Programs, Server};
+use std::path::Path;
 use std::process::Command;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{SessionId, WallMs, Xid};
@@ -20,7 +21,7 @@ fn connect(member: &Server) -> Client {
     Client::connect(member.client, &Connect::new_session(10 * PATIENCE)).unwrap()
 }
 
-fn create(member: &Server, path: &str) {
+pub(super) fn create(member: &Server, path: &str) {
     assert_eq!(connect(member).create(path, b"", create_mode::PERSISTENT).unwrap(), code::OK);
 }
 
@@ -32,8 +33,11 @@ fn exists(member: &Server, path: &str) -> bool {
 
 /// Gives a stopped member a valid snapshot that lacks a node.
 fn lose_node(member: &Server, path: &str) {
-    let data_dir = member.dir.join("data");
-    let mut database = inspect(&data_dir, &member.dir.join("logs")).unwrap().unwrap();
+    lose_node_in(&member.dir.join("data"), &member.dir.join("logs"), path);
+}
+
+pub(super) fn lose_node_in(data_dir: &Path, log_dir: &Path, path: &str) {
+    let mut database = inspect(data_dir, log_dir).unwrap().unwrap();
     assert!(database.tree.get(path).is_some());
     let last = database.last_processed();
     let header = TxnHeader {
@@ -67,7 +71,7 @@ fn has_logs_aside(member: &Server) -> bool {
     !list_logs(&member.dir.join("logs/version-2/damaged")).unwrap().is_empty()
 }
 
-fn configure_apache(layout: &str, config: &str) -> Ensemble {
+pub(super) fn configure_apache(layout: &str, config: &str) -> Ensemble {
     let classpath = std::env::var("ZOOKEEPER_CLASSPATH").ok();
     Ensemble::configure(&Programs { server: SERVER.into(), classpath }, layout, config).unwrap()
 }

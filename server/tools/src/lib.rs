@@ -9,6 +9,7 @@
 //! | [`plugin`], `tool` | the program `kubectl-zk`; [`Tool`], the commands of both programs |
 //! | [`command_line`] | options in any position, and the examples of all commands |
 //! | [`target`] | finds the members, reads their pages, opens sessions, and writes commands to paste |
+//! | [`discovery`] | asks an ensemble for its members, for `zabra observe` |
 //! | `shell` | reads and changes nodes |
 //! | `top` | shows the load |
 //! | [`doctor`] | finds problems |
@@ -38,6 +39,7 @@ mod actions;
 pub mod arguments;
 mod cluster;
 pub mod command_line;
+pub mod discovery;
 pub mod doctor;
 mod manuals;
 pub mod plugin;

@@ -32,6 +32,8 @@ pub enum Exit {
     Denied = 5,
     /// Kubernetes, the members or the storage can't be reached.
     Unavailable = 6,
+    /// A restore has written all nodes, but Apache's leader has not raised their versions or counters.
+    LowVersions = 7,
 }
 
 impl From<Exit> for ExitCode {

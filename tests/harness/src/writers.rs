@@ -241,6 +241,12 @@ pub struct WriteRecord {
 }
 
 impl WriteRecord {
+    /// The writes that were refused or not answered.
+    #[must_use]
+    pub fn failures(&self) -> u64 {
+        self.failures
+    }
+
     /// Limits the gaps and latencies to the time from `since` on. See [`Writers::now`].
     #[must_use]
     pub fn since(self, since: Duration) -> Self {

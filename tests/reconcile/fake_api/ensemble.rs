@@ -646,6 +646,7 @@ impl State {
         let problem = config.contains("=invalid").then(|| "a value is invalid".to_owned());
         let config = if problem.is_some() { &self.ensemble.initial_config[&id] } else { config };
         SettingsReport {
+            unknown_schemes: BTreeSet::new(),
             live: live_settings(config),
             problem,
             missing: self.missing_settings.clone(),

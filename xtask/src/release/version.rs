@@ -10,11 +10,12 @@ use local_cluster::command;
 use crate::names::VERSION;
 
 /// Each file, and the text before the version in it. Cargo updates the workspace's `Cargo.lock` itself.
-const COPIES: [(&str, &str); 5] = [
+const COPIES: [(&str, &str); 6] = [
     ("charts/zabra-operator/Chart.yaml", "\nversion: "),
     ("charts/zabra-operator/Chart.yaml", "\nappVersion: \""),
     ("deploy/Dockerfile", ".image.version=\""),
     ("deploy/compose/compose.yaml", "/zabra:"),
+    ("deploy/observer.yaml", "/zabra:"),
     ("docs/start/compose.md", "/zabra:"),
 ];
 

@@ -148,6 +148,12 @@ impl ServerConfig {
         !self.standalone_enabled || self.ensemble.voters().count() > 1
     }
 
+    /// Whether this server is an [unlisted observer](ServerId::is_unlisted).
+    #[must_use]
+    pub fn is_unlisted(&self) -> bool {
+        self.server_id.is_some_and(ServerId::is_unlisted)
+    }
+
     /// This server's role in the ensemble's list, or else its `peerType`.
     #[must_use]
     pub fn role(&self) -> Role {
@@ -216,10 +222,13 @@ pub(crate) fn build(
     (config.auth, config.peer_auth) = auth::read(s, has_tls, exposure)?;
     let keys = all_keys();
     config.unknown_keys = ignored::check(s, &keys)?;
-    if file.is_some() {
-        dormant::warn_of_dormant_settings(s, &config, &keys);
+    // These warnings are about members, and an unlisted observer is none.
+    if !config.is_unlisted() {
+        if file.is_some() {
+            dormant::warn_of_dormant_settings(s, &config, &keys);
+        }
+        warn(s, &config);
     }
-    warn(s, &config);
     config.properties = settings.without_secrets();
     config.warnings = settings.warnings;
     Ok(config)
@@ -311,6 +320,9 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
         return Ok(());
     };
     let distributed = config.is_distributed();
+    if id.is_unlisted() && distributed && config.quorum.peer_type == Role::Observer {
+        return Ok(());
+    }
     let own = config.ensemble.members.get(&id);
     let next = config.proposed_ensembles.iter().rev().find_map(|next| next.members.get(&id));
     config.own = own.or(next).or_else(|| seed.members.get(&id)).cloned();

@@ -161,7 +161,7 @@ fn parse_id(whole: &str, text: &str) -> Result<ServerId, ServerListError> {
     text.trim()
         .parse()
         .ok()
-        .filter(|id| (0..=i64::from(u32::MAX)).contains(id))
+        .filter(|id| (0..=ServerId::LISTED_MAX.0).contains(id))
         .map(ServerId)
         .ok_or_else(|| ServerListError::InvalidId { whole: whole.into(), text: text.into() })
 }

@@ -15,6 +15,7 @@ use crate::status::SharedStatus;
 use observer_masters::ObserverMasters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use store::ConfigStore;
 use tokio::sync::watch;
 use tracing::{error, info};
@@ -101,8 +102,8 @@ pub(super) struct Peers {
     reported: Option<Ensemble>,
     pub(super) store: ConfigStore,
     standalone_enabled: bool,
-    /// Where this member listens for other members.
-    own_address: PeerAddress,
+    /// Where this member listens for other members. An unlisted observer does not.
+    own_address: Option<PeerAddress>,
     /// `quorumListenOnAllIPs`.
     listen_on_all_ips: bool,
     link_settings: LinkSettings,
@@ -223,14 +224,19 @@ impl Peers {
 
     /// Starts the connection with the number `link` to the leader, or to a follower that serves
     /// observers. `dialect` is that of a link to the leader, if the leader has announced its own.
+    /// The first attempt follows after `delay`.
     pub(super) fn connect_to_leader(
         &mut self,
         leader: ServerId,
         dialect: Option<Dialect>,
         observes: bool,
+        delay: Duration,
         link: u64,
     ) -> LeaderLink {
         let mut destinations = self.next_destinations(leader, observes);
+        for destination in &mut destinations {
+            destination.delay += delay;
+        }
         self.unanswered_links.start_attempt(leader, &mut destinations);
         let sink = Arc::clone(&self.sink);
         let Some(first) = destinations.first() else {
@@ -255,15 +261,15 @@ impl Peers {
 
     /// Moves the election port and the quorum port to their configured addresses.
     fn move_ports(&mut self, own: &PeerAddress) {
-        if own.election() != self.own_address.election() {
+        let former = self.own_address.replace(own.clone());
+        if former.as_ref().map(PeerAddress::election) != Some(own.election()) {
             let bind = bind_address(self.listen_on_all_ips, own.election());
             self.election.rebind(own.election().to_string(), bind);
         }
-        if own.quorum() != self.own_address.quorum() {
+        if former.as_ref().map(PeerAddress::quorum) != Some(own.quorum()) {
             let bind = bind_address(self.listen_on_all_ips, own.quorum());
             self.learners.rebind(&self.runtime, bind);
         }
-        self.own_address = own.clone();
     }
 
     /// Sets the members that this one may connect to: those of the active, proposed and reported
@@ -279,7 +285,9 @@ impl Peers {
         }
         if let Some(tls) = self.link_settings.security.tls() {
             let hosts = election.values().map(|address| address.host.clone());
-            tls.set_hosts(hosts.chain([self.own_address.host.clone()]).collect());
+            tls.set_hosts(
+                hosts.chain(self.own_address.iter().map(|own| own.host.clone())).collect(),
+            );
         }
         self.election.set_peers(&election);
     }

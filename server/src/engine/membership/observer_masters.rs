@@ -115,8 +115,8 @@ impl Peers {
 
     /// Accepts observers on `observerMasterPort`, if it is set, until this member stops following.
     pub(crate) fn start_observer_master(&self) {
-        if let Some(port) = self.observer_masters.port {
-            let address = HostPort::new(self.own_address.host.clone(), port);
+        if let (Some(port), Some(own)) = (self.observer_masters.port, &self.own_address) {
+            let address = HostPort::new(own.host.clone(), port);
             let bind = bind_address(self.listen_on_all_ips, address);
             self.learners.accept_observers(&self.runtime, bind);
         }

@@ -19,6 +19,9 @@ use zk_storage::SnapshotDir;
 /// is: a transaction that was accepted once must never be refused later (ZOOKEEPER-4306).
 const PACKET_LIMIT_BYTES_MIN: usize = 64 << 20;
 
+/// What an unlisted observer announces: Apache's members require an address that they can parse.
+const NO_ADDRESS: &str = "0.0.0.0:0";
+
 /// Opens the ports for other members. Its caller's runtime serves their connections.
 pub(crate) async fn start_peers(
     config: ServerConfig,
@@ -27,7 +30,11 @@ pub(crate) async fn start_peers(
     sink: PeerSink,
     security: PeerSecurity,
 ) -> Result<Peers, EngineError> {
-    let own = config.own.as_ref().ok_or(EngineError::NotConfigured(me))?.address().clone();
+    let own = match &config.own {
+        Some(member) => Some(member.address().clone()),
+        None if me.is_unlisted() => None,
+        None => return Err(EngineError::NotConfigured(me)),
+    };
     let listen_on_all_ips = config.quorum.listen_on_all_ips;
     let bind = |address| bind_address(listen_on_all_ips, address);
     let dial_timeout = Duration::from_millis(config.quorum.cnx_timeout_ms.into());
@@ -42,11 +49,11 @@ pub(crate) async fn start_peers(
 
     // An election may wait this long for a dead connection. One lost packet must not end it.
     let unacknowledged = Duration::from_millis(config.quorum.leader_timeout_ms.into()) * 2;
-    let election_bind = bind(own.election());
+    let election_bind = own.as_ref().map(|own| bind(own.election()));
     let election = ElectionNet::start(
         me,
-        own.election().to_string(),
-        &election_bind,
+        own.as_ref().map_or(NO_ADDRESS.to_owned(), |own| own.election().to_string()),
+        election_bind.as_ref(),
         [],
         ElectionTimeouts { dial: dial_timeout, unacknowledged },
         security.clone(),
@@ -55,16 +62,20 @@ pub(crate) async fn start_peers(
     .await
     .map_err(|source| EngineError::Listen {
         port: "the election port",
-        address: election_bind.to_string(),
+        address: election_bind.iter().map(ToString::to_string).collect(),
         source,
     })?;
-    let quorum_bind = bind(own.quorum());
-    let listener = listen(&quorum_bind).await.map_err(|source| EngineError::Listen {
-        port: "the quorum port",
-        address: quorum_bind.to_string(),
-        source,
-    })?;
-    info!(election = %election_bind, quorum = %quorum_bind, "listening for members");
+    let mut listener = None;
+    if let (Some(own), Some(election_bind)) = (&own, &election_bind) {
+        let quorum_bind = bind(own.quorum());
+        listener = Some(listen(&quorum_bind).await.map_err(|source| EngineError::Listen {
+            port: "the quorum port",
+            address: quorum_bind.to_string(),
+            source,
+        })?);
+        info!(election = %election_bind, quorum = %quorum_bind, "listening for members");
+    }
+
     let heartbeat_timeout = Duration::from_millis(config.quorum.leader_timeout_ms.into());
     let learner_settings = LearnerSettings {
         handshake_timeout: Duration::from_millis(tick_ms * init_ticks),
@@ -97,6 +108,7 @@ pub(crate) async fn start_peers(
             extended_types: config.container.extended_types_enabled,
             snapshots,
             init_limit: Duration::from_millis(tick_ms * init_ticks),
+            extends_init_limit: !me.is_unlisted(),
             heartbeat_timeout,
             first_heartbeat_timeout: None,
         },

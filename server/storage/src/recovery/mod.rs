@@ -382,7 +382,7 @@ fn start_empty(
     }
     if !options.db_autocreate && !may_vote {
         tracing::warn!(
-            "the disk is empty and was not initialized: this member does not vote until a leader has synced it"
+            "the disk is empty and was not initialized: this server waits for a leader's data, and has no vote meanwhile"
         );
         return Ok(Recovered::without_history(options.extended_types, None));
     }

@@ -13,6 +13,7 @@ use super::scrub_thread::{self, CheckEvent};
 use crate::files::gaps::{gaps_marked_from, mark_gap};
 use crate::recovery::log_dir_id;
 use crate::recovery::quarantine::add_to_quarantine;
+use crate::timeline::CLOCK_MARGIN_MS;
 use crate::{Directories, SnapshotDir, StorageError};
 use parking_lot::MutexGuard;
 use std::sync::{Arc, mpsc};
@@ -484,7 +485,10 @@ impl DiskMonitor {
         let is_incomplete = self.needed.lack_a_part_of(self.tree.zxid);
         let has_damaged_log = self.damaged.iter().any(|it| it.next_log.is_some());
         let base = if has_damaged_log || is_incomplete { None } else { files.undo_base() };
-        status.undo_from = base.map(|file| Position { zxid: file.zxid, time: file.modified });
+        status.undo_from = base.map(|file| Position {
+            zxid: file.zxid,
+            time: WallMs(file.modified.0 + CLOCK_MARGIN_MS),
+        });
         if base.is_some_and(|file| file.modified.0 <= policy.now.0 - policy.retain_ms) {
             status.is_undo_shortened = false;
         }

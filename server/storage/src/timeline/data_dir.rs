@@ -113,10 +113,12 @@ impl DataDir {
     }
 }
 
+/// A snapshot stands for the moment this long after its file's time. The clock of file times is coarse, and
+/// differs from the leader's.
+pub(crate) const CLOCK_MARGIN_MS: i64 = 1000;
+
 impl Source for DataDir {
     fn snapshots(&self) -> Result<Vec<Snapshot>, HistoryError> {
-        /// The clock of file times is coarse, and differs from the leader's.
-        const CLOCK_MARGIN_MS: i64 = 1000;
         let logs = list_logs(&self.logs)?;
         let describe = |file: SnapshotFile| {
             // The file may have been purged meanwhile.

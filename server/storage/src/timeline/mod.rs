@@ -5,6 +5,7 @@ mod data_dir;
 mod raise;
 mod restore;
 
+pub(crate) use data_dir::CLOCK_MARGIN_MS;
 pub use data_dir::DataDir;
 pub use restore::{
     PreparedRestore, RestoreError, RestoreSettings, Restored, prepare_restore, restore,

@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 /// commands in this order.
 const EXAMPLES: &str = include_str!("examples.txt");
 
-const CONNECTION_OPTIONS: &str = "namespace context kubeconfig server admin tls cacert cert key \
+const CONNECTION_OPTIONS: &str = "namespace context kubeconfig server admin observer tls cacert cert key \
                                   user anonymous digest password-file timeout";
 
 const EXIT_CODES: &str = "  0  all is well
@@ -16,7 +16,8 @@ const EXIT_CODES: &str = "  0  all is well
   3  the result is incomplete, or a check has only warnings
   4  the cluster, node, moment or archive does not exist
   5  a key or a password is wrong, or a permission is missing
-  6  Kubernetes, the members or the storage can't be reached";
+  6  Kubernetes, the members or the storage can't be reached
+  7  all nodes are restored, but Apache's server can't raise their versions";
 
 pub(super) fn is_connection_option(option: &Arg) -> bool {
     CONNECTION_OPTIONS.split(' ').any(|name| option.get_long() == Some(name))

@@ -1,6 +1,6 @@
 //! The checks of a data directory, and those that several subjects share.
 
-use super::facts::{DirectoryFacts, Disk};
+use super::facts::{ConfigFacts, DirectoryFacts, Disk};
 use super::report::Severity::{self, Error, Warning};
 use super::report::{Check, DoctorReport};
 use crate::text::format_bytes;
@@ -46,6 +46,23 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut DoctorReport) 
         report.skip(Check::Damage, reason);
     }
     disk_space(&facts.disks, report);
+}
+
+pub(super) fn config_file(facts: &ConfigFacts, report: &mut DoctorReport) {
+    match &facts.warnings {
+        Ok(warnings) => {
+            for warning in warnings {
+                let advice = "Zabra starts with this file. Before a move, decide whether each warning matters to your clients.";
+                report.add(Warning, Check::Settings, format!("{warning}."), advice);
+            }
+        }
+        Err(error) => report.add(
+            Error,
+            Check::Move,
+            format!("Zabra would not start with {}: {error}.", facts.name),
+            "Change that setting before a move. If a file is missing here, check on a member's machine.",
+        ),
+    }
 }
 
 /// Reports the fullest of a server's disks: often they are the same.

@@ -43,14 +43,11 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
     availability(facts, report);
     split_brain(&facts.members, report);
     for member in &facts.members {
-        dns(member, report);
+        check_own_state(member, facts.now, report);
         lag(member, &facts.members, report);
-        disk_space(member, report);
-        disk_status(member, report);
         memory_status(member, report);
         data(member, report);
         fsync(member, thresholds, report);
-        certificates(member, facts.now, report);
         watches(member, report);
         timeouts(member, report);
     }
@@ -68,6 +65,14 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
         placement(&facts.members, voters, report);
     }
     backups(facts, thresholds, report);
+}
+
+/// The checks that also apply to a server without a vote and without clients.
+pub(super) fn check_own_state(member: &MemberFacts, now: Timestamp, report: &mut DoctorReport) {
+    dns(member, report);
+    disk_space(member, report);
+    disk_status(member, report);
+    certificates(member, now, report);
 }
 
 fn availability(facts: &EnsembleFacts, report: &mut DoctorReport) {
@@ -471,7 +476,7 @@ fn placement(members: &[MemberFacts], voters: &[ServerId], report: &mut DoctorRe
     }
 }
 
-fn archive(facts: &EnsembleFacts, report: &mut DoctorReport) {
+pub(super) fn archive(facts: &EnsembleFacts, report: &mut DoctorReport) {
     let mut add =
         |severity, text: String, advice| report.add(severity, Check::Backups, text, advice);
     let mut has_archiver = false;

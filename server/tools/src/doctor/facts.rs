@@ -4,6 +4,7 @@ use serde_json::Value;
 use std::error::Error;
 use zk_admin_api::commands::{Diagnostics, LargestNodes};
 use zk_admin_api::member::MemberReport;
+use zk_admin_api::observation::Observation;
 use zk_admin_api::usage::UsageReport;
 
 /// Why a fact is missing, as a sentence for people. The checks that need it are skipped.
@@ -15,6 +16,16 @@ pub(super) struct EnsembleFacts {
     pub(super) unreachable: Vec<String>,
     pub(super) largest_nodes: Result<LargestNodes, SkipReason>,
     pub(super) now: jiff::Timestamp,
+}
+
+impl EnsembleFacts {
+    /// The only server that has answered, if it is an unlisted observer.
+    pub(super) fn observer(&self) -> Option<(&MemberFacts, &Observation)> {
+        match self.members.as_slice() {
+            [only] => Some((only, only.status.observation.as_ref()?)),
+            _ => None,
+        }
+    }
 }
 
 pub(super) struct MemberFacts {
@@ -43,6 +54,14 @@ pub struct DirectoryFacts {
     pub disks: Vec<Disk>,
     /// Whether the log has a transaction.
     pub has_log: bool,
+}
+
+/// What Zabra would make of a member's zoo.cfg.
+pub struct ConfigFacts {
+    /// The file.
+    pub name: String,
+    /// The warnings of a start with it, or why it would not start.
+    pub warnings: Result<Vec<String>, Box<dyn Error>>,
 }
 
 /// A disk of a server.

@@ -15,11 +15,13 @@ mod gather;
 mod kerberos;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod manifest;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod observer;
 mod report;
 
 pub(crate) use conditions::{Condition, staleness};
 pub(crate) use ensemble::{CERTIFICATE_DAYS_MIN, LAG_MS_MAX};
-pub use facts::{DirectoryFacts, Disk};
+pub use facts::{ConfigFacts, DirectoryFacts, Disk};
 pub(crate) use gather::operator_lease;
 pub(crate) use report::Severity;
 
@@ -28,6 +30,7 @@ use crate::process::{Exit, Failure, print, run};
 use crate::target::{Location, Target, TargetOptions};
 use crate::terminal::has_colour;
 use crate::text::json_line;
+use crate::undo;
 use clap::Args;
 use ensemble::Thresholds;
 use jiff::Timestamp;
@@ -40,10 +43,20 @@ use std::process::ExitCode;
 /// Longer lines are hard to read.
 const COLUMNS_MAX: u16 = 100;
 
-/// The options that name a data directory. Only the server's program can read one.
+/// The options that name a data directory or a zoo.cfg. Only the server's program can read those.
 pub trait DataDirectory: Args {
     /// Reads the directory without changing it. `None` if the options name none.
     fn read(&self) -> Option<Result<DirectoryFacts, Failure>>;
+
+    /// Reads a member's zoo.cfg. `None` if the options name none.
+    fn read_config(&self) -> Option<ConfigFacts> {
+        None
+    }
+
+    /// Whether the options ask to compare an observer's tree with a member's.
+    fn wants_comparison(&self) -> bool {
+        false
+    }
 }
 
 /// For a program that can't read a data directory.
@@ -81,6 +94,9 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
         let output = self.printing.output;
         let (skip, mut report) = (std::mem::take(&mut self.skip), DoctorReport::default());
         let examined = self.examine(&mut report);
+        // Before findings are left out: a skipped obstacle is still one.
+        let has_obstacles = report.findings.iter().any(|finding| finding.check == Check::Move);
+        report.verdict = report.observer.as_ref().map(|observer| observer.verdict(has_obstacles));
         report.findings.retain(|finding| !skip.contains(&finding.check));
         report.not_checked.retain(|check, _| !skip.contains(check));
         report.findings.sort_by_key(|it| (it.check != Check::Conditions, it.severity, it.check));
@@ -108,6 +124,11 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
 
     /// After a failure, the report has what was found until then.
     fn examine(self, report: &mut DoctorReport) -> Result<(), Failure> {
+        let config = self.directory.read_config();
+        if let Some(config) = &config {
+            checks::config_file(config, report);
+        }
+
         if let Some(file) = &self.manifest {
             report.subject = file.display().to_string();
             for cluster in gather::manifest(file)? {
@@ -120,8 +141,16 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
             checks::data_directory(&facts, report);
         } else {
             run(async {
-                examine_ensemble(&self.target.resolve().await?, &self.thresholds, report).await
+                let target = self.target.resolve().await?;
+                let compares = self.directory.wants_comparison();
+                examine_ensemble(&target, &self.thresholds, compares, report).await
             })?;
+            if report.observer.is_some() && config.is_none() {
+                report.skip(
+                    Check::Move,
+                    "To check the members' settings too, add --config with a member's zoo.cfg.",
+                );
+            }
         }
         Ok(())
     }
@@ -130,6 +159,7 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
 async fn examine_ensemble(
     target: &Target,
     thresholds: &Thresholds,
+    compares: bool,
     report: &mut DoctorReport,
 ) -> Result<(), Failure> {
     report.subject = target.name();
@@ -151,6 +181,11 @@ async fn examine_ensemble(
     }
     let facts = gather::ensemble(target).await;
     match &facts {
+        Ok(facts) if facts.observer().is_some() => {
+            let release = target.observer.as_ref().and_then(|record| record.release.clone());
+            let comparison = if compares { Some(undo::compare(target).await?) } else { None };
+            observer::check(facts, release, comparison, report);
+        }
         Ok(facts) => {
             ensemble::check(facts, thresholds, report);
             let keytabs = facts.members.iter().map(|it| (&*it.name, it.status.kerberos.as_ref()));
@@ -171,7 +206,7 @@ fn next_command(finding: &Finding, target: &Target) -> Option<String> {
             target.command("shell", &["setAcl", "/", "world:anyone:cdrw"])
         }
         (Load | Watches, _) => target.command("top", &["--once"]),
-        (_, None) | (Clocks | LargeNodes, _) => return None,
+        (_, None) | (Clocks | LargeNodes | Agreement | Move, _) => return None,
         (Conditions | Quorum | Members | Certificates | Backups | Operator, _) => {
             target.command("status", &[])
         }
@@ -186,7 +221,8 @@ fn next_command(finding: &Finding, target: &Target) -> Option<String> {
 /// The findings for a bug report: without those that name nodes or clients.
 pub(crate) async fn findings(target: &Target) -> Value {
     let mut report = DoctorReport::default();
-    let _listed_as_skipped = examine_ensemble(target, &Thresholds::DEFAULT, &mut report).await;
+    let _listed_as_skipped =
+        examine_ensemble(target, &Thresholds::DEFAULT, false, &mut report).await;
     report.findings.retain(|it| !matches!(it.check, Check::LargeNodes | Check::Load));
     json!(report)
 }

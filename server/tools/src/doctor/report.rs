@@ -1,6 +1,7 @@
 //! Findings, and their text.
 
 use super::facts::SkipReason;
+use super::observer::{ObserverSummary, Verdict};
 use crate::process::Exit;
 use crate::text::{count, printable};
 use clap::ValueEnum;
@@ -13,6 +14,8 @@ use std::collections::BTreeMap;
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Check {
     Conditions,
+    Agreement,
+    Move,
     Quorum,
     Members,
     Damage,
@@ -84,6 +87,12 @@ pub(super) struct DoctorReport {
     /// Checks that lacked facts, with the first reason.
     #[serde(serialize_with = "as_list")]
     pub(super) not_checked: BTreeMap<Check, String>,
+    /// Only for an unlisted observer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) observer: Option<ObserverSummary>,
+    /// Whether that observer's ensemble could move.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) verdict: Option<Verdict>,
 }
 
 /// The names of checks are values, because they do not have the style of keys.
@@ -146,6 +155,12 @@ impl DoctorReport {
         }
         for (check, reason) in &self.not_checked {
             out += &paragraph("skipped", Color::Blue, &format!("{reason} [{}]", check.name()));
+            out.push('\n');
+        }
+        if let (Some(observer), Some(verdict)) = (&self.observer, self.verdict) {
+            for (label, text) in observer.paragraphs(verdict) {
+                out += &paragraph(label, Color::Green, &text);
+            }
             out.push('\n');
         }
         let found =

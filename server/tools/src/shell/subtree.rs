@@ -191,7 +191,8 @@ impl Executor<'_> {
     /// The command that returns a subtree to its current state, if there is one.
     async fn undo_command(self, root: &str) -> Outcome<Option<String>> {
         let absolute = self.session.absolute(root);
-        if is_same_or_below(&absolute, "/zookeeper") || self.target.is_apache().await {
+        let has_no_history = self.target.observer.is_none() && self.target.is_apache().await;
+        if is_same_or_below(&absolute, "/zookeeper") || has_no_history {
             return Ok(None);
         }
         let zxid = self.session.sync(root).await?.to_string();

@@ -1,12 +1,14 @@
 //! Whole command lines, for a person to paste into a shell.
 
-use super::{DevEnsemble, Kubectl, Kubernetes, Route, SUPERUSER, Stream, Target, option_words};
+use super::{DevEnsemble, Endpoint, Kubectl, Kubernetes, Route, SUPERUSER, Target, option_words};
 use crate::text::shell_quoted;
 use futures::future::join_all;
 use serde_json::{Value, json};
+use std::io;
 use std::time::Duration;
 use zk_admin_api::api_group::CLUSTERS;
-use zk_client::{Login, four_letter_word, within};
+use zk_client::{Login, four_letter_word};
+use zk_protocol::server_list::HostPort;
 
 fn shell_line(words: Vec<&str>) -> String {
     Vec::from_iter(words.into_iter().map(shell_quoted)).join(" ")
@@ -73,7 +75,7 @@ impl Target {
     /// As [`Target::command`], for a tool that needs the superuser.
     pub(crate) fn superuser_command(&self, tool: &str, arguments: &[&str]) -> String {
         let mut target = self.clone();
-        if self.kubernetes().is_none() && !self.is_superuser() {
+        if self.kubernetes().is_none() && self.observer.is_none() && !self.is_superuser() {
             target.deselect(&["--user", "--password-file"]);
             target.selection.retain(|word| word != "--digest");
             let uses_dev = target.selection.is_empty() && DevEnsemble::find().is_some();
@@ -84,17 +86,24 @@ impl Target {
         target.command(tool, arguments)
     }
 
+    /// Sends a four-letter word to each server of the connect string.
+    pub(crate) async fn ask_servers(&self, word: &str) -> Vec<(HostPort, io::Result<String>)> {
+        let Route::Direct { servers, uses_tls, .. } = &self.route else {
+            return Vec::new();
+        };
+        let ask = async |server: Endpoint| {
+            let answer = self.connect(&server, |stream| four_letter_word(stream, word)).await;
+            (server.address, answer)
+        };
+        join_all(servers.endpoints(*uses_tls).into_iter().map(ask)).await
+    }
+
     /// Whether the servers that answer `srvr` at once are all Apache's, which have no undo.
     pub(crate) async fn is_apache(&self) -> bool {
-        let Route::Direct { servers, uses_tls, .. } = &self.route else {
-            return false;
-        };
-        let srvr = |stream: Stream| four_letter_word(stream, "srvr");
-        let servers = servers.endpoints(*uses_tls);
-        let ask = |server| within(Duration::from_secs(1), self.connect(server, srvr));
-        let answers = join_all(servers.iter().map(ask)).await;
+        let impatient = Target { timeout: Duration::from_secs(1), ..self.clone() };
+        let answers = impatient.ask_servers("srvr").await;
 
-        let lines = answers.iter().flatten().filter_map(|answer| answer.lines().next());
+        let lines = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()?.lines().next());
         let versions = Vec::from_iter(lines.filter(|line| line.starts_with("Zookeeper version: ")));
         !versions.is_empty() && !versions.iter().any(|line| has_own_version(line))
     }

@@ -24,8 +24,8 @@ impl Target {
         let name = || member.name.clone();
         let unreachable = |source| TargetError::Unreachable { member: name(), source };
         let host = self.host_header(member);
-        let request =
-            Request { method: Method::GET, host: &host, path, digest: self.proof_for(member) };
+        let proof = self.proof_for(member);
+        let request = Request { method: Method::GET, host: &host, path, digest: proof.as_deref() };
         let response = self.connect(&member.endpoint, |stream| request.send(stream));
         let response = response.await.map_err(unreachable)?;
         if let 401 | 403 = response.status().as_u16() {

@@ -57,7 +57,7 @@ impl Local {
 }
 
 /// Source: Linux's `proc_net_tcp.rst`. Listening sockets come first, and have the state `0A`.
-fn listening_users(port: u16) -> Vec<u32> {
+pub(super) fn listening_users(port: u16) -> Vec<u32> {
     let (suffix, mut users) = (format!(":{port:04X}"), Vec::new());
     for table in ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(File::open) {
         for line in BufReader::new(table).lines().skip(1).map_while(Result::ok) {

@@ -6,6 +6,7 @@ mod dev;
 mod items;
 mod kubernetes;
 mod local;
+mod observer;
 mod options;
 mod proof;
 mod resource;
@@ -18,8 +19,9 @@ pub(crate) use kubernetes::{
     Kubectl, KubectlOptions, Kubernetes, elements, failure as kubectl_failure, name, text,
 };
 pub use local::{FindMember, LocalMember};
-pub use options::{AddressOptions, Location};
-pub(crate) use options::{ConnectString, TargetOptions};
+pub use observer::ObserverRecord;
+pub(crate) use options::TargetOptions;
+pub use options::{AddressOptions, ClientOptions, ConnectString, Location};
 pub(crate) use resource::{BackupResource, ClusterResource};
 pub use tls::{ClientTls, Connection};
 
@@ -60,6 +62,10 @@ pub enum TargetError {
     NoPassword,
     #[error("can't read the password from {}: {}", .0.display(), .1)]
     PasswordFile(PathBuf, io::Error),
+    #[error("can't read {}: {}; --observer takes the directory of `zabra observe`, and needs the same Unix user", .0.display(), .1)]
+    NoObserver(PathBuf, io::Error),
+    #[error("the observer of {} does not run; start it again with `zabra observe`", .0.display())]
+    ObserverStopped(PathBuf),
     #[error("{0} refuses the superuser's login; check the user and the password")]
     NotSuperuser(String),
     #[error("the password is not sent to {0} without TLS; use --admin https://HOST:PORT")]
@@ -100,7 +106,8 @@ impl TargetError {
             {
                 Exit::Denied
             }
-            Self::Unreachable { .. } => Exit::Unavailable,
+            Self::Unreachable { .. } | Self::ObserverStopped(_) => Exit::Unavailable,
+            Self::NoObserver(_, error) => error.into(),
             Self::Kubernetes(exit, _) | Self::NoSession(exit, _) => *exit,
             Self::Page { .. } | Self::Stream(..) => Exit::Failed,
         }
@@ -185,6 +192,8 @@ pub struct Target {
     login: Option<Login>,
     /// Set if `login` has the password of this ensemble, which no other server may receive.
     local: Option<Local>,
+    /// Set if the only AdminServer is an observer's. `login` is then for the ensemble's members alone.
+    pub(crate) observer: Option<ObserverRecord>,
     timeout: Duration,
     /// The options that select this ensemble and login again.
     selection: Vec<String>,
@@ -197,6 +206,7 @@ impl Target {
             route,
             login,
             local: None,
+            observer: None,
             timeout,
             selection: Vec::new(),
             known_members: Arc::default(),
@@ -207,6 +217,7 @@ impl Target {
     pub(crate) fn name(&self) -> String {
         match &self.route {
             Route::Kubernetes(cluster) => format!("{}/{}", cluster.namespace(), cluster.name()),
+            Route::Direct { servers, .. } if self.observer.is_some() => servers.text.clone(),
             Route::Direct { admins, .. } => {
                 let names: Vec<_> = admins.iter().map(|admin| admin.name.as_str()).collect();
                 names.join(",")
@@ -239,7 +250,8 @@ impl Target {
         };
         let selection = ["--server".to_owned(), others.text.clone()];
         *servers = others;
-        target.deselect(&["--server", "--admin"]);
+        target.observer = None;
+        target.deselect(&["--server", "--admin", "--observer"]);
         target.selection.extend(selection);
         if target.local.take().is_some() {
             target.login = None;
@@ -296,8 +308,8 @@ impl Target {
         path: &str,
     ) -> Result<T, TargetError> {
         self.check_member(member).await?;
-        let has_password = matches!(self.login, Some(Login::Digest(_)));
-        match self.request(Method::GET, member, path, self.proof_for(member)).await {
+        let has_password = self.observer.is_some() || matches!(self.login, Some(Login::Digest(_)));
+        match self.request(Method::GET, member, path, self.proof_for(member).as_deref()).await {
             Err(TargetError::Page { status: 401 | 403, .. }) if has_password => {
                 Err(self.login_error(member))
             }
@@ -312,7 +324,7 @@ impl Target {
         path: &str,
     ) -> Result<T, TargetError> {
         self.check_member(member).await?;
-        match self.request(Method::POST, member, path, self.proof_for(member)).await {
+        match self.request(Method::POST, member, path, self.proof_for(member).as_deref()).await {
             Err(TargetError::Page { status: 401 | 403, .. }) => Err(self.login_error(member)),
             page => page,
         }
@@ -326,12 +338,15 @@ impl Target {
         }
     }
 
-    fn proof_for(&self, member: &MemberAddress) -> Option<&str> {
+    fn proof_for(&self, member: &MemberAddress) -> Option<String> {
+        if let Some(observer) = &self.observer {
+            return Some(format!("{SUPERUSER}:{}", observer.password));
+        }
         let Some(Login::Digest(proof)) = &self.login else {
             return None;
         };
         let requires_tls = matches!(self.route, Route::Direct { tls: Some(_), .. });
-        (member.endpoint.uses_tls || !requires_tls).then_some(proof)
+        (member.endpoint.uses_tls || !requires_tls).then(|| proof.clone())
     }
 
     /// Why a member has refused a page that needs the superuser.
@@ -405,6 +420,11 @@ impl Target {
         if let Some(local) = &self.local {
             local.check_port(&to.address)?;
         }
+        if let Some(observer) = &self.observer
+            && to.address == HostPort::new(ObserverRecord::HOST, observer.admin_port)
+        {
+            observer.check_port()?;
+        }
         stream.set_nodelay(true)?;
         match &self.route {
             Route::Direct { tls: Some(tls), .. } if to.uses_tls => tls.connect(stream, host).await,
@@ -414,8 +434,12 @@ impl Target {
 }
 
 /// The members on the page `/member` of `first`. `None` if members share a host, because their
-/// AdminServers then have ports that no configuration lists.
+/// AdminServers then have ports that no configuration lists. `None` for an unlisted observer too: its
+/// members do not know its password.
 fn configured_members(first: &MemberAddress, report: &MemberReport) -> Option<Vec<MemberAddress>> {
+    if report.server_id.is_unlisted() {
+        return None;
+    }
     let ensemble = Ensemble::parse(&report.config).ok()?;
     let Endpoint { address, uses_tls } = &first.endpoint;
     let mut hosts = BTreeSet::new();

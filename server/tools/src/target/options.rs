@@ -3,8 +3,8 @@
 use super::ClientTls;
 use super::local::{FindMember, Local};
 use super::{
-    ADMIN_PORT, CLIENT_PORT, DevEnsemble, Endpoint, MemberAddress, Route, SUPERUSER, Target,
-    TargetError, login_with, option_words,
+    ADMIN_PORT, CLIENT_PORT, DevEnsemble, Endpoint, MemberAddress, ObserverRecord, Route,
+    SUPERUSER, Target, TargetError, login_with, option_words,
 };
 use clap::{Args, value_parser};
 use std::io::{self, IsTerminal, Write};
@@ -52,7 +52,20 @@ pub struct AddressOptions<T: ClientTls, M: FindMember> {
     /// those of `dev` or the installed member; otherwise the hosts of --server, at port 8080.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = admin_server)]
     admin: Vec<MemberAddress>,
-    /// Connect to --server with TLS. --cacert and --cert imply this, unless --admin has https://.
+    /// The directory of `zabra observe`. The past is read from that observer. Writes go to its ensemble,
+    /// with the login of --user.
+    #[arg(long, value_name = "DIR", conflicts_with = "admin")]
+    observer: Option<PathBuf>,
+    #[command(flatten)]
+    client: ClientOptions<T>,
+    #[arg(skip)]
+    program: PhantomData<M>,
+}
+
+/// How to connect to a client port, and to log in.
+#[derive(Args)]
+pub struct ClientOptions<T: ClientTls> {
+    /// Connect to the client ports with TLS. --cacert and --cert imply this, unless an AdminServer has https://.
     #[arg(long)]
     tls: bool,
     /// The certificates to trust: PEM, *.p12 or *.jks. Default: the system's.
@@ -74,46 +87,44 @@ pub struct AddressOptions<T: ClientTls, M: FindMember> {
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
     #[arg(skip)]
-    program: PhantomData<(T, M)>,
+    program: PhantomData<T>,
 }
 
 impl<T: ClientTls + 'static, M: FindMember> Location for AddressOptions<T, M> {
     async fn resolve(mut self, timeout: Duration) -> Result<Target, TargetError> {
         let selection = self.selection();
-        let local = self.default_to_local().filter(|_| self.user.is_none());
+        let observer = self.observer.as_deref().map(ObserverRecord::of_running).transpose()?;
+        if let Some(observer) = &observer {
+            self.server = self.server.or(ConnectString::parse(&observer.servers).ok());
+            self.admin = vec![MemberAddress::at(ObserverRecord::HOST, observer.admin_port, false)];
+        }
+
+        let local = self.default_to_local().filter(|_| self.client.user.is_none());
         let login =
-            local.as_ref().map(|it| Login::Digest(format!("{SUPERUSER}:{}", it.password())));
-        Ok(Target {
-            local,
-            selection,
-            ..Target::new(self.route()?, self.login()?.or(login), timeout)
-        })
+            local.as_ref().map(|local| Login::Digest(format!("{SUPERUSER}:{}", local.password())));
+        let route = self.client.route(self.server.unwrap_or_default(), self.admin)?;
+        let target = Target::new(route, self.client.login()?.or(login), timeout);
+        Ok(Target { local, observer, selection, ..target })
     }
 }
 
 impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
     fn selection(&self) -> Vec<String> {
-        let file = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
         let admins = self.admin.iter().map(|MemberAddress { name, endpoint, .. }| {
             format!("{}{name}", if endpoint.uses_tls { "https://" } else { "" })
         });
         let mut words = option_words([
             ("--server", self.server.as_ref().map(|it| it.text.clone())),
             ("--admin", admins.reduce(|all, next| format!("{all},{next}"))),
-            ("--cacert", file(&self.cacert)),
-            ("--cert", file(&self.cert)),
-            ("--key", file(&self.key)),
-            ("--user", self.user.clone()),
-            ("--password-file", file(&self.password_file)),
+            ("--observer", path_text(&self.observer)),
         ]);
-        words.extend(self.tls.then(|| "--tls".to_owned()));
-        words.extend(self.digest.then(|| "--digest".to_owned()));
+        words.extend(self.client.selection());
         words
     }
 
     /// Takes the addresses of `dev` or the installed member, unless an option describes other servers.
     fn default_to_local(&mut self) -> Option<Local> {
-        let has_tls = self.tls || self.cacert.is_some() || self.cert.is_some();
+        let has_tls = self.client.tls || self.client.cacert.is_some() || self.client.cert.is_some();
         if self.server.is_some() || !self.admin.is_empty() || has_tls {
             return None;
         }
@@ -136,25 +147,56 @@ impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
         self.admin = admins.split(',').map(admin_server).collect::<Result<_, _>>().ok()?;
         Some(local)
     }
+}
 
-    fn route(&self) -> Result<Route, TargetError> {
-        let has_https = self.admin.iter().any(|admin| admin.endpoint.uses_tls);
+fn path_text(path: &Option<PathBuf>) -> Option<String> {
+    path.as_ref().map(|path| path.display().to_string())
+}
+
+impl<T: ClientTls + 'static> ClientOptions<T> {
+    /// The ensemble at these client ports.
+    pub(crate) fn target(
+        &self,
+        servers: ConnectString,
+        timeout: Duration,
+    ) -> Result<Target, TargetError> {
+        Ok(Target::new(self.route(servers, Vec::new())?, self.login()?, timeout))
+    }
+
+    /// The options as they were given.
+    pub fn selection(&self) -> Vec<String> {
+        let mut words = option_words([
+            ("--cacert", path_text(&self.cacert)),
+            ("--cert", path_text(&self.cert)),
+            ("--key", path_text(&self.key)),
+            ("--user", self.user.clone()),
+            ("--password-file", path_text(&self.password_file)),
+        ]);
+        words.extend(self.tls.then(|| "--tls".to_owned()));
+        words.extend(self.digest.then(|| "--digest".to_owned()));
+        words
+    }
+
+    fn route(
+        &self,
+        mut servers: ConnectString,
+        mut admins: Vec<MemberAddress>,
+    ) -> Result<Route, TargetError> {
+        let has_https = admins.iter().any(|admin| admin.endpoint.uses_tls);
         let uses_tls = self.tls || (!has_https && (self.cacert.is_some() || self.cert.is_some()));
         let tls = (uses_tls || has_https).then(|| {
             let trusted = self.cacert.as_deref().unwrap_or(Path::new(zk_os::SYSTEM_AUTHORITIES));
             let password = env::var("ZOOKEEPER_STORE_PASSWORD").unwrap_or_default();
             T::load(trusted, self.cert.as_deref(), self.key.as_deref(), &password)
         });
-        let mut servers = self.server.clone().unwrap_or_default();
         if servers.hosts.is_empty() {
-            let hosts = self.admin.iter().map(|admin| &admin.endpoint.address.host);
+            let hosts = admins.iter().map(|admin| &admin.endpoint.address.host);
             servers.hosts.extend(hosts.map(|host| (host.clone(), None)));
         }
         if servers.hosts.is_empty() {
             servers.hosts.push(("localhost".to_owned(), None));
         }
         servers.hosts.dedup();
-        let mut admins = self.admin.clone();
         if admins.is_empty() {
             let hosts = servers.hosts.iter();
             admins.extend(hosts.map(|(host, _)| MemberAddress::at(host, ADMIN_PORT, false)));
@@ -180,16 +222,20 @@ impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
 
 /// `host[:port],...[/root]`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ConnectString {
+pub struct ConnectString {
     /// As it was given, without the root.
-    pub(super) text: String,
+    pub text: String,
     hosts: Vec<(String, Option<u16>)>,
     /// The node that the session sees as `/`; empty for the real root.
     pub(super) root: String,
 }
 
 impl ConnectString {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    /// Parses what a person has typed.
+    ///
+    /// # Errors
+    /// A sentence that says what is invalid.
+    pub fn parse(text: &str) -> Result<Self, String> {
         let (text, root) = text.split_at(text.find('/').unwrap_or(text.len()));
         let hosts = text.split(',').map(host_and_port).collect::<Result<_, _>>()?;
         let root = root.trim_end_matches('/').to_owned();
@@ -197,6 +243,11 @@ impl ConnectString {
             paths::validate(&root).map_err(|error| error.to_string())?;
         }
         Ok(ConnectString { text: text.to_owned(), hosts, root })
+    }
+
+    /// The same servers, for a session that sees the whole tree.
+    pub(crate) fn without_root(self) -> Self {
+        ConnectString { root: String::new(), ..self }
     }
 
     pub(super) fn endpoints(&self, uses_tls: bool) -> Vec<Endpoint> {

@@ -21,7 +21,7 @@ impl Target {
 
         // Only the members know their algorithm.
         for algorithm in PasswordHash::ALL {
-            let digest = algorithm.id_of(credentials);
+            let digest = algorithm.id_of(&credentials);
             let path =
                 format!("/proof?nonce={nonce}&proof={}", challenge.prove(Prover::Tool, &digest));
             match self.get(member, &path).await {

@@ -92,6 +92,9 @@ impl Connector for RoundRobin {
         if denials == servers.len() {
             reasons.truncate(1);
         }
+        if denials == 0 && self.target.observer.is_some() {
+            reasons.push("--server names another member".to_owned());
+        }
         let exit = if denials > 0 { Exit::Denied } else { Exit::Unavailable };
         Err(TargetError::NoSession(exit, reasons))
     }

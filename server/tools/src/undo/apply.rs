@@ -31,14 +31,14 @@ const LISTS_AT_ONCE: usize = 64;
 /// Stands for a request that is not sent, because the server would close the connection.
 const TOO_LARGE: ErrorCode = ErrorCode(i32::MIN);
 
-/// Returns the paths that were skipped, with the reasons.
+/// Returns the paths that were skipped, with the reasons. `lists` are the nodes whose ACL version is raised.
 pub(super) async fn apply<'a>(
     writer: &mut OnceWriter<'_>,
     plan: &Plan<'a>,
+    mut lists: Vec<(&'a str, &Node)>,
     request_bytes_max: usize,
 ) -> Result<BTreeMap<&'a str, &'static str>, RequestError> {
     let bytes_max = request_bytes_max.saturating_sub(REQUEST_HEADER);
-    let mut lists = Vec::from_iter(plan.low_list_versions());
     let steps: usize = plan.stages.iter().map(|stage| stage.steps.len()).sum();
     let progress = Progress::new("restoring", (steps + lists.len()) as u64);
     let mut batch = Batch {

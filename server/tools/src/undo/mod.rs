@@ -10,10 +10,12 @@
 //! | `restore`, `goal`, `plan` | the command; *pure*: the state that it aims at, and the writes |
 //! | `apply`, `writer` | sends the writes in batches, each exactly once |
 //! | `get` | the command |
+//! | `compare` | for `doctor`: compares an observer's tree with what a client reads from the members |
 
 mod accidents;
 mod apply;
 mod authors;
+mod compare;
 mod get;
 mod goal;
 mod history;
@@ -24,6 +26,7 @@ mod sources;
 mod timeline;
 mod writer;
 
+pub(crate) use compare::{Comparison, compare};
 pub(crate) use get::GetCommand;
 pub(crate) use history::HistoryCommand;
 pub(crate) use restore::RestoreCommand;
@@ -65,6 +68,13 @@ enum UndoError {
     /// What is missing, and what to do.
     #[error("{0}")]
     Partial(String),
+    /// The node whose numbers show it.
+    #[error(
+        "all nodes are restored, but {0}: Apache's leader can't raise versions and sequence counters. A client \
+         that remembers a version may overwrite newer data, and sequential names may repeat. Restart the \
+         applications that use this subtree"
+    )]
+    LowVersions(String),
     #[error(
         "nothing was changed: no member at {0} confirms the session that --server opened. --server and --admin must name the same ensemble"
     )]
@@ -87,6 +97,7 @@ impl From<UndoError> for Failure {
             | UndoError::NoTransaction(_)
             | UndoError::NoNode(..) => Exit::NotFound,
             UndoError::Partial(_) => Exit::Partial,
+            UndoError::LowVersions(_) => Exit::LowVersions,
             UndoError::Declined | UndoError::Io(_) => Exit::Failed,
         };
         Failure::new(exit, error)

@@ -18,9 +18,10 @@ use clap::Args;
 use crossterm::style::Color;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use zk_admin_api::history::Selection;
+use zk_admin_api::history::{Node, Selection};
 use zk_client::{Session, SessionOptions};
 use zk_os::now;
+use zk_protocol::client::Stat;
 use zk_protocol::client::describe::cut;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::Zxid;
@@ -102,6 +103,45 @@ impl<L: Location> RestoreCommand<L> {
     }
 }
 
+/// A node's numbers that a restore raises, so that none is used twice.
+#[derive(Clone, Copy)]
+enum Number {
+    Version,
+    AclVersion,
+    Counter,
+}
+
+impl Number {
+    const ALL: [Number; 3] = [Number::Version, Number::AclVersion, Number::Counter];
+
+    fn name(self) -> &'static str {
+        match self {
+            Number::Version => "version",
+            Number::AclVersion => "ACL version",
+            Number::Counter => "sequence counter",
+        }
+    }
+
+    fn of_node(self, node: &Node) -> i32 {
+        match self {
+            Number::Version => node.version,
+            Number::AclVersion => node.aversion,
+            Number::Counter => node.counter,
+        }
+    }
+
+    fn of_stat(self, stat: &Stat) -> i32 {
+        match self {
+            Number::Version => stat.version,
+            Number::AclVersion => stat.aversion,
+            // A client sees creates plus deletes. Source: `DataNode.java` copyStat.
+            Number::Counter => {
+                ((stat.cversion.wrapping_add(stat.num_children)).cast_unsigned() / 2).cast_signed()
+            }
+        }
+    }
+}
+
 struct Restore<'a> {
     options: &'a RestoreArguments,
     sources: &'a Sources,
@@ -124,14 +164,21 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
         }
         self.print_summary()?;
         let has_writes = !self.plan.stages.is_empty() || self.written().next().is_some();
+        let mut low_numbers = None;
         if has_writes && !self.options.dry_run {
             self.ask(&problems)?;
-            problems.extend(self.write().await?);
+            low_numbers = self.write(&mut problems).await?;
         }
-        if problems.is_empty() {
-            Ok(())
-        } else {
-            Err(UndoError::Partial(problems.join("\n")).into())
+
+        match low_numbers {
+            None if problems.is_empty() => Ok(()),
+            Some(example) if problems.is_empty() => Err(UndoError::LowVersions(example).into()),
+            _ => {
+                problems.extend(
+                    low_numbers.map(|example| format!("{example}: Apache's leader can't raise it")),
+                );
+                Err(UndoError::Partial(problems.join("\n")).into())
+            }
         }
     }
 
@@ -171,8 +218,8 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
         )
     }
 
-    /// Returns what is incomplete.
-    async fn write(&self) -> Result<Vec<String>, Failure> {
+    /// Adds what is incomplete to `problems`. Returns a version or a counter that has stayed too low.
+    async fn write(&self, problems: &mut Vec<String>) -> Result<Option<String>, Failure> {
         let (target, (start, root), again) =
             (&self.sources.target, self.origin(), self.resume_command());
         let session = target.open_session(SessionOptions::default()).await?;
@@ -188,19 +235,23 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
         self.print(&json!({"resume": again, "undo": undo}), &text)?;
         let mut writer =
             OnceWriter::new(target, session, Position { zxid: self.current.zxid, time: now() });
-        let skipped = apply(&mut writer, &self.plan, self.current.request_bytes_max).await;
-        let mut problems = Vec::new();
-        if let Ok(skipped) = &skipped {
-            problems.extend(self.check_version(&writer.session, skipped).await);
+        let mut lists = Vec::new();
+        if !self.sources.has_apache_leader() {
+            lists.extend(self.plan.low_list_versions());
         }
+        let skipped = apply(&mut writer, &self.plan, lists, self.current.request_bytes_max).await;
+        let low_numbers = match &skipped {
+            Ok(skipped) => self.find_low_number(&writer.session, skipped).await,
+            Err(_) => None,
+        };
         writer.session.close().await;
         let skipped = match skipped {
             Ok(skipped) => skipped,
             Err(error) => {
-                return Ok(vec![format!(
-                    "the restore is incomplete: {}. To finish it:\n  {again}",
-                    explain(&error)
-                )]);
+                let reason = explain(&error);
+                problems
+                    .push(format!("the restore is incomplete: {reason}. To finish it:\n  {again}"));
+                return Ok(None);
             }
         };
         let lines = skipped
@@ -215,24 +266,46 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
             let nodes = count(skipped.len(), "node");
             problems.push(format!("the restore skipped {nodes} ({reasons}). To try again and overwrite other clients' changes:\n  {again}"));
         }
-        Ok(problems)
+        Ok(low_numbers)
     }
 
-    /// Apache's leader ignores the wanted numbers without an error. The largest step shows that.
-    async fn check_version(
+    /// Apache's leader ignores the wanted numbers without an error. For each kind of number, the node that
+    /// needs the largest step shows that.
+    async fn find_low_number(
         &self,
         session: &Session,
         skipped: &BTreeMap<&str, &str>,
     ) -> Option<String> {
-        let written = self.written().filter(|it| !skipped.contains_key(it.path));
-        let steps = written.filter_map(|it| {
-            let wanted = it.then?.version;
-            Some((wanted.saturating_sub(it.now.map_or(0, |now| now.version)), wanted, it.path))
-        });
-        let (_, wanted, path) = steps.max()?;
-        let found = session.stat(path).await.ok()?.version;
-        (found < wanted).then(|| format!(
-"{} has version {found} instead of {wanted}. While Apache's server leads, versions and sequence counters can't be raised", printable(&cut(path))))
+        let written = || self.written().filter(|difference| !skipped.contains_key(difference.path));
+        let mut created_children = BTreeMap::<&str, i32>::new();
+        for created in written().filter(|difference| difference.action != Action::Change) {
+            *created_children.entry(parent(created.path)).or_default() += 1;
+        }
+
+        for number in Number::ALL {
+            let steps = written().filter_map(|difference| {
+                let wanted = number.of_node(difference.then?);
+                let kept = difference.now.filter(|_| difference.action == Action::Change);
+                let mut step = wanted.saturating_sub(kept.map_or(0, |now| number.of_node(now)));
+                if let Number::Counter = number {
+                    // Each create raises the counter by one under any leader.
+                    step -= created_children.get(difference.path).copied().unwrap_or(0);
+                }
+                Some((step, wanted, difference.path))
+            });
+            let Some((1.., wanted, path)) = steps.max() else {
+                continue;
+            };
+            let found = match session.stat(path).await {
+                Ok(stat) if number.of_stat(&stat) < wanted => number.of_stat(&stat).to_string(),
+                // The login may not read the node.
+                Err(_) if self.sources.has_apache_leader() => "of a new node".to_owned(),
+                _ => continue,
+            };
+            let (path, name) = (printable(&cut(path)), number.name());
+            return Some(format!("{path} has the {name} {found} instead of {wanted}"));
+        }
+        None
     }
 
     fn print(&self, json: &Value, text: &str) -> Result<(), Failure> {
@@ -369,9 +442,17 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
                 .filter(|it| !parents.contains(it)),
             "an empty container, which the ensemble may soon delete again",
         );
+        if self.sources.has_apache_leader() {
+            note(
+                &mut created(|_| true),
+                "versions and sequence counters begin again, because Apache's leader can't raise them",
+            );
+        }
         note(
-            &mut old_versions.keys().map(String::as_str).filter(|it| {
-                is_same_or_below(it, &self.options.path) && !nodes[*it].kind.is_session()
+            &mut old_versions.keys().map(String::as_str).filter(|path| {
+                is_same_or_below(path, &self.options.path)
+                    && !nodes[*path].kind.is_session()
+                    && (self.current.nodes.contains_key(*path) || !self.sources.has_apache_leader())
             }),
             "the version is higher than at that moment, because versions never go back. Check applications that store versions, such as ClickHouse",
         );

@@ -36,6 +36,8 @@ pub(super) struct Sources {
     /// Why other sources are missing.
     pub(super) errors: Vec<String>,
     reports: Vec<MemberReport>,
+    /// A transaction that a member must have applied before it is read.
+    seen: Zxid,
 }
 
 impl Sources {
@@ -69,7 +71,20 @@ impl Sources {
         }
         errors.extend(archive_error.map(|it| format!("the archive: {}", printable(&it.message))));
         all.extend(archive.map(|member| Source { member, is_archive: true }));
-        Ok(Sources { target, all, errors, reports })
+
+        let serving = reports.iter().filter(|report| report.serving);
+        let applied = Vec::from_iter(serving.map(|report| report.last_zxid));
+        let mut sources = Sources { target, all, errors, reports, seen: Zxid::ZERO };
+        applied.into_iter().for_each(|zxid| sources.require_applied(zxid));
+        Ok(sources)
+    }
+
+    /// Makes later reads wait until their member has applied this transaction.
+    pub(super) fn require_applied(&mut self, zxid: Zxid) {
+        // A zxid with the counter 0 is the start of an epoch, not a transaction.
+        if zxid.counter() > 0 {
+            self.seen = self.seen.max(zxid);
+        }
     }
 
     fn disks(&self) -> impl Iterator<Item = &Source> {
@@ -91,6 +106,12 @@ impl Sources {
             }
         }
         Err(UndoError::OtherEnsemble(self.target.name()))
+    }
+
+    /// Whether an observer reports that Apache's server leads.
+    pub(super) fn has_apache_leader(&self) -> bool {
+        let mut observations = self.reports.iter().flat_map(|report| &report.observation);
+        observations.any(|observation| observation.has_apache_leader)
     }
 
     /// Whether the zxid is the start of the current epoch or an earlier one.
@@ -125,9 +146,7 @@ impl Sources {
 
     /// The command that reads a part of the history.
     pub(super) fn query(&self, selection: &Selection, part: &str) -> String {
-        let zxids = self.reports.iter().filter(|it| it.serving).map(|it| it.last_zxid);
-        // A zxid with the counter 0 is the start of an epoch, not a transaction.
-        let seen = zxids.filter(|zxid| zxid.counter() > 0).max().unwrap_or_default();
+        let seen = self.seen;
         let Selection { path, recursive, context, brief } = selection;
         let path: String = byte_serialize(path.as_bytes()).collect();
         format!(

@@ -94,6 +94,40 @@ pub enum DigestCheck {
     },
 }
 
+/// The sum of many [`DigestCheck`]s.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DigestChecks {
+    /// Transactions after which the tree had the leader's digest.
+    pub matches: u64,
+    /// Transactions after which it had another one.
+    pub mismatches: u64,
+    /// The first transaction of the last series of mismatches.
+    pub differs_from: Option<Zxid>,
+    /// Whether no match has ended that series.
+    pub differs_now: bool,
+}
+
+impl DigestChecks {
+    fn add(&mut self, zxid: Zxid, check: DigestCheck) {
+        match check {
+            DigestCheck::NotCompared => {}
+            DigestCheck::Match => {
+                self.matches += 1;
+                self.differs_now = false;
+            }
+            DigestCheck::Mismatch { .. } => {
+                self.mismatches += 1;
+                if self.mismatches == 1 {
+                    log_mismatch(zxid);
+                }
+                if !self.differs_now {
+                    (self.differs_from, self.differs_now) = (Some(zxid), true);
+                }
+            }
+        }
+    }
+}
+
 impl Applied {
     /// Whether the session had moved to another server: the connection has to be closed then
     /// (ZOOKEEPER-710).
@@ -142,12 +176,7 @@ impl Database {
         self.last_processed = self.last_processed.max(header.zxid);
         let digest = self.check_digest(header.zxid, digest.as_ref());
         self.log_digest(header.zxid);
-        if let DigestCheck::Mismatch { .. } = digest {
-            self.digest_mismatches += 1;
-            if self.digest_mismatches == 1 {
-                log_mismatch(header.zxid);
-            }
-        }
+        self.digest_checks.add(header.zxid, digest);
         Applied {
             err: result.as_ref().err().copied().unwrap_or(ErrorCode::OK),
             outcome: result.unwrap_or(Outcome::Failed),

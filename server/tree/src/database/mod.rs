@@ -38,7 +38,7 @@ mod watches;
 pub use access_list::AccessList;
 pub use acl_table::OPEN_UNSAFE_ID;
 pub use acl_table::{open_unsafe, read_unsafe};
-pub use apply::{Applied, DigestCheck, OpResult, Outcome};
+pub use apply::{Applied, DigestCheck, DigestChecks, OpResult, Outcome};
 pub use digest::DIGEST_VERSION;
 pub(crate) use digest::{digest_with_stat, is_outside_digest, node_digest, replace_in_sum};
 pub use frozen::FrozenDatabase;
@@ -77,7 +77,7 @@ pub struct Database {
     /// Set for a tree from a fuzzy snapshot: digests are not compared before this zxid. At this
     /// zxid, the tree must have this digest, if the snapshot has one.
     fuzzy_until: Option<(Zxid, Option<i64>)>,
-    digest_mismatches: u64,
+    digest_checks: DigestChecks,
     matches_last_digest: bool,
     digest_log: VecDeque<(Zxid, i64)>,
 }
@@ -108,7 +108,7 @@ impl Database {
             sessions: SessionMap::default(),
             last_processed: Zxid::ZERO,
             fuzzy_until: None,
-            digest_mismatches: 0,
+            digest_checks: DigestChecks::default(),
             matches_last_digest: false,
             digest_log: VecDeque::new(),
         }
@@ -175,7 +175,13 @@ impl Database {
     /// Applied transactions whose digest differed from the tree's.
     #[must_use]
     pub fn digest_mismatches(&self) -> u64 {
-        self.digest_mismatches
+        self.digest_checks.mismatches
+    }
+
+    /// The results for all transactions that were applied to this tree.
+    #[must_use]
+    pub fn digest_checks(&self) -> DigestChecks {
+        self.digest_checks
     }
 
     /// Sets the configuration node when a member starts serving, and creates it where an old

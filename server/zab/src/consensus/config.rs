@@ -164,10 +164,11 @@ impl Configs {
         electors
     }
 
-    /// The role in which `id` learns. A server in no configuration, such as one that is about to be
-    /// added, is a participant without a vote. Source: `QuorumPeer.java` updateLearnerType.
+    /// The role in which `id` learns. A server that a configuration may still add is a participant
+    /// without a vote. Source: `QuorumPeer.java` updateLearnerType.
     pub(super) fn role(&self, id: ServerId) -> Role {
-        if self.active.membership.is_observer(id) { Role::Observer } else { Role::Participant }
+        let observes = id.is_unlisted() || self.active.membership.is_observer(id);
+        if observes { Role::Observer } else { Role::Participant }
     }
 }
 

@@ -20,6 +20,9 @@ const RESEND_MIN_MS: u64 = 200;
 /// The longest interval. Java's is 60 s, but resending is cheap, and one lost message must not cost
 /// a minute.
 const RESEND_MAX_MS: u64 = 2_000;
+/// The longest interval for a server that [asks for the leader](Election::asks_for_leader). It is how late
+/// that server may learn the result.
+const ASK_INTERVAL_MAX_MS: u64 = 400;
 /// How long we support another candidate before we vote for ourselves again. It may have crashed,
 /// or the voters that it needs may not know that it may lead.
 const SUPPORT_OTHER_MS: u64 = 2_000;
@@ -233,16 +236,28 @@ impl Election {
     }
 
     fn own_notification(&self, core: &Core, now: NowMs, state: PeerState) -> Notification {
-        Notification {
+        let mut notification = Notification {
             state,
             vote: self.proposal,
-            config_text: core.configs.active().text.clone(),
-            proposed_text: core
-                .configs
-                .proposed()
-                .map_or_else(String::new, |proposed| proposed.text.clone()),
+            config_text: String::new(),
+            proposed_text: String::new(),
             reach: Some(self.reachability.own(core, now)),
+        };
+        // A looking member adopts a newer configuration from any sender, even if it is another ensemble's.
+        if !core.settings.me.is_unlisted() {
+            notification.config_text.clone_from(&core.configs.active().text);
+            let proposed = core.configs.proposed();
+            notification.proposed_text.extend(proposed.map(|proposed| proposed.text.as_str()));
         }
+        notification
+    }
+
+    /// Whether this server has to wait until the voters say who leads. To a server without a vote,
+    /// Apache's looking members send their vote of the last election, which names the lost leader.
+    /// Source: `FastLeaderElection.java` WorkerReceiver.
+    fn asks_for_leader(&self, core: &Core) -> bool {
+        let me = core.settings.me;
+        me.is_unlisted() || (!core.configs.is_voter(me) && self.reachability.has_apache_voter(core))
     }
 
     /// Sets our vote to the leader that a reconfiguration names, for answers to looking members.
@@ -456,6 +471,10 @@ impl Election {
         if self.proposal.leader == NO_CANDIDATE || self.proposal.zxid == UNINITIALIZED {
             return;
         }
+        if self.asks_for_leader(core) {
+            self.finalize_at = None;
+            return;
+        }
         let quorum = configs.is_quorum_of(supports);
         let is_settled = |id: &ServerId| supports(*id) || self.lost_leader == Some(*id);
         if quorum && configs.voters().iter().all(is_settled) {
@@ -474,7 +493,9 @@ impl Election {
             self.start_round(core, now, RoundStart::OwnVote, out);
         }
         if now >= self.resend_at && self.finalize_at.is_none() {
-            self.resend_ms = (self.resend_ms * 2).min(RESEND_MAX_MS);
+            let longest_ms =
+                if self.asks_for_leader(core) { ASK_INTERVAL_MAX_MS } else { RESEND_MAX_MS };
+            self.resend_ms = (self.resend_ms * 2).min(longest_ms);
             self.notify_all(core, now, out);
         }
     }

@@ -181,11 +181,18 @@ impl Learner {
         }
         self.last_activity = now;
         self.stage = Stage::AwaitingEpoch;
+        // A new leader derives its epoch from those of all learners. An unlisted observer must have no
+        // influence, whatever is on its disk.
+        let (accepted_epoch, config_version) = if core.settings.me.is_unlisted() {
+            (Epoch(0), 0)
+        } else {
+            (core.accepted_epoch, core.configs.active().version.0)
+        };
         out.push(Output::ToLeader(LearnerMessage::Info {
             id: core.settings.me,
             role: self.role,
-            accepted_epoch: core.accepted_epoch,
-            config_version: core.configs.active().version.0,
+            accepted_epoch,
+            config_version,
             dialect: core.settings.dialect,
         }));
         Next::Stay
@@ -302,8 +309,10 @@ impl Learner {
             !self.is_leader_apache()
                 || (zxid > self.epoch.start() && config.version <= active.version)
         };
+        // An unlisted observer never leads, so it need not know the configuration of its history.
+        let needs_config = core.settings.reconfig_enabled && !core.settings.me.is_unlisted();
         match config {
-            _ if !core.settings.reconfig_enabled => core.install_snapshot(zxid, &active, out),
+            _ if !needs_config => core.install_snapshot(zxid, &active, out),
             Some(config) if is_reliable(&config) => {
                 core.install_snapshot(zxid, &Arc::new(config), out);
             }

@@ -469,6 +469,11 @@ impl Zab {
         if matches!(self.phase, Phase::Looking) {
             self.core.set_reported_config(from, &notification.proposed_text, out);
         }
+        // Apache's members answer each message from a server without a vote. An answer to theirs would
+        // keep both sides busy until the election ends.
+        if self.core.settings.me.is_unlisted() && notification.state == PeerState::Looking {
+            return;
+        }
         self.election.reachability.record_notification(&self.core, now, from, &notification);
         let state = match &self.phase {
             Phase::Looking => PeerState::Looking,

@@ -1053,3 +1053,56 @@ fn only_a_java_learner_is_truncated_to_an_earlier_epoch() {
         assert!(out.contains(&expected), "{out:?}");
     }
 }
+
+/// A server without a vote, with an empty disk in epoch 7, and its first outputs.
+fn without_vote(me: ServerId) -> (Member, Vec<Output>) {
+    let membership = Membership::new([ME, LEADER, OTHER], [OBSERVER]);
+    let settings = ZabSettings {
+        me,
+        config: Config {
+            version: zxid(7, 1),
+            text: "list".to_owned(),
+            ..Config::fixed(membership)
+        },
+        ..Member::start(durable(1, vec![])).0.zab.settings()
+    };
+    Member::start_with(settings, durable(7, vec![]))
+}
+
+const UNLISTED: ServerId = ServerId(ServerId::LISTED_MAX.0 + 1);
+
+#[test]
+fn an_observer_does_not_take_the_old_votes_of_apaches_looking_members_for_an_election() {
+    for me in [OBSERVER, UNLISTED] {
+        let (mut observer, _) = without_vote(me);
+        for voter in [ME, OTHER] {
+            observer.notify(voter, PeerState::Looking, vote(LEADER, zxid(7, 1), 2));
+        }
+        observer.now = observer.now.plus(1000);
+        observer.step(Input::Tick);
+        assert_eq!(observer.zab.state(), ZabState::Looking, "{me}");
+        assert!(observer.zab.next_deadline() <= observer.now.plus(400));
+        observer.join(8);
+    }
+}
+
+#[test]
+fn an_unlisted_observer_tells_the_members_nothing_that_they_could_adopt() {
+    let (mut observer, out) = without_vote(UNLISTED);
+    let is_empty = |output: &Output| matches!(output, Output::Notify { notification, .. } if notification.config_text.is_empty());
+    assert!(out.len() == 3 && out.iter().all(is_empty), "{out:?}");
+    assert_eq!(observer.notify(ME, PeerState::Looking, vote(LEADER, zxid(7, 1), 0)), []);
+
+    let leader = vote(LEADER, zxid(8, 0), 9);
+    observer.notify(OTHER, PeerState::Following, leader);
+    observer.notify(LEADER, PeerState::Leading, leader);
+    assert_eq!(observer.notify(ME, PeerState::Looking, leader), []);
+    let info = LearnerMessage::Info {
+        id: UNLISTED,
+        role: Role::Observer,
+        accepted_epoch: Epoch(0),
+        config_version: 0,
+        dialect: Dialect::OWN,
+    };
+    assert_eq!(observer.step(Input::LeaderConnected), [Output::ToLeader(info)]);
+}

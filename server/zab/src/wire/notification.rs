@@ -8,6 +8,9 @@ use zk_protocol::jute::{JuteError, Reader, Writer};
 
 /// The form with the configuration, since ZooKeeper 3.5.
 const VERSION: i32 = 2;
+/// The form without it. Apache's server can't parse an empty configuration, and its thread for
+/// elections would end. Source: `QuorumPeerConfig.java` parseDynamicConfig.
+const VERSION_WITHOUT_CONFIG: i32 = 1;
 /// Length of the form without peer epoch.
 const LEGACY_28: usize = 28;
 /// Length of the form without version.
@@ -49,12 +52,16 @@ pub fn encode_notification(notification: &Notification, dialect: Dialect) -> Vec
     out.long(notification.vote.zxid.0);
     out.long(notification.vote.round);
     out.long(notification.vote.peer_epoch.0);
-    out.int(VERSION);
-    if notification.proposed_text.is_empty() {
-        out.string(&notification.config_text);
+    let Notification { config_text, proposed_text, .. } = notification;
+    if !proposed_text.is_empty() {
+        let proposed = proposed_text.replace('\n', "\n#");
+        out.int(VERSION);
+        out.string(&format!("{config_text}{PROPOSED_MARKER}{proposed}"));
+    } else if !config_text.is_empty() {
+        out.int(VERSION);
+        out.string(config_text);
     } else {
-        let proposed = notification.proposed_text.replace('\n', "\n#");
-        out.string(&format!("{}{PROPOSED_MARKER}{proposed}", notification.config_text));
+        out.int(VERSION_WITHOUT_CONFIG);
     }
     if let Some(reach) = &notification.reach {
         out.nested(|announcement| dialect.write_announcement(announcement));
@@ -183,6 +190,17 @@ mod tests {
             let bytes = encode_notification(&notification, dialect);
             assert_eq!(decode_notification(&bytes), Ok((notification, dialect)));
         }
+    }
+
+    #[test]
+    fn a_notification_without_a_configuration_has_the_version_at_which_apache_reads_none() {
+        let (can_follow, hears) = Default::default();
+        let reach = Reach { history: (Epoch(1), Zxid(1)), can_follow, hears, can_lead: false };
+        let notification =
+            Notification { config_text: String::new(), reach: Some(reach), ..sample() };
+        let bytes = encode_notification(&notification, Dialect::OWN);
+        assert_eq!(bytes[36..40], VERSION_WITHOUT_CONFIG.to_be_bytes());
+        assert_eq!(decode_notification(&bytes), Ok((notification, Dialect::OWN)));
     }
 
     #[test]

@@ -179,6 +179,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "pinots_ensemble_moves_in_and_back_although_the_operator_is_killed_after_every_write_and_the_approval_is_withdrawn",
         Alone(adoption::pinot_with_crashes),
     ),
+    (
+        "the_manifest_of_an_observer_follows_bitnamis_ensemble",
+        InLane(Second, adoption::bitnami_observed),
+    ),
     ("the_page_for_bitnami_finishes_an_adoption", InLane(First, adoption::bitnami_page)),
     (
         "the_only_member_of_bitnamis_chart_is_adopted_with_one_outage",

@@ -16,6 +16,7 @@ mod reconfiguration;
 mod releases;
 mod server_lists;
 mod tls;
+mod unlisted_observer;
 mod weighted_quorums;
 
 use harness::{Ensemble, Outcome, Programs, Server};
@@ -84,6 +85,7 @@ pub(crate) fn all() -> Vec<Case> {
         logins::cases(),
         metrics::cases(),
         habits::cases(),
+        unlisted_observer::cases(),
     ]
     .into_iter()
     .flatten()

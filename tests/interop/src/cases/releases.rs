@@ -61,7 +61,7 @@ fn classpath(release: &str) -> Outcome<String> {
     std::env::var(&name).context(format!("{name}, which `cargo xtask test full` sets"))
 }
 
-fn use_release(ensemble: &mut Ensemble, release: &str) -> Outcome<Program> {
+pub(super) fn use_release(ensemble: &mut Ensemble, release: &str) -> Outcome<Program> {
     let program = Program::Java(classpath(release)?);
     for server in ensemble.members.iter_mut().filter(|server| server.is_java()) {
         server.program = program.clone();

@@ -45,6 +45,32 @@ pub(super) fn bitnami_page(suite: &mut Suite) -> Outcome {
     run(suite, "bitnami-page", Source::Bitnami, |test| test.follow_page())
 }
 
+/// The manifest of the page about observers, as it is.
+pub(super) fn bitnami_observed(suite: &mut Suite) -> Outcome {
+    run(suite, "bitnami-observed", Source::Bitnami, |test| {
+        let kube = &test.suite.kube;
+        kube.run_with_input(
+            &["apply", "--filename=-"],
+            &read(test.suite, "deploy/observer.yaml")?,
+        )?;
+        kube.run(&["rollout", "status", "statefulset/zabra-observer", "--timeout=120s"])?;
+        test.writer.wait_for_writes(20)?;
+        let tool = |name, arguments: &[&str]| {
+            let command =
+                ["exec", "zabra-observer-0", "--", "/zabra", name, "--observer=/data/observer"];
+            kube.run(&[&command, arguments].concat())
+        };
+        let report = tool("doctor", &["--skip=backups,disk-space"])?;
+        ensure(report.contains("No digest has differed"), || report)?;
+        let history = tool("history", &["/writer"])?;
+        ensure(history.contains("/writer/k"), || history)?;
+
+        // The other checks take every pod for a member.
+        kube.run(&["delete", "statefulset/zabra-observer", "--cascade=foreground"])?;
+        test.check_clients(HOLDING).map(drop)
+    })
+}
+
 pub(super) fn bitnami_alone(suite: &mut Suite) -> Outcome {
     run(suite, "bitnami-alone", Source::BitnamiAlone, |test| {
         test.follow_page()?;

@@ -1,0 +1,172 @@
+//! The observer's directory: its record for the tools, its zoo.cfg, `data` and `archive`.
+
+use super::settings::Settings;
+use super::{Observe, ObserveError, Outcome};
+use crate::cli::private_dir::{self, LockError};
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{self, Path, PathBuf};
+use zk_auth::password_hash::PasswordHash;
+use zk_config::{IdNeed, read_config};
+use zk_protocol::server_list::Ensemble;
+use zk_tools::discovery::Discovered;
+use zk_tools::state_dir::open_private;
+use zk_tools::target::ObserverRecord;
+
+const LOCK_FILE: &str = "observe.lock";
+const CONFIG_FILE: &str = "zoo.cfg";
+const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+
+pub(super) struct Directory(PathBuf);
+
+impl Directory {
+    /// Fails for a directory with other files, which may be a member's.
+    pub(super) fn new(dir: &Path) -> Outcome<Self> {
+        let directory = Directory(path::absolute(dir).map_err(ObserveError::io("find", dir))?);
+        let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
+        if !dir.join(LOCK_FILE).exists() && entries.any(|entry| entry.file_name() != "lost+found") {
+            return Err(directory.refuse("has files that are not an observer's"));
+        }
+        Ok(directory)
+    }
+
+    fn refuse(&self, problem: &'static str) -> ObserveError {
+        ObserveError::Directory { dir: self.0.clone(), problem }
+    }
+
+    pub(super) fn config_file(&self) -> PathBuf {
+        self.0.join(CONFIG_FILE)
+    }
+
+    pub(super) fn data_dir(&self) -> PathBuf {
+        self.0.join("data")
+    }
+
+    pub(super) fn lock(&self) -> Outcome<File> {
+        private_dir::lock(&self.0, LOCK_FILE).map_err(|error| match error {
+            LockError::Shared => self.refuse("can be changed by other users"),
+            LockError::InUse => self.refuse("is used by another observer"),
+            LockError::Io(error) => ObserveError::io("write to", &self.0)(error),
+        })
+    }
+
+    /// What the observer knew of its ensemble when it last ran.
+    pub(super) fn last_discovered(&self) -> Option<Discovered> {
+        let config = read_config(&self.config_file(), &[], IdNeed::Ignored).ok()?;
+        let settings = [
+            ("tickTime", config.tick_time_ms.to_string()),
+            ("initLimit", config.quorum.init_limit_ticks.to_string()),
+            ("syncLimit", config.quorum.sync_limit_ticks.to_string()),
+            ("reconfigEnabled", config.reconfig_enabled.to_string()),
+        ];
+        Some(Discovered {
+            settings: settings.map(|(key, value)| (key.to_owned(), value)).into(),
+            ensemble: Some(config.ensemble),
+            ..Discovered::default()
+        })
+    }
+
+    /// Writes the files for a start. The directory must be locked.
+    pub(super) fn write(
+        &self,
+        mut settings: Settings,
+        options: &Observe,
+        release: Option<String>,
+    ) -> Outcome {
+        self.check_ensemble(&settings.ensemble)?;
+        let earlier = ObserverRecord::read(&self.0).ok();
+        let new_password =
+            zk_os::random_nonce().map_err(ObserveError::io("create a password in", &self.0))?;
+        let record = ObserverRecord {
+            servers: options.servers.text.clone(),
+            release: release.or(earlier.as_ref().and_then(|earlier| earlier.release.clone())),
+            admin_port: options.admin_port,
+            password: earlier.map_or(new_password, |earlier| earlier.password),
+            user_id: 0,
+        };
+        self.add_own_keys(&mut settings, options, &record);
+
+        self.write_id(&settings)?;
+        self.replace(ObserverRecord::FILE, &serde_json::json!(record).to_string())?;
+        self.replace(CONFIG_FILE, &settings.text())?;
+        self.remove_dynamic_files()
+    }
+
+    /// Another ensemble's leader would replace the data, which may be the last copy of the first one's.
+    fn check_ensemble(&self, ensemble: &Ensemble) -> Outcome {
+        let is_listed = |stored: &Ensemble| {
+            stored
+                .voters()
+                .any(|known| ensemble.voters().any(|voter| voter.address() == known.address()))
+        };
+        let has_data = self.data_dir().join(zk_storage::VERSION_DIR).join("currentEpoch");
+        let has_data = fs::read_to_string(has_data).is_ok_and(|epoch| epoch.trim() != "0");
+        match self.last_discovered().and_then(|stored| stored.ensemble) {
+            Some(stored) if has_data && !is_listed(&stored) => {
+                Err(self.refuse("has the data of an ensemble with other members"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn add_own_keys(&self, settings: &mut Settings, options: &Observe, record: &ObserverRecord) {
+        settings.set("peerType", "observer");
+        settings.set("dataDir", self.data_dir().display());
+        // Otherwise its history would begin with an empty tree, and a gap up to the leader's snapshot.
+        settings.set("db.autocreate", false);
+        settings.set("admin.serverAddress", ObserverRecord::HOST);
+        settings.set("admin.serverPort", record.admin_port);
+        let digest = PasswordHash::default().id_of(&format!("super:{}", record.password));
+        settings.set("DigestAuthenticationProvider.superDigest", digest);
+
+        match &options.archive {
+            Some(url) => settings.set("archive.url", url),
+            None => settings
+                .set_default("archive.url", format!("file://{}", self.0.join("archive").display())),
+        }
+        if let Some(port) = options.metrics_port {
+            settings.set("metricsProvider.className", PROMETHEUS);
+            settings.set("metricsProvider.httpPort", port);
+        }
+    }
+
+    /// The id stays, because Apache's members keep a little memory for each id that they have seen.
+    fn write_id(&self, settings: &Settings) -> Outcome {
+        let data_dir = self.data_dir();
+        if data_dir.join("myid").exists() {
+            return Ok(());
+        }
+        fs::create_dir_all(&data_dir).map_err(ObserveError::io("create", &data_dir))?;
+        let random =
+            zk_os::random_bytes().map_err(ObserveError::io("choose an id in", &data_dir))?;
+        let id = settings.choose_id(u32::from_be_bytes(random));
+        Ok(zk_storage::write_myid(&data_dir, id).map_err(crate::engine::EngineError::from)?)
+    }
+
+    /// Replaces a file that only this user may read. An unchanged one needs no free disk space.
+    fn replace(&self, name: &str, text: &str) -> Outcome {
+        let (file, new) = (self.0.join(name), self.0.join(format!("{name}.new")));
+        if fs::read_to_string(&file).is_ok_and(|found| found == text) {
+            return Ok(());
+        }
+        let write = || {
+            let mut out = open_private(&new)?;
+            out.set_len(0)?;
+            out.write_all(text.as_bytes())?;
+            out.sync_all()?;
+            fs::rename(&new, &file)
+        };
+        write().map_err(ObserveError::io("write", &file))
+    }
+
+    /// The server stores each `reconfig` beside zoo.cfg, which now has the newest list itself.
+    fn remove_dynamic_files(&self) -> Outcome {
+        let entries = fs::read_dir(&self.0).map_err(ObserveError::io("read", &self.0))?;
+        for entry in entries.flatten() {
+            if entry.file_name().to_string_lossy().starts_with("zoo.cfg.dynamic") {
+                fs::remove_file(entry.path()).map_err(ObserveError::io("delete", &entry.path()))?;
+            }
+        }
+        Ok(())
+    }
+}
