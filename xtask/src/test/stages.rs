@@ -421,7 +421,8 @@ impl Session<'_> {
         ])?;
         let python = python::create_environment(self.project, self.progress)?;
         let images = image::build(self.project, self.progress)?;
-        let [server, _] = images.references();
+        // Both archives have this tag. That of the image with a shell adds a suffix.
+        let server = format!("{}:{VERSION}", server_image());
         let mut compose = Command::new(python);
         compose
             .arg(self.project.root.join("tests/compose/run.py"))
