@@ -108,7 +108,7 @@ impl Constraints {
         // adoption need not restart it.
         if !is_alone {
             self.apache_max_buffer = Some(way_back.max_buffer.clone());
-            self.pod_labels.insert(LABEL_ACCEPTS_CLIENTS.to_owned(), "true".to_owned());
         }
+        self.pod_labels.insert(LABEL_ACCEPTS_CLIENTS.to_owned(), "true".to_owned());
     }
 }

@@ -440,15 +440,14 @@ async fn a_plan_raises_no_alert_even_if_it_is_refused() {
 }
 
 #[tokio::test]
-async fn the_only_pod_stays_in_the_clients_service() {
+async fn the_only_pod_leaves_the_clients_service_before_it_stops_too() {
     let cluster = planned_alone().await;
     cluster.approve();
-    cluster
-        .step_until(|status| {
-            assert_eq!(cluster.pods_outside_of("demo"), [""; 0]);
-            status.phase == Holding
-        })
-        .await;
+    cluster.step_until(|_| !cluster.pods_outside_of("demo").is_empty()).await;
+    cluster.assert_restarts(0);
+
+    cluster.reach("Hold", Holding).await;
+    assert_eq!(cluster.pods_outside_of("demo"), [""; 0]);
 }
 
 #[tokio::test]

@@ -633,12 +633,12 @@ fn changes(
         ),
         (
             is_alone,
-            "the only pod is replaced under its own name. That is one outage, until the new pod is ready",
+            "the only pod is replaced under its own name. That is one outage, until the new pod is ready. For new connections, it begins 10 s earlier",
         ),
         (inheritance.defaults.replicas == 2, "with two members, each replacement is an outage"),
         (true, &format!("these Services keep their addresses: {services}")),
         (
-            inheritance.defaults.replicas > 1,
+            true,
             "meanwhile, those with a cluster IP select by one more label, so that a pod can leave them before it stops",
         ),
         (true, &format!("the server runs as user {user}, with the same resources and placement")),

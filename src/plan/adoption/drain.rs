@@ -6,6 +6,8 @@
 //! A running pod cannot get a `preStop` hook, and it needs its labels for its DNS name. So the Services
 //! select by one more label while Apache's pods are replaced, and the next pod loses that label. The
 //! operator's pod template has it, so a new pod gets clients even if no operator runs.
+//!
+//! Without its only pod, a Service refuses new connections. A client tries again and keeps its session then.
 
 use super::{Adoption, SourcePatch, if_any};
 use crate::crd::adoption::AdoptionGoal;
@@ -31,9 +33,7 @@ enum Routing {
 impl Adoption<'_> {
     /// The step that has to come before `next`. A drained pod returns if `next` is no longer its restart.
     pub(in crate::plan) fn drain_before(self, next: &Action) -> Option<Action> {
-        // Without its only pod, a Service would refuse all clients until the operator's next step.
-        let is_alone = self.record.inheritance.is_alone();
-        if !self.source.has_begun || self.cluster.paused || is_alone {
+        if !self.source.has_begun || self.cluster.paused {
             return None;
         }
         let pods = &self.observed.pods;
