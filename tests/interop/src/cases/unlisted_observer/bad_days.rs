@@ -83,11 +83,12 @@ async fn bad_days(ensemble: &mut Ensemble) -> Outcome<String> {
     })?;
     measure("with a full disk", &mut || {
         // Our observer deletes old files, so the ballast has to grow. Each write exceeds the log's free part.
+        // Not below the root, whose data the writers set: Apache's members then disagree with their own digests.
         let mut client = open(&ensemble.members[leader])?;
         for number in 0..FAULT.as_secs() {
             disk.fill()?;
             let created =
-                client.create(&format!("/more-{number}"), &vec![7; 1_000_000], PERSISTENT);
+                client.create(&format!("/large-0/{number}"), &vec![7; 1_000_000], PERSISTENT);
             expect(&ensemble.members[leader], "create", created, code::OK)?;
             sleep(Duration::from_secs(1));
         }
