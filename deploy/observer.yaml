@@ -36,6 +36,8 @@ spec:
             - zookeeper:2181
             - --data-dir=/data/observer
             - --metrics-port=9141
+            # For TLS or logins between the members, create the Secret zabra-observer, and use this line:
+            # - --config=/security/zoo.cfg
           ports:
             - {name: metrics, containerPort: 9141}
           readinessProbe:
@@ -49,6 +51,9 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: security, mountPath: /security, readOnly: true}
+      volumes:
+        - {name: security, secret: {secretName: zabra-observer, optional: true}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -581,6 +581,142 @@ spec:
                     - Enforce
                     - Ignore
                     type: string
+                  clientTls:
+                    description: The port and the certificates that existing clients
+                      expect for TLS.
+                    nullable: true
+                    properties:
+                      clientCertificates:
+                        description: |-
+                          Whether members ask clients for a certificate. Ignored: they do not. Optional: clients may present
+                          one. Required: clients on the port for TLS must present one. Defaults to Optional.
+                        enum:
+                        - Ignored
+                        - Optional
+                        - Required
+                        type: string
+                      keyStore:
+                        description: |-
+                          The members' key and certificate for that port. The operator does not renew them.
+                          `tls.clients.issuerRef` and `tls.clients.secretRef` take precedence.
+                        nullable: true
+                        properties:
+                          password:
+                            description: The store's password, if it is no secret.
+                              `passwordSecretRef` takes precedence.
+                            maxLength: 1024
+                            nullable: true
+                            type: string
+                          passwordSecretRef:
+                            description: Entry of a Secret (by default `password`)
+                              with the store's password.
+                            nullable: true
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          secretRef:
+                            description: |-
+                              Entry of a Secret with the store, in the format JKS, PKCS#12 or PEM. Without a key, the Secret
+                              has the entries of the type `kubernetes.io/tls`: `tls.key` and `tls.crt` are the key store, and
+                              the first certificate in `ca.crt` is the trust store.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      port:
+                        description: Port for clients with TLS, in the pods and in
+                          all Services. Defaults to 2281.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1024
+                        nullable: true
+                        type: integer
+                      trustStore:
+                        description: |-
+                          More CAs, besides the operator's. A client with a certificate of one of them is logged in under
+                          the certificate's subject. Then a change of a user's password no longer revokes its certificate,
+                          and no certificate satisfies `auth.requireAuthentication`.
+                        nullable: true
+                        properties:
+                          password:
+                            description: The store's password, if it is no secret.
+                              `passwordSecretRef` takes precedence.
+                            maxLength: 1024
+                            nullable: true
+                            type: string
+                          passwordSecretRef:
+                            description: Entry of a Secret (by default `password`)
+                              with the store's password.
+                            nullable: true
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          secretRef:
+                            description: |-
+                              Entry of a Secret with the store, in the format JKS, PKCS#12 or PEM. Without a key, the Secret
+                              has the entries of the type `kubernetes.io/tls`: `tls.key` and `tls.crt` are the key store, and
+                              the first certificate in `ca.crt` is the trust store.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                    type: object
                   metricsPort:
                     description: Port of the members' metrics, at which existing monitors
                       scrape them. Defaults to 7000.
@@ -5965,7 +6101,7 @@ spec:
   - expression: object.spec.config.all(key, !['zookeeper.'].exists(prefix, key.lowerAscii().startsWith(prefix)))
     message: 'write the key without ''zookeeper.'': zoo.cfg has snapCount, not zookeeper.snapCount.
       Two spellings of one key could contradict each other'
-  - expression: object.spec.config.all(key, !['server.', 'group.', 'weight.'].exists(prefix,
+  - expression: object.spec.config.all(key, !['server.', 'group.', 'weight.', 'quorum.auth.'].exists(prefix,
       key.lowerAscii().startsWith(prefix)))
     message: 'remove server.N, group.N and weight.N from config: the operator sets
       the members, from replicas'

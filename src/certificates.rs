@@ -11,8 +11,8 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -67,6 +67,11 @@ impl CertificateUse {
         format!("{}-ca.pem", self.as_str())
     }
 
+    /// The file with those of the trusted certificates that come from an adopted ensemble's stores.
+    fn inherited_trust_file(self) -> String {
+        format!("{}-inherited-ca.pem", self.as_str())
+    }
+
     /// The file with an authority's key and certificate.
     fn authority_file(self, is_next: bool) -> String {
         let next = if is_next { "-next" } else { "" };
@@ -113,10 +118,63 @@ impl CertificateFiles {
         self.members.get(&usage.key_file()).map(String::as_str)
     }
 
-    /// The certificates that the members trust, each in PEM.
-    pub fn trusted(&self, usage: CertificateUse) -> Vec<String> {
+    /// All certificates that the members trust, each in PEM.
+    pub fn all_trusted(&self, usage: CertificateUse) -> Vec<String> {
         let text = self.members.get(&usage.trust_file());
         text.map(|text| certificates_in(text)).unwrap_or_default()
+    }
+
+    /// Those of them that the operator manages: its authorities in use, and older ones.
+    pub fn trusted(&self, usage: CertificateUse) -> Vec<String> {
+        let inherited = certificates_in(self.inherited_trust(usage).unwrap_or_default());
+        let in_use = self.authorities_in_use(usage);
+        let mut trusted = self.all_trusted(usage);
+        trusted
+            .retain(|certificate| in_use.contains(certificate) || !inherited.contains(certificate));
+        trusted
+    }
+
+    /// The trusted certificates that come from an adopted ensemble's stores, in PEM.
+    pub(crate) fn inherited_trust(&self, usage: CertificateUse) -> Option<&str> {
+        self.members.get(&usage.inherited_trust_file()).map(String::as_str)
+    }
+
+    /// Replaces those certificates.
+    ///
+    /// A client loses its access at once. Members still need each other, so their earlier certificates
+    /// stay trusted like an old authority, until [`Renewal::ForgetOldAuthorities`].
+    pub(crate) fn set_inherited_trust(
+        &mut self,
+        usage: CertificateUse,
+        certificates: Option<String>,
+    ) {
+        let kept = match usage {
+            CertificateUse::Clients => self.trusted(usage),
+            CertificateUse::Members => self.all_trusted(usage),
+        };
+        match certificates {
+            Some(text) => self.members.insert(usage.inherited_trust_file(), text),
+            None => self.members.remove(&usage.inherited_trust_file()),
+        };
+        self.publish(usage, kept);
+    }
+
+    /// The certificates of the issuer and of its successor, each in PEM.
+    fn authorities_in_use(&self, usage: CertificateUse) -> Vec<String> {
+        let in_use = [self.issuer(usage), self.next_issuer(usage)];
+        in_use.into_iter().flatten().flat_map(certificates_in).collect()
+    }
+
+    /// Writes the trusted certificates: the authorities in use, the `kept` ones, and the inherited ones.
+    fn publish(&mut self, usage: CertificateUse, kept: Vec<String>) {
+        let inherited = certificates_in(self.inherited_trust(usage).unwrap_or_default());
+        let mut trusted = self.authorities_in_use(usage);
+        for certificate in kept.into_iter().chain(inherited) {
+            if !trusted.contains(&certificate) {
+                trusted.push(certificate);
+            }
+        }
+        self.members.insert(usage.trust_file(), trusted.concat());
     }
 }
 
@@ -215,6 +273,14 @@ pub(crate) fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     hexadecimal(&Sha256::digest(certificate))
 }
 
+/// The public key of a certificate of any version. None if the certificate is malformed.
+pub(crate) fn public_key_of<'a>(
+    certificate: &'a CertificateDer<'_>,
+) -> Option<SubjectPublicKeyInfoDer<'a>> {
+    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
+    Some(certificate.tbs_certificate.subject_pki.raw.into())
+}
+
 fn host(name: &GeneralName<'_>) -> Option<String> {
     match name {
         GeneralName::DNSName(name) => Some((*name).to_owned()),
@@ -227,7 +293,7 @@ fn host(name: &GeneralName<'_>) -> Option<String> {
 }
 
 /// The certificates of a PEM text, each in PEM, without keys.
-fn certificates_in(text: &str) -> Vec<String> {
+pub(crate) fn certificates_in(text: &str) -> Vec<String> {
     const END: &str = "-----END CERTIFICATE-----\n";
     let blocks = text.split_inclusive(END);
     let certificate = |block: &str| {
@@ -254,15 +320,15 @@ pub fn renew(
                 let is_next = !files.trusted(usage).is_empty();
                 let authority = create_authority(usage, subject, now)?;
                 files.authorities.insert(usage.authority_file(is_next), authority);
-                publish(&mut files, usage, true);
+                files.publish(usage, files.trusted(usage));
             }
             Renewal::UseNextAuthority(usage) => {
                 let next = files.authorities.remove(&usage.authority_file(true));
                 let next = next.map(|next| (usage.authority_file(false), next));
                 files.authorities.extend(next);
             }
-            Renewal::PublishAuthorities(usage) => publish(&mut files, usage, true),
-            Renewal::ForgetOldAuthorities(usage) => publish(&mut files, usage, false),
+            Renewal::PublishAuthorities(usage) => files.publish(usage, files.trusted(usage)),
+            Renewal::ForgetOldAuthorities(usage) => files.publish(usage, Vec::new()),
             Renewal::Issue(usage) => {
                 if let Some(issuer) = files.issuer(usage) {
                     let certificate = issue(issuer, usage, subject, now)?;
@@ -272,18 +338,6 @@ pub fn renew(
         }
     }
     Ok(files)
-}
-
-/// Writes the trusted certificates: those of the authorities in use, and the older ones if
-/// `keep_old`.
-fn publish(files: &mut CertificateFiles, usage: CertificateUse, keep_old: bool) {
-    let in_use = [files.issuer(usage), files.next_issuer(usage)];
-    let mut trusted: Vec<String> = in_use.into_iter().flatten().flat_map(certificates_in).collect();
-    if keep_old {
-        let old = files.trusted(usage);
-        trusted.extend(old.into_iter().filter(|old| !trusted.contains(old)).collect::<Vec<_>>());
-    }
-    files.members.insert(usage.trust_file(), trusted.concat());
 }
 
 fn params(name: String, now: Timestamp, lifetime: SignedDuration) -> CertificateParams {

@@ -3,7 +3,7 @@
 //! The operator decides by the rendered pods, and `tests/reconcile/in_place.rs` compares the two. A field
 //! that is not listed here counts as a restart.
 
-use crate::names::GROUP;
+use crate::names::{ANNOTATION_TEMPLATE_HASH, GROUP, LABEL_ACCEPTS_CLIENTS};
 use crate::quantity::parse_quantity;
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use serde::Serialize;
@@ -32,9 +32,16 @@ const READ_AT_CREATION: [&str; 16] = [
     "reloader.stakater.com",
 ];
 
+/// The keys of the operator's domain that a running pod does not depend on.
+const OWN_LIVE_KEYS: [&str; 2] = [ANNOTATION_TEMPLATE_HASH, LABEL_ACCEPTS_CLIENTS];
+
 /// Whether a pod's label or annotation is known to take effect only in a new pod.
 #[must_use]
 pub fn needs_new_pod(key: &str) -> bool {
+    if OWN_LIVE_KEYS.contains(&key) {
+        return false;
+    }
+
     let (domain, name) = key.split_once('/').unwrap_or((key, key));
     let is_within = |known: &&str| {
         domain.strip_suffix(known).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
@@ -179,6 +186,10 @@ impl Specs<'_> {
             }
             ["storage", "data" | "log" | "mismatchPolicy", ..] => {
                 self.after["storage"]["mismatchPolicy"] == "Replace"
+            }
+            ["compatibility", "clientTls", "keyStore", ..] => false,
+            ["compatibility", "clientTls", "trustStore", ..] => {
+                self.at(&path[..3]).iter().any(|store| store.is_null())
             }
             ["tls", "members", ..] | ["tls", "clients", "plaintext"] => true,
             ["replicas" | "logLevel" | "overrides" | "services" | "networkPolicy" | "tls", ..]

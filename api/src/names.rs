@@ -99,7 +99,7 @@ pub const SERVER_CONTAINER: &str = "zookeeper";
 
 /// Client connections.
 pub const PORT_CLIENT: i32 = 2181;
-/// Client connections with TLS.
+/// Client connections with TLS, unless an adopted ensemble keeps another port.
 pub const PORT_SECURE_CLIENT: i32 = 2281;
 /// Connections of followers to the leader.
 pub const PORT_QUORUM: i32 = 2888;
@@ -111,10 +111,10 @@ pub const PORT_ADMIN: u16 = 8080;
 pub const PORT_METRICS: i32 = 7000;
 
 /// The names and numbers of the server's ports.
-pub const fn ports(metrics: i32) -> [(&'static str, i32); 6] {
+pub const fn ports(secure_client: i32, metrics: i32) -> [(&'static str, i32); 6] {
     [
         ("client", PORT_CLIENT),
-        ("client-tls", PORT_SECURE_CLIENT),
+        ("client-tls", secure_client),
         ("quorum", PORT_QUORUM),
         ("election", PORT_ELECTION),
         ("admin", PORT_ADMIN as i32),
@@ -157,7 +157,9 @@ pub fn is_tracking_key(key: &str) -> bool {
     TRACKING_KEYS.iter().any(|tracking| key.starts_with(tracking))
 }
 
-/// Whether no other port of the server has this number.
-pub fn is_free_for_metrics(port: i32) -> bool {
-    ports(port).iter().filter(|(_, number)| *number == port).count() == 1
+/// Whether a server can have these two ports: they need no privilege, and all its ports differ.
+pub fn are_ports_usable(secure_client: i32, metrics: i32) -> bool {
+    let numbers = ports(secure_client, metrics).map(|(_, number)| number);
+    let is_unique = |port: &i32| numbers.iter().filter(|other| *other == port).count() == 1;
+    numbers.iter().all(|port| (1024..=65535).contains(port) && is_unique(port))
 }

@@ -309,6 +309,8 @@ named_enum! {
         NameConflict,
         /// A Secret that the spec names is missing, or has no usable password.
         PasswordUnavailable,
+        /// The source's key store or trust store can't be used.
+        CertificateUnavailable,
         /// The members that run Zabra have refused every login of one of the source's users.
         LoginsFail,
         /// Apache's pods cannot return.

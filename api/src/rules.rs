@@ -56,7 +56,7 @@ pub const RESERVED_KEYS: [&str; 42] = [
 ];
 
 /// Prefixes of more keys that the operator sets.
-pub const RESERVED_PREFIXES: [&str; 3] = ["server.", "group.", "weight."];
+pub const RESERVED_PREFIXES: [&str; 4] = ["server.", "group.", "weight.", "quorum.auth."];
 
 /// zoo.cfg keys of TLS, which the operator sets.
 pub const TLS_KEYS: [&str; 13] = [

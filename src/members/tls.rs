@@ -2,15 +2,20 @@
 
 use crate::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, MEMBER_NAME, fingerprint,
-    issue_for_operator,
+    issue_for_operator, public_key_of,
 };
+use crate::crd::compatibility::ClientCertificates;
+use crate::crd::names::PORT_SECURE_CLIENT;
+use crate::spec::Constraints;
 use k8s_openapi::jiff::Timestamp;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring;
+use rustls::crypto::{ring, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
@@ -20,7 +25,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use zk_admin_api::member::MemberReport;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 
 /// The authorities of the members' certificates, and a certificate of the operator.
 #[derive(Clone)]
@@ -29,7 +34,10 @@ pub struct OperatorTls {
     admin: Option<Arc<ClientConfig>>,
     /// None if the members' certificates are lost.
     client_verifier: Option<MemberVerifier>,
-    peer_tls: PeerTlsMode,
+    /// The operator's key and certificate in PEM, if the port for clients requires one.
+    client_identity: Option<String>,
+    secure_client_port: i32,
+    peer_tls: ProtectionLevel,
 }
 
 impl fmt::Debug for OperatorTls {
@@ -40,7 +48,7 @@ impl fmt::Debug for OperatorTls {
 
 impl OperatorTls {
     /// Issues a certificate that lives as long as this value. Connections that need a lost file fail.
-    pub fn new(files: &CertificateFiles, peer_tls: PeerTlsMode, now: Timestamp) -> Self {
+    pub fn new(files: &CertificateFiles, peer_tls: ProtectionLevel, now: Timestamp) -> Self {
         let own = certificate_verifier(files, CertificateUse::Clients);
         let used = files.certificate(CertificateUse::Clients);
         let used = used.and_then(CertificateFacts::of);
@@ -50,8 +58,29 @@ impl OperatorTls {
                 own,
                 accepted: used.into_iter().map(|used| used.fingerprint).collect(),
             }),
+            client_identity: None,
+            secure_client_port: PORT_SECURE_CLIENT,
             peer_tls,
         }
+    }
+
+    /// Adapts it to the port for clients that an adopted ensemble has kept.
+    pub(crate) fn with_constraints(
+        self,
+        constraints: &Constraints,
+        files: &CertificateFiles,
+        now: Timestamp,
+    ) -> Self {
+        let client_identity = match constraints.client_certificates {
+            ClientCertificates::Required => issue_identity(files, CertificateUse::Clients, now),
+            ClientCertificates::Ignored | ClientCertificates::Optional => None,
+        };
+        Self { client_identity, secure_client_port: constraints.secure_client_port, ..self }
+    }
+
+    /// The members' port for clients with TLS.
+    pub(crate) fn secure_client_port(&self) -> u16 {
+        u16::try_from(self.secure_client_port).expect("the spec's port was checked")
     }
 
     /// Accepts also the certificates that the members report. For a minute after a change, they still
@@ -67,12 +96,12 @@ impl OperatorTls {
 
     /// Whether a member that does not use TLS may be asked in plaintext.
     pub(crate) fn allows_plaintext(&self) -> bool {
-        self.peer_tls != PeerTlsMode::Required
+        self.peer_tls != ProtectionLevel::Required
     }
 
     /// Whether the members' AdminServers are configured for TLS.
     pub(crate) fn is_used_by_admin_server(&self) -> bool {
-        self.peer_tls != PeerTlsMode::Off
+        self.peer_tls != ProtectionLevel::Off
     }
 
     /// Performs the handshake with an AdminServer.
@@ -84,18 +113,14 @@ impl OperatorTls {
     }
 
     /// Connects to a member's secure client port. The operator logs in with the superuser's password
-    /// there, so it shows no certificate.
+    /// there, so it shows a certificate only if the port requires one.
     pub(crate) async fn connect_client(
         &self,
         member: SocketAddr,
     ) -> io::Result<TlsStream<TcpStream>> {
         let verifier = self.client_verifier.clone().ok_or_else(lost_files)?;
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier))
-            .with_no_client_auth();
+        let config =
+            client_config(verifier, self.client_identity.as_deref()).ok_or_else(lost_files)?;
         connect(&Arc::new(config), TcpStream::connect(member).await?).await
     }
 }
@@ -115,7 +140,7 @@ async fn connect(
     connector.connect(name, stream).await
 }
 
-/// Verifies the members' certificates for clients, which the operator may not have issued.
+/// Verifies the members' certificates, which the operator may not have issued.
 #[derive(Clone, Debug)]
 struct MemberVerifier {
     /// Accepts those that the operator has issued.
@@ -155,7 +180,10 @@ impl ServerCertVerifier for MemberVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.own.verify_tls13_signature(message, certificate, signature)
+        // `own` would refuse a certificate of version 1, which an adopted ensemble may have.
+        let key = public_key_of(certificate).ok_or(CertificateError::BadEncoding)?;
+        let algorithms = ring::default_provider().signature_verification_algorithms;
+        verify_tls13_signature_with_raw_key(message, &key, signature, &algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -169,10 +197,10 @@ fn certificate_verifier(
     usage: CertificateUse,
 ) -> Option<Arc<WebPkiServerVerifier>> {
     let mut authorities = RootCertStore::empty();
-    for trusted in files.trusted(usage) {
-        let certificate = CertificateDer::from_pem_slice(trusted.as_bytes()).ok()?;
-        authorities.add(certificate).ok()?;
-    }
+    let trusted = files.trusted(usage);
+    authorities.add_parsable_certificates(
+        trusted.iter().filter_map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()).ok()),
+    );
     let provider = Arc::new(ring::default_provider());
     WebPkiServerVerifier::builder_with_provider(Arc::new(authorities), provider).build().ok()
 }
@@ -180,13 +208,36 @@ fn certificate_verifier(
 /// Trusts the members' authorities, and has a new certificate of the operator.
 fn admin_config(files: &CertificateFiles, now: Timestamp) -> Option<ClientConfig> {
     let usage = CertificateUse::Members;
+    // The certificate of an adopted ensemble's members is itself among the trusted ones.
+    let trusted = files.all_trusted(usage);
+    let trusted = trusted.iter().filter_map(|pem| CertificateFacts::of(pem));
+    let verifier = MemberVerifier {
+        own: certificate_verifier(files, usage)?,
+        accepted: trusted.map(|facts| facts.fingerprint).collect(),
+    };
+    client_config(verifier, Some(&issue_identity(files, usage, now)?))
+}
+
+/// A new key and certificate of the operator, in PEM.
+fn issue_identity(
+    files: &CertificateFiles,
+    usage: CertificateUse,
+    now: Timestamp,
+) -> Option<String> {
+    // If the authority is lost, members trust its successor before it issues their certificates.
+    let issuer = files.issuer(usage).or_else(|| files.next_issuer(usage))?;
+    issue_for_operator(issuer, now).ok()
+}
+
+fn client_config(verifier: MemberVerifier, identity: Option<&str>) -> Option<ClientConfig> {
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .ok()?
-        .with_webpki_verifier(certificate_verifier(files, usage)?);
-    // If the authority is lost, members trust its successor before it issues their certificates.
-    let issuer = files.issuer(usage).or_else(|| files.next_issuer(usage))?;
-    let identity = issue_for_operator(issuer, now).ok()?;
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    let Some(identity) = identity else {
+        return Some(config.with_no_client_auth());
+    };
     let certificate = CertificateDer::from_pem_slice(identity.as_bytes()).ok()?;
     let key = PrivateKeyDer::from_pem_slice(identity.as_bytes()).ok()?;
     config.with_client_auth_cert(vec![certificate], key).ok()
@@ -243,7 +294,7 @@ mod tests {
             |files: &CertificateFiles| files.certificate(Clients).expect("one").to_owned();
         let (own, foreign) = (certificate(&files), certificate(&company));
         files.members.insert(Clients.key_file(), foreign.clone());
-        let tls = OperatorTls::new(&files, PeerTlsMode::Required, Timestamp::now());
+        let tls = OperatorTls::new(&files, ProtectionLevel::Required, Timestamp::now());
         assert!(connect_to(&tls, &foreign).await.is_ok());
         // The member has not read the new one yet.
         assert!(connect_to(&tls, &own).await.is_ok());
@@ -252,7 +303,7 @@ mod tests {
         assert!(connect_to(&tls, &other).await.is_err());
         // The secure client port needs neither TLS between members nor the authorities' keys.
         files.authorities.clear();
-        let tls = OperatorTls::new(&files, PeerTlsMode::Off, Timestamp::now());
+        let tls = OperatorTls::new(&files, ProtectionLevel::Off, Timestamp::now());
         assert!(connect_to(&tls, &own).await.is_ok());
     }
 }

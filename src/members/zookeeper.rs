@@ -6,7 +6,6 @@ mod nodes;
 
 pub use nodes::{read_nodes, read_settings, write_nodes};
 
-use crate::crd::names::PORT_SECURE_CLIENT;
 use crate::members::http::{ConnectionError, send_request, socket_address};
 use crate::members::tls::OperatorTls;
 use crate::objects::Password;
@@ -262,8 +261,7 @@ async fn connect(
     tls: &OperatorTls,
     password: &Password,
 ) -> Result<Session, EnsembleError> {
-    let port = u16::try_from(PORT_SECURE_CLIENT).expect("a port");
-    let address = socket_address(leader_ip, port).map_err(unconfirmed)?;
+    let address = socket_address(leader_ip, tls.secure_client_port()).map_err(unconfirmed)?;
     let options = SessionOptions {
         login: Some(Login::Digest(format!("super:{}", password.0))),
         session_timeout: SESSION_TIMEOUT,

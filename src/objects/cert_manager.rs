@@ -14,7 +14,9 @@ pub(crate) fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> D
     let kind = Kind::Certificate;
     let name = kind.name(&cluster.name);
     let body = match &cluster.client_certificate {
-        ClientCertificateSource::Operator | ClientCertificateSource::Secret(_) => None,
+        ClientCertificateSource::Operator
+        | ClientCertificateSource::Secret(_)
+        | ClientCertificateSource::KeyStore(_) => None,
         ClientCertificateSource::Issuer { name: issuer, kind: issuer_kind, group } => {
             let (addresses, names): (Vec<&String>, Vec<&String>) =
                 hosts.iter().partition(|host| host.parse::<IpAddr>().is_ok());

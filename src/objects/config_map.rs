@@ -2,16 +2,17 @@
 
 use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
 use super::pod::{has_memory_limits, smallest_memory_bytes};
-use super::secrets::{DIGEST_FILE, USERS_FILE};
+use super::secrets::{DIGEST_FILE, MEMBER_LOGINS_FILE, USERS_FILE};
 use super::{BuildContext, Kind, archive, kerberos, metadata};
 use crate::certificates::CertificateUse;
-use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_CLIENT, PORT_SECURE_CLIENT};
+use crate::crd::compatibility::ClientCertificates;
+use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_CLIENT};
 use crate::crd::spec::Plaintext;
 use crate::spec::{EffectiveCluster, ServerId};
 use k8s_openapi::api::core::v1::ConfigMap;
 use std::fmt;
 use std::fmt::Write;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_admin_api::memory::{COMMIT_LOG_BYTES_MIN, CONNECTION_BYTES_MIN, WATCH_BYTES_MIN};
 
 /// The file with zoo.cfg and the server list.
@@ -148,11 +149,14 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
         }
     }
     tls_settings(cluster, &mut line);
+    member_login_settings(cluster.peer_login, &mut line);
     shared_budgets(cluster, &mut line);
     if cluster.authentication_required {
         line("enforce.auth.enabled", &true);
         // `super` admits the operator, which logs in as the superuser.
-        line("enforce.auth.schemes", &"sasl,x509,super");
+        // The certificate of an inherited CA is no user's, and has not replaced a password before.
+        let has_other_cas = cluster.constraints.client_trust_store.is_some();
+        line("enforce.auth.schemes", &if has_other_cas { "sasl,super" } else { "sasl,x509,super" });
     }
     if let Some(backup) = &cluster.backup {
         archive::write_settings(backup, &mut line);
@@ -162,14 +166,29 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     text
 }
 
-/// How members that start with this zoo.cfg connect to each other: the inverse of `tls_settings`.
-pub fn peer_tls_in(zoo_cfg: &str) -> PeerTlsMode {
-    let has = |wanted: &str| zoo_cfg.lines().any(|line| line == wanted);
-    match (has("portUnification=true"), has("sslQuorum=true")) {
-        (false, false) => PeerTlsMode::Off,
-        (true, false) => PeerTlsMode::Accepted,
-        (true, true) => PeerTlsMode::Used,
-        (false, true) => PeerTlsMode::Required,
+/// How far members with this zoo.cfg use TLS with each other: the inverse of `tls_settings`.
+pub fn peer_tls_in(zoo_cfg: &str) -> ProtectionLevel {
+    ProtectionLevel::of_tls(
+        is_true_in(zoo_cfg, "sslQuorum"),
+        is_true_in(zoo_cfg, "portUnification"),
+    )
+}
+
+/// The same for logins: the inverse of `member_login_settings`.
+pub fn peer_login_in(zoo_cfg: &str) -> ProtectionLevel {
+    ProtectionLevel::of_logins(|key| is_true_in(zoo_cfg, key))
+}
+
+fn is_true_in(zoo_cfg: &str, key: &str) -> bool {
+    zoo_cfg.lines().any(|line| line.strip_prefix(key) == Some("=true"))
+}
+
+fn member_login_settings(level: ProtectionLevel, mut line: impl FnMut(&str, &dyn fmt::Display)) {
+    for key in level.login_keys() {
+        line(key, &true);
+    }
+    if level != ProtectionLevel::Off {
+        line("quorum.auth.loginConfig", &format!("{AUTH_DIRECTORY}/{MEMBER_LOGINS_FILE}"));
     }
 }
 
@@ -192,14 +211,27 @@ fn shared_budgets(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fm
 }
 
 fn tls_settings(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
-    line("secureClientPort", &PORT_SECURE_CLIENT);
+    let constraints = &cluster.constraints;
+    line("secureClientPort", &constraints.secure_client_port);
     if cluster.plaintext == Plaintext::Denied {
         line("client.requireTls", &true);
     }
-    // Clients may present a certificate, but need none: users can log in with a password.
-    line("ssl.clientAuth", &"want");
-    // A certificate is revoked with its user's password.
-    line("X509AuthenticationProvider.usersOnly", &true);
+    let client_auth = match constraints.client_certificates {
+        ClientCertificates::Ignored => "none",
+        ClientCertificates::Optional => "want",
+        ClientCertificates::Required => "need",
+    };
+    line("ssl.clientAuth", &client_auth);
+    // This revokes a certificate with its user's password. It would refuse those of other CAs, and
+    // the one that the operator needs if certificates are required.
+    if constraints.client_trust_store.is_none()
+        && constraints.client_certificates != ClientCertificates::Required
+    {
+        line("X509AuthenticationProvider.usersOnly", &true);
+    }
+    if constraints.member_tls.as_ref().is_some_and(|tls| !tls.verifies_hosts) {
+        line("ssl.quorum.hostnameVerification", &false);
+    }
     for (usage, prefix) in
         [(CertificateUse::Clients, "ssl"), (CertificateUse::Members, "ssl.quorum")]
     {
@@ -208,18 +240,18 @@ fn tls_settings(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt:
         let trust_file = format!("{CERTIFICATE_DIRECTORY}/{}", usage.trust_file());
         line(&format!("{prefix}.trustStore.location"), &trust_file);
     }
-    if matches!(cluster.peer_tls, PeerTlsMode::Accepted | PeerTlsMode::Used) {
+    if matches!(cluster.peer_tls, ProtectionLevel::Accepted | ProtectionLevel::Used) {
         line("portUnification", &true);
     }
-    if cluster.peer_tls >= PeerTlsMode::Used {
+    if cluster.peer_tls >= ProtectionLevel::Used {
         line("sslQuorum", &true);
     }
-    if cluster.peer_tls >= PeerTlsMode::Accepted {
+    if cluster.peer_tls >= ProtectionLevel::Accepted {
         // Probes and `kubectl port-forward` use no TLS.
         line("admin.portUnification", &true);
         line("admin.superUser", &format!("CN={OPERATOR}"));
     }
-    if cluster.peer_tls >= PeerTlsMode::Used {
+    if cluster.peer_tls >= ProtectionLevel::Used {
         // By now, all members ask each other with their certificates.
         line("admin.needClientAuth", &true);
         // Kubernetes has checked the permission of whoever forwards a port or runs a command.

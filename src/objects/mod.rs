@@ -26,7 +26,7 @@ pub(crate) use certificates::certificate_secrets;
 pub(crate) use config_map::{
     BOOTSTRAP_FILE, EmptyDiskVoters, FORMED_FILE, RECOVERY_FILE, RENDERED_FILE, ZOO_CFG_FILE,
 };
-pub use config_map::{peer_tls_in, zoo_cfg};
+pub use config_map::{peer_login_in, peer_tls_in, zoo_cfg};
 pub(crate) use hash::short_hash;
 pub(crate) use kerberos::stored_keytab;
 pub(crate) use network_policy::NetworkAccess;
@@ -34,7 +34,7 @@ pub(crate) use pod::{INIT_CONTAINER, READY_PATH, smallest_memory_bytes};
 pub(crate) use rendered::RenderedConfig;
 pub(crate) use secrets::{
     ADOPTION_FILE, LoginVersions, adoption_secret, connection_entries, is_known_login, known_users,
-    superuser_secret, tenants_update, users_version,
+    stored_member_logins, superuser_secret, tenants_update, users_version,
 };
 pub use secrets::{ConnectionEntries, Password, text_files};
 pub(crate) use services::expand_placeholders;
@@ -305,6 +305,8 @@ pub(crate) struct BuildContext<'a> {
     pub users: BTreeMap<&'a str, &'a Password>,
     /// The keytab for the members.
     pub keytab: Option<&'a Keytab>,
+    /// The JAAS file for logins between members, while they have any.
+    pub member_logins: Option<String>,
     /// The users who must not keep their last password.
     pub revoked_users: BTreeSet<&'a str>,
     /// The members' existing Secret. It provides passwords that cannot be read elsewhere.

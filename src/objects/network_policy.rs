@@ -4,7 +4,7 @@
 //! the operator writes a policy only where one is needed: a needless one would close other ports.
 
 use super::{BuildContext, Kind, metadata, selector};
-use crate::crd::names::{PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM, PORT_SECURE_CLIENT};
+use crate::crd::names::{PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
 use crate::spec::ValidCluster;
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -50,7 +50,7 @@ pub(super) fn network_policy(
         return None;
     }
     let mut members = selector(cluster, None);
-    let mut operator_ports = vec![i32::from(PORT_ADMIN), PORT_SECURE_CLIENT];
+    let mut operator_ports = vec![i32::from(PORT_ADMIN), cluster.constraints.secure_client_port];
     if let Some(labels) = &cluster.constraints.member_selector {
         members.match_labels = Some(labels.clone());
     }
@@ -69,7 +69,7 @@ pub(super) fn network_policy(
         ingress(&[PORT_QUORUM, PORT_ELECTION, i32::from(PORT_ADMIN)], Some(vec![members])),
         ingress(&operator_ports, operator(cluster)),
     ];
-    let clients = others(cluster.client_ports(), &options.clients);
+    let clients = others(&cluster.client_ports(), &options.clients);
     let metrics = others(&[cluster.constraints.metrics_port], &options.metrics);
     Some(NetworkPolicy {
         metadata: metadata(cluster, Kind::NetworkPolicy),

@@ -223,7 +223,11 @@ fn server(cluster: &EffectiveCluster, group: &MemberGroup) -> Container {
     Container {
         name: SERVER_CONTAINER.to_owned(),
         command: Some(command("run", cluster, group, &["--log-format", "json"])),
-        ports: Some(ports(cluster.constraints.metrics_port).map(port).into()),
+        ports: Some(
+            ports(cluster.constraints.secure_client_port, cluster.constraints.metrics_port)
+                .map(port)
+                .into(),
+        ),
         // Reading a large snapshot can take minutes.
         startup_probe: Some(probe("/live", 1, 600, 2)),
         // A restart does not bring back a lost quorum, so this probe does not check for one.

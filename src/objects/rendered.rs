@@ -15,7 +15,7 @@ use crate::spec::{EffectiveCluster, Inheritance, MemberGroup, ROLES, ValidCluste
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_admin_api::settings::live_settings;
 use zk_protocol::server_list::Role;
 
@@ -41,7 +41,9 @@ pub(crate) struct RenderedConfig {
 struct Request {
     spec: ZooKeeperClusterSpec,
     bootstrap: bool,
-    peer_tls: PeerTlsMode,
+    peer_tls: ProtectionLevel,
+    #[serde(default)]
+    peer_login: ProtectionLevel,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     inheritance: Option<Inheritance>,
 }
@@ -83,6 +85,7 @@ impl Request {
             },
             bootstrap: cluster.bootstrap_allowed,
             peer_tls: cluster.peer_tls,
+            peer_login: cluster.peer_login,
             inheritance: cluster.inheritance.clone(),
         }
     }
@@ -93,6 +96,7 @@ impl Request {
             EffectiveCluster::as_requested(cluster.with_spec(self.spec, self.inheritance).ok()?);
         effective.valid.bootstrap_allowed = self.bootstrap;
         effective.peer_tls = self.peer_tls;
+        effective.peer_login = self.peer_login;
         Some(RenderedConfig::new(&effective))
     }
 }
@@ -182,7 +186,7 @@ impl RenderedConfig {
 
     /// Whether members accept only connections with a certificate on their own ports.
     pub(crate) fn requires_certificates(&self) -> bool {
-        peer_tls_in(&self.zoo_cfg) == PeerTlsMode::Required
+        peer_tls_in(&self.zoo_cfg) == ProtectionLevel::Required
     }
 
     /// Whether members accept the logins of ZooKeeperUsers, and refuse the certificate of a user
@@ -239,7 +243,7 @@ mod tests {
         // Clusters have stored this text. If the test fails, change the types, not the file.
         let text = include_str!("rendered-0.1.0.json");
         let rendered: RenderedConfig = serde_json::from_str(text).expect("it is parsed");
-        assert_eq!(rendered.request.peer_tls, PeerTlsMode::Required);
+        assert_eq!(rendered.request.peer_tls, ProtectionLevel::Required);
         assert!(rendered.request.spec.storage.is_some());
         assert!(rendered.requires_certificates());
         assert_eq!(rendered.image(), Some("ensemble.dev/zabra:test"));

@@ -4,7 +4,7 @@ use super::trust_store::trust_store;
 use super::{
     BuildContext, DesiredObject, Kind, ObjectVersion, connect_string, kerberos, metadata, to_json,
 };
-use crate::crd::names::{OPERATOR, PORT_SECURE_CLIENT};
+use crate::crd::names::OPERATOR;
 use crate::spec::{EffectiveCluster, ValidCluster};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -21,6 +21,8 @@ use zk_protocol::tenant::Tenant;
 pub(super) const DIGEST_FILE: &str = "superDigest";
 /// The file in the members' Secret with the users' passwords.
 pub(super) const USERS_FILE: &str = "users";
+/// The file in the members' Secret with their logins to each other.
+pub(super) const MEMBER_LOGINS_FILE: &str = "members-jaas.conf";
 /// The file in the members' Secret with the [`LoginVersions`] of a shared ensemble.
 const VERSIONS_FILE: &str = "loginVersions";
 
@@ -125,18 +127,27 @@ fn auth_secret_with(
     versions: Option<String>,
 ) -> Option<Secret> {
     let digest = context.password.map(digest).or_else(|| current_file(context, DIGEST_FILE));
-    let entries: Vec<(&str, Vec<u8>)> =
-        [(DIGEST_FILE, digest), (USERS_FILE, users), (VERSIONS_FILE, versions)]
-            .into_iter()
-            .filter_map(|(file, text)| Some((file, text?.into_bytes())))
-            .chain(context.keytab.map(|keytab| (kerberos::KEYTAB_FILE, keytab.bytes.clone())))
-            .collect();
+    let entries: Vec<(&str, Vec<u8>)> = [
+        (DIGEST_FILE, digest),
+        (USERS_FILE, users),
+        (VERSIONS_FILE, versions),
+        (MEMBER_LOGINS_FILE, context.member_logins.clone()),
+    ]
+    .into_iter()
+    .filter_map(|(file, text)| Some((file, text?.into_bytes())))
+    .chain(context.keytab.map(|keytab| (kerberos::KEYTAB_FILE, keytab.bytes.clone())))
+    .collect();
     (!entries.is_empty()).then(|| Secret {
         metadata: metadata(cluster, Kind::AuthSecret),
         type_: Some("Opaque".to_owned()),
         data: data(&entries),
         ..Default::default()
     })
+}
+
+/// The logins between members in the members' Secret, as a JAAS file.
+pub(crate) fn stored_member_logins(auth_secret: &Secret) -> Option<String> {
+    secret_file(auth_secret, MEMBER_LOGINS_FILE)
 }
 
 /// A file of the existing Secret.
@@ -276,7 +287,10 @@ pub(crate) fn connection_entries(
         ("port", cluster.client_port().to_string()),
         ("uri", format!("zookeeper://{endpoint}")),
         ("connectString", connect_string(cluster, context, cluster.client_port())),
-        ("secureConnectString", connect_string(cluster, context, PORT_SECURE_CLIENT)),
+        (
+            "secureConnectString",
+            connect_string(cluster, context, cluster.constraints.secure_client_port),
+        ),
     ];
     // An authority that every system trusts needs no certificate here.
     if !context.client_authorities.is_empty() {

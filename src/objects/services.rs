@@ -30,8 +30,8 @@ fn client_ports(cluster: &ValidCluster) -> Vec<ServicePort> {
         PORT_CLIENT => "client",
         _ => "client-tls",
     };
-    let ports = cluster.client_ports().iter();
-    ports.map(|number| port(name(*number), *number)).collect()
+    let ports = cluster.client_ports().into_iter();
+    ports.map(|number| port(name(number), number)).collect()
 }
 
 /// Gives every pod a DNS name, also before it is ready: members need the names to form a quorum.

@@ -134,10 +134,18 @@ async fn get_member(ip: &str, tls: &OperatorTls) -> Result<MemberReport, ReportE
     if !status.is_success() {
         return Err(ReportError::Unreachable(format!("HTTP {status}")));
     }
+    parse_report(&body)
+}
+
+fn parse_report(body: &str) -> Result<MemberReport, ReportError> {
     let invalid = |why: &dyn Display| ReportError::Unreachable(format!("invalid report: {why}"));
-    let report = serde_json::from_str(&body).map_err(|error| invalid(&error))?;
+    let mut report: MemberReport = serde_json::from_str(body).map_err(|error| invalid(&error))?;
+    // `zabra observe` may follow the leader. It is no member, and its id is above 255.
+    report.learners.retain(|learner| !learner.id.is_unlisted());
     if !is_understood(&report) {
-        return Err(invalid(&"it has an unknown state, role or peerTls, or an id above 255"));
+        return Err(invalid(
+            &"it has an unknown state, role, peerTls or peerLogin, or an id above 255",
+        ));
     }
     Ok(report)
 }
@@ -149,6 +157,7 @@ fn is_understood(report: &MemberReport) -> bool {
     let mut roles = learners().map(|it| &it.role).chain([&report.role]);
     report.state.known().is_some()
         && report.peer_tls.known().is_some()
+        && report.peer_login.known().is_some()
         && roles.all(|role| role.known().is_some())
         && ids.all(|id| ServerId::from_report(*id).is_some())
 }
@@ -196,6 +205,21 @@ fn is_possible(member: &ClusterMember) -> bool {
 mod tests {
     use super::*;
     use zk_admin_api::OrUnknown;
+    use zk_admin_api::member::LearnerReport;
+    use zk_protocol::ids::Zxid;
+
+    #[test]
+    fn a_leader_that_an_unlisted_observer_follows_is_understood() {
+        let learner = |id| LearnerReport {
+            id: zk_protocol::ids::ServerId(id),
+            role: Role::Observer.into(),
+            synced: true,
+            zxid: Zxid::ZERO,
+        };
+        let learners = vec![learner(101), learner(i64::MAX - 7)];
+        let body = serde_json::to_string(&MemberReport { learners, ..MemberReport::default() });
+        assert_eq!(parse_report(&body.unwrap()).unwrap().learners, [learner(101)]);
+    }
 
     #[test]
     fn a_report_with_an_unknown_value_is_not_understood() {

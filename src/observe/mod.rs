@@ -7,6 +7,7 @@
 mod adoption;
 mod apache;
 mod guarded;
+mod inherited;
 mod members;
 mod own_objects;
 mod pods;
@@ -163,7 +164,7 @@ pub(crate) async fn observe(
     }
 
     let revisions = read_revisions(client, cluster, &objects, &pods).await?;
-    let mut tls = operator_tls(&objects, clock());
+    let mut tls = operator_tls(cluster, &objects, clock());
     let reports = read_reports(cluster, members, &pods, &tls).await;
     tls.accept_reported(reports.values().flatten());
     let resolved = resolve_names(cluster, members, &pods, &reports).await;
@@ -239,8 +240,13 @@ async fn read_revisions(
     Ok(templates.collect())
 }
 
-fn operator_tls(objects: &OwnObjects, now: Timestamp) -> OperatorTls {
-    OperatorTls::new(&objects.certificates, objects.config.peer_tls.unwrap_or_default(), now)
+fn operator_tls(cluster: &ValidCluster, objects: &OwnObjects, now: Timestamp) -> OperatorTls {
+    let files = &objects.certificates;
+    OperatorTls::new(files, objects.config.peer_tls.unwrap_or_default(), now).with_constraints(
+        &cluster.constraints,
+        files,
+        now,
+    )
 }
 
 /// Returns the members whose new host names resolve to their pods. Only names that differ from

@@ -7,7 +7,7 @@ use crate::crd::names::{
 };
 use crate::objects::{
     BOOTSTRAP_FILE, FORMED_FILE, Kind, READY_PATH, RECOVERY_FILE, RENDERED_FILE, RenderedConfig,
-    ZOO_CFG_FILE, peer_tls_in, text_files, to_json,
+    ZOO_CFG_FILE, peer_login_in, peer_tls_in, text_files, to_json,
 };
 use crate::plan::membership::Membership;
 use crate::plan::own_objects::{
@@ -126,6 +126,7 @@ fn stored_config(config_map: ConfigMap) -> StoredConfig {
     StoredConfig {
         membership: file(ZOO_CFG_FILE).and_then(Membership::parse),
         peer_tls: file(ZOO_CFG_FILE).map(peer_tls_in),
+        peer_login: file(ZOO_CFG_FILE).map(peer_login_in),
         changed: last_change(&config_map.metadata),
         had_quorum: file(FORMED_FILE).is_some(),
         rendered: file(RENDERED_FILE).and_then(RenderedConfig::parse),

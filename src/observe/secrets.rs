@@ -1,9 +1,10 @@
 //! Reads passwords, keytabs and certificates from Secrets.
 
+use super::inherited::{self, tls_secret};
 use super::{ObserveError, get_existing, read_error};
 use crate::crd::common::list_item;
 use crate::objects::{Kind, Password, known_users};
-use crate::plan::observed::{Secrets, SuperuserPassword, TlsSecret, UserPassword};
+use crate::plan::observed::{Secrets, SuperuserPassword, UserPassword};
 use crate::plan::ownership::{ForeignOwner, foreign_owner};
 use crate::spec::{Keytab, PasswordSource, ValidCluster, ValidUser, user_secret_name};
 use futures::future::{join_all, try_join_all};
@@ -41,6 +42,7 @@ pub(crate) async fn read_secrets(
         .chain([superuser_secret])
         .chain(cluster.kerberos.iter().map(|kerberos| own(kerberos.secret.as_str())))
         .chain(certificate.as_deref().map(own))
+        .chain(inherited::secret_names(cluster).map(own))
         .collect();
     let read = try_join_all(names.into_iter().map(|(namespace, name)| async move {
         let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
@@ -50,6 +52,8 @@ pub(crate) async fn read_secrets(
     }))
     .await?;
     let found: BTreeMap<(&str, &str), Secret> = read.into_iter().flatten().collect();
+    let in_namespace = found.iter().map(|((_, name), secret)| (*name, secret)).collect();
+    let inherited = inherited::read(cluster, &in_namespace).await;
     let password = |secret: (&str, &str), key: &str, index: Option<i32>| {
         let value = found.get(&secret).and_then(|secret| secret.data.as_ref()?.get(key));
         match (value, index) {
@@ -100,6 +104,7 @@ pub(crate) async fn read_secrets(
         },
         users: passwords,
         generated,
+        inherited,
         client_certificate: certificate
             .as_deref()
             .and_then(|name| found.get(&own(name)))
@@ -166,20 +171,6 @@ pub(super) async fn read_secrets_of_former_users(
 /// The Secret with its name, if the cluster owns it.
 fn own_secret(cluster: &ValidCluster, secret: &Secret) -> Option<(String, Secret)> {
     foreign_owner(cluster, &secret.metadata).is_none().then(|| (secret.name_any(), secret.clone()))
-}
-
-fn tls_secret(secret: &Secret) -> TlsSecret {
-    let text = |key: &str| {
-        let bytes = secret.data.as_ref().and_then(|data| data.get(key));
-        let text = bytes.and_then(|bytes| std::str::from_utf8(&bytes.0).ok());
-        text.unwrap_or_default().to_owned()
-    };
-    TlsSecret {
-        key: text("tls.key"),
-        certificates: text("tls.crt"),
-        authority: text("ca.crt"),
-        issued_for: secret.annotations().get("cert-manager.io/certificate-name").cloned(),
-    }
 }
 
 /// Limits the size of the file with all users' passwords.

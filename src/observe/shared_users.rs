@@ -187,7 +187,7 @@ pub(crate) async fn observe_access(
     // An unreadable Secret counts as a foreign one, so that the user's quota still applies.
     let secret = secret.map(|secret| secret.0.unwrap_or_default());
     let (objects, _) = split_by_owner(cluster, objects.into_iter().flatten())?;
-    let tls = operator_tls(&objects, now);
+    let tls = operator_tls(cluster, &objects, now);
     let password = secret
         .as_ref()
         .and_then(|secret| Some(check_shared_password(&secret.data.as_ref()?.get(&user.key)?.0)));

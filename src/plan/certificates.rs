@@ -1,10 +1,12 @@
-//! Decides which certificates to renew, and how members change between plaintext and TLS.
+//! Decides which certificates to renew.
 //!
 //! An authority is replaced in steps. Each step waits until all members report that they use the
 //! result of the step before, so no connection is refused and no member restarts.
 
+use super::Plan;
 use super::addresses::reported_membership;
-use super::client_certificate::{ProvidedCertificate, UnavailableCertificate};
+use super::client_certificate::ProvidedCertificate;
+use super::inherited_certificates::InheritedCertificates;
 use super::membership::{Membership, Roster};
 use super::observed::Observed;
 use super::quorum::Ensemble;
@@ -20,7 +22,7 @@ use rustls::pki_types::ServerName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use zk_admin_api::member::CertificateReport;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::server_list::Role;
 
 /// Certificates to renew.
@@ -34,6 +36,8 @@ pub(crate) struct CertificateChange {
     pub files: CertificateFiles,
     /// The certificate for connections of clients that somebody else has issued.
     pub provided: Option<ProvidedCertificate>,
+    /// The inherited certificates that the members lack.
+    pub inherited: Vec<InheritedCertificates>,
     /// The versions of the Secrets that contain them.
     pub existing: BTreeMap<Kind, ObjectVersion>,
 }
@@ -56,6 +60,9 @@ impl CertificateChange {
         } else if self.renewals.contains(&Renewal::Issue(clients)) {
             members.remove(PROVIDED_AUTHORITY_FILE);
         }
+        for inherited in &self.inherited {
+            inherited.write_to(&mut renewed);
+        }
         let mut secrets = certificate_secrets(cluster, renewed);
         for secret in &mut secrets {
             secret.existing = self.existing.get(&secret.kind).cloned();
@@ -65,14 +72,9 @@ impl CertificateChange {
 }
 
 /// The certificates to renew now. Returns also the members that a renewal waits for.
-pub(super) fn change(
-    cluster: &EffectiveCluster,
-    observed: &Observed,
-    ensemble: &Ensemble,
-    roster: &Roster,
-    client_addresses: &BTreeMap<ServerId, String>,
-    provided: Option<&Result<ProvidedCertificate, UnavailableCertificate>>,
-) -> (Option<CertificateChange>, Vec<String>) {
+pub(super) fn change(plan: &Plan, observed: &Observed) -> (Option<CertificateChange>, Vec<String>) {
+    let Plan { effective: cluster, ensemble, roster, client_addresses, .. } = plan;
+    let provided = plan.client_certificate.as_ref();
     let subject = Subject {
         cluster: format!("{}/{}", cluster.namespace, cluster.name),
         lifetime: cluster.certificate_lifetime,
@@ -102,7 +104,10 @@ pub(super) fn change(
         .cloned();
     let (mut renewals, mut lagging) = (Vec::new(), Vec::new());
     for usage in CertificateUse::ALL {
-        let is_provided = is_provided && usage == CertificateUse::Clients;
+        let is_provided = match usage {
+            CertificateUse::Clients => is_provided,
+            CertificateUse::Members => cluster.constraints.member_tls.is_some(),
+        };
         match due(&members, files, &subject, usage, is_provided) {
             Due::Now(mut now) => {
                 now.retain(|renewal| !is_provided || *renewal != Renewal::Issue(usage));
@@ -112,12 +117,33 @@ pub(super) fn change(
             Due::Later => {}
         }
     }
-    let is_due = !renewals.is_empty() || provided.is_some();
+
+    let mut inherited = Vec::new();
+    for wanted in plan.inherited_certificates.iter().flatten() {
+        let mut next = wanted.clone();
+        // Members present a renewed certificate only once all trust it, and trust the old one until then.
+        // Apache's members report no trust, so this also waits for their replacement.
+        if let Some(successor) = wanted.successor(files) {
+            renewals.retain(|renewal| {
+                *renewal != Renewal::ForgetOldAuthorities(CertificateUse::Members)
+            });
+            lagging = members.without_trust(CertificateUse::Members, &successor);
+            if !lagging.is_empty() {
+                next = wanted.only_trust();
+            }
+        }
+        if !next.are_in(files) {
+            inherited.push(next);
+        }
+    }
+
+    let is_due = !renewals.is_empty() || provided.is_some() || !inherited.is_empty();
     let change = is_due.then(|| CertificateChange {
         renewals,
         subject,
         files: files.clone(),
         provided,
+        inherited,
         existing: [Kind::AuthoritySecret, Kind::CertificateSecret]
             .into_iter()
             .filter_map(|kind| Some((kind, observed.objects.version(kind)?)))
@@ -253,7 +279,7 @@ impl Members<'_> {
         usage: CertificateUse,
         holds: impl Fn(&CertificateReport) -> bool,
     ) -> Vec<String> {
-        if usage == CertificateUse::Members && self.cluster.peer_tls == PeerTlsMode::Off {
+        if usage == CertificateUse::Members && self.cluster.peer_tls == ProtectionLevel::Off {
             return Vec::new();
         }
         let lagging = |member: &ClusterMember| {
@@ -376,31 +402,4 @@ pub(super) fn has_old_certificate(observed: &Observed) -> bool {
     reports
         .filter_map(|report| report.certificates.members.as_ref())
         .any(|report| report.fingerprint != newest.fingerprint)
-}
-
-/// How members are to connect to each other now. A running ensemble changes in steps. A step begins
-/// once every member reports the one before, because only neighbouring steps understand each other.
-pub(super) fn peer_tls(
-    wanted: PeerTlsMode,
-    observed: &Observed,
-    ensemble: &Ensemble,
-    roster: &Roster,
-) -> PeerTlsMode {
-    if observed.cluster_id.is_none() {
-        return wanted;
-    }
-    let now = observed.objects.config.peer_tls.unwrap_or(wanted);
-    let reported = |member: &ClusterMember| {
-        let report = observed.report(member.id)?;
-        let serves = ensemble.serving.contains(&member.id);
-        report.peer_tls.known().filter(|_| serves)
-    };
-    let mut serving = roster.members.iter().filter_map(reported);
-    // The ConfigMap was lost or changed by somebody else. A member that starts with it could not
-    // connect to the others.
-    if let Some(distant) = serving.find(|reported| reported.next(now) != now) {
-        return distant.next(now);
-    }
-    let is_complete = roster.members.iter().all(|member| reported(member) == Some(now));
-    if is_complete { now.next(wanted) } else { now }
 }

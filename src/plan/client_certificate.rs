@@ -8,16 +8,15 @@ use super::observed::{CertManager, Observed, TlsSecret};
 use super::ownership::ForeignOwner;
 use super::questions::Answers;
 use crate::certificates::{
-    CertificateFacts, CertificateFiles, CertificateUse, PROVIDED_AUTHORITY_FILE,
+    CertificateFacts, CertificateFiles, CertificateUse, PROVIDED_AUTHORITY_FILE, public_key_of,
 };
 use crate::objects::{DesiredObject, Kind, certificate};
 use crate::spec::{ClientCertificateSource, ValidCluster};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use rustls::Error;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
-use rustls::{Error, InconsistentKeys};
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -77,6 +76,9 @@ pub(super) fn find(
                  spec.tls.clients.secretRef"
             )),
         },
+        ClientCertificateSource::KeyStore(_) => {
+            check_key_store(&name, observed.secrets.inherited.client_key.as_ref(), observed.now)
+        }
         ClientCertificateSource::Issuer { name: issuer, kind, .. } => match issued(
             observed,
             &name,
@@ -201,6 +203,22 @@ enum InvalidSecret {
     NotYetValid(Timestamp),
 }
 
+/// Checks an inherited key store in the Secret `name`. The error is a sentence.
+pub(super) fn check_key_store(
+    name: &str,
+    store: Option<&Result<TlsSecret, String>>,
+    now: Timestamp,
+) -> Result<ProvidedCertificate, String> {
+    let checked = match store {
+        Some(Ok(store)) => check(store, now).map_err(|why| why.to_string()),
+        Some(Err(why)) => Err(why.clone()),
+        None => Err("it has not been read".to_owned()),
+    };
+    checked.map_err(|why| {
+        format!("the Secret {name} has no usable certificate, because {why}: correct it")
+    })
+}
+
 /// Checks a Secret as the members will.
 fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, InvalidSecret> {
     let TlsSecret { key, certificates, authority, .. } = secret;
@@ -218,12 +236,12 @@ fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, Inva
     let (Ok(ders), Some(facts)) = (ders, facts) else {
         return Err(InvalidSecret::NoCertificate);
     };
-    CertifiedKey::from_der(ders, parsed, &ring::default_provider()).map_err(
-        |error| match error {
-            Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => InvalidSecret::KeyMismatch,
-            error => InvalidSecret::Unsupported(error),
-        },
-    )?;
+    // rustls could compare the two itself, but refuses certificates of version 1, which members accept.
+    let signer = ring::default_provider().key_provider.load_private_key(parsed);
+    let signer = signer.map_err(InvalidSecret::Unsupported)?;
+    if signer.public_key() != ders.first().and_then(public_key_of) {
+        return Err(InvalidSecret::KeyMismatch);
+    }
     if facts.not_after <= now {
         return Err(InvalidSecret::Expired(facts.not_after));
     }

@@ -13,10 +13,7 @@ use super::own_objects::StatefulSetView;
 use super::questions::Answers;
 use super::{Plan, RestartReason, Waiting, is_ready};
 use crate::crd::effects::{is_guaranteed, needs_new_pod};
-use crate::crd::names::{
-    ANNOTATION_RESIZING, ANNOTATION_TEMPLATE_HASH, LABEL_ACCEPTS_CLIENTS, LABEL_REVISION,
-    SERVER_CONTAINER,
-};
+use crate::crd::names::{ANNOTATION_RESIZING, LABEL_REVISION, SERVER_CONTAINER};
 use crate::crd::quantity::parse_quantity;
 use crate::objects::INIT_CONTAINER;
 use crate::spec::ClusterMember;
@@ -30,8 +27,6 @@ use std::collections::BTreeMap;
 /// How long a kubelet may take for a resize. Then a restart lets the scheduler choose a node. A resize
 /// that the node is too small for gets this time too, so that a person can correct a typo.
 const RESIZE_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
-/// The operator's own keys that a running pod does not depend on.
-const OWN_KEYS_IN_PLACE: [&str; 2] = [ANNOTATION_TEMPLATE_HASH, LABEL_ACCEPTS_CLIENTS];
 
 /// The changed entries of a map, as in a merge patch: `None` removes one.
 type MapPatch<V> = BTreeMap<String, Option<V>>;
@@ -105,10 +100,8 @@ impl PodUpdate {
         let mut labels = difference(old.labels, new.labels);
         let mut annotations = difference(old.annotations, new.annotations);
         let mut keys = labels.keys().chain(annotations.keys());
-        if let Some(key) = keys.find(|key| {
-            !OWN_KEYS_IN_PLACE.contains(&key.as_str())
-                && (needs_new_pod(key) || is_in_environment(&new_spec, key))
-        }) {
+        if let Some(key) = keys.find(|key| needs_new_pod(key) || is_in_environment(&new_spec, key))
+        {
             return Err(RestartReason::MetadataChanged(key.clone()));
         }
         labels.insert(LABEL_REVISION.to_owned(), set.update_revision.clone());

@@ -14,12 +14,14 @@ pub mod certificates;
 pub(crate) mod client_certificate;
 pub(crate) mod drift;
 pub(crate) mod in_place;
+mod inherited_certificates;
 pub mod membership;
 mod memory;
 mod network;
 pub mod observed;
 pub(crate) mod own_objects;
 pub(crate) mod ownership;
+mod protection;
 pub(crate) mod questions;
 pub(crate) mod quorum;
 pub(crate) mod recovery;
@@ -63,6 +65,7 @@ use crate::spec::{
 use adoption::{Adoption, SourcePatch};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use in_place::{PodPatch, PodUpdate};
+use inherited_certificates::InheritedCertificates;
 use k8s_openapi::jiff::Timestamp;
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
@@ -74,7 +77,7 @@ use secrets::UnavailablePassword;
 use shared_nodes::SharedNodes;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::server_list::Role;
 
 /// The next step.
@@ -213,6 +216,8 @@ pub(crate) struct Plan {
     pub unavailable_passwords: Vec<UnavailablePassword>,
     /// The certificate for connections of clients. None: the operator issues it.
     pub client_certificate: Option<Result<ProvidedCertificate, UnavailableCertificate>>,
+    /// The other certificates of an adopted ensemble, or why they can't be used.
+    pub inherited_certificates: Vec<Result<InheritedCertificates, String>>,
     /// The keytab for the members.
     pub keytab: Option<Keytab>,
     /// What a recovery of the lost quorum would lose.
@@ -220,7 +225,7 @@ pub(crate) struct Plan {
     /// Foreign objects whose names the cluster needs.
     pub foreign: Vec<ForeignObject>,
     /// The goal of a change between plaintext and TLS. None if there is no such change.
-    pub peer_tls_goal: Option<PeerTlsMode>,
+    pub peer_tls_goal: Option<ProtectionLevel>,
     /// The last recovery of a lost quorum, running or complete.
     pub recovery: Option<Recovery>,
     /// The address of each member for clients outside Kubernetes.
@@ -233,6 +238,16 @@ impl Plan {
     /// Whether the member's pod needs a restart.
     pub(crate) fn is_stale(&self, member: &ClusterMember) -> bool {
         self.stale.iter().any(|(pod, _)| *pod == member.pod)
+    }
+
+    /// Why certificates from others' Secrets can't be used. Each message tells a person what to do.
+    pub(crate) fn certificate_problems(&self) -> impl Iterator<Item = &String> {
+        let for_clients = match &self.client_certificate {
+            Some(Err(UnavailableCertificate::Problem(problem))) => Some(problem),
+            _ => None,
+        };
+        let inherited = self.inherited_certificates.iter();
+        for_clients.into_iter().chain(inherited.filter_map(|found| found.as_ref().err()))
     }
 
     /// The first claim that is too small, cannot grow, and is not replaced.
@@ -270,7 +285,9 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
         effective(requested, observed, &ensemble, &roster, &shared_nodes, unsupported.as_ref());
     let low_memory_limit = memory::hold_low_limits(&mut effective, observed);
     let reported = observed.reports.values().flatten().filter_map(|report| report.peer_tls.known());
-    let changes_tls = reported.chain([effective.peer_tls]).any(|tls| tls != requested.peer_tls);
+    // Apache's members do not report their level.
+    let changes_tls = !requested.constraints.may_run_apache
+        && reported.chain([effective.peer_tls]).any(|tls| tls != requested.peer_tls);
     let loss = recovery::loss(requested, observed, &ensemble);
     let recovery = recovery::recovery(requested, observed, &ensemble, loss.as_ref());
     let committed = ensemble.membership.iter().filter(|_| !requested.is_stopped());
@@ -304,6 +321,7 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
         replaced,
         unavailable_passwords: secrets::unavailable_passwords(requested, observed),
         client_certificate: client_certificate::find(requested, observed),
+        inherited_certificates: inherited_certificates::find(requested, observed),
         keytab: secrets::keytab(observed),
         foreign: ownership::foreign(requested, observed),
         stale,
@@ -349,14 +367,10 @@ fn effective(
     shared_nodes: &SharedNodes,
     unsupported: Option<&version::UnsupportedVersion>,
 ) -> EffectiveCluster {
-    // Apache's only member has nobody whom its successor would have to understand.
-    let peer_tls = if requested.constraints.may_run_apache && requested.members.len() == 1 {
-        requested.peer_tls
-    } else {
-        certificates::peer_tls(requested.peer_tls, observed, ensemble, roster)
-    };
+    let levels = protection::levels(requested, observed, ensemble, roster);
     let mut effective = EffectiveCluster {
-        peer_tls,
+        peer_tls: levels.tls,
+        peer_login: levels.login,
         domain: addresses::domain(requested, observed),
         ..EffectiveCluster::as_requested(requested.clone())
     };
@@ -416,14 +430,7 @@ fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) ->
     if observed.secrets.superuser == SuperuserPassword::NotGenerated {
         return Action::GenerateSuperuserPassword;
     }
-    let (change, lagging) = certificates::change(
-        &plan.effective,
-        observed,
-        &plan.ensemble,
-        &plan.roster,
-        &plan.client_addresses,
-        plan.client_certificate.as_ref(),
-    );
+    let (change, lagging) = certificates::change(plan, observed);
     if let Some(change) = change {
         return Action::ChangeCertificates(change);
     }
@@ -741,6 +748,7 @@ fn build_context<'a>(
             .filter_map(|(name, password)| Some((name.as_str(), password.known()?)))
             .collect(),
         keytab: plan.keytab.as_ref(),
+        member_logins: secrets::member_logins(observed, plan),
         revoked_users: users::revoked(observed),
         current_auth_secret: observed.objects.auth_secret.as_ref(),
         client_authorities: certificates::client_authorities(observed),

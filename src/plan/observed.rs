@@ -208,6 +208,24 @@ pub(crate) struct Secrets {
     pub client_certificate: Option<TlsSecret>,
     /// The keytab that the spec names, or why it is unusable.
     pub keytab: Option<Result<Keytab, String>>,
+    /// What the cluster has inherited from Apache's server.
+    pub inherited: InheritedSecrets,
+}
+
+/// The stores and the members' passwords of an adopted ensemble. A store is None if the cluster has no
+/// such store. Its error says why its Secret can't be used.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub(crate) struct InheritedSecrets {
+    /// The members' key and certificate for clients.
+    pub client_key: Option<Result<TlsSecret, String>>,
+    /// The CAs of clients' certificates, in PEM.
+    pub client_trust: Option<Result<String, String>>,
+    /// The members' key and certificate for each other.
+    pub member_key: Option<Result<TlsSecret, String>>,
+    /// The CAs of that certificate, in PEM.
+    pub member_trust: Option<Result<String, String>>,
+    /// The JAAS file for logins between members. None also if a password is missing.
+    pub member_logins: Option<Password>,
 }
 
 /// The content of a Secret of type `kubernetes.io/tls`. Missing keys are empty. Its debug output

@@ -10,7 +10,7 @@ use crate::objects::{Kind, ObjectVersion, RenderedConfig};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodTemplateSpec, Secret};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeMap;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::server_list::Role;
 
 /// The cluster's own objects that exist.
@@ -119,8 +119,10 @@ pub(crate) struct Announcement {
 pub(crate) struct StoredConfig {
     /// The server list for members whose disks have no configuration.
     pub membership: Option<Membership>,
-    /// How members connect to each other.
-    pub peer_tls: Option<PeerTlsMode>,
+    /// How far members use TLS with each other.
+    pub peer_tls: Option<ProtectionLevel>,
+    /// How far members log in to each other.
+    pub peer_login: Option<ProtectionLevel>,
     /// Whether a quorum has ever served.
     pub had_quorum: bool,
     /// The last change of the ConfigMap.

@@ -11,7 +11,7 @@ use super::stale::RestartReason;
 use crate::reasons::Predicate;
 use crate::spec::{ClusterMember, ServerId};
 use k8s_openapi::jiff::SignedDuration;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::server_list::Role;
 
 /// While there is no leader, a member is restarted only after it has not served for this long. A
@@ -156,7 +156,7 @@ pub(super) fn required_hand_over(
         .known()
         .unwrap_or_default()
         .min(observed.objects.config.peer_tls.unwrap_or_default());
-    if ensemble.synced_voters.len() < 2 || tls == PeerTlsMode::Off {
+    if ensemble.synced_voters.len() < 2 || tls == ProtectionLevel::Off {
         return Ok(None);
     }
     let last = set.last_hand_over.as_ref().filter(|last| last.pod_uid == pod.uid);

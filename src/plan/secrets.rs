@@ -2,10 +2,11 @@
 
 use super::Plan;
 use super::observed::{Observed, SuperuserPassword, UserPassword};
-use crate::objects::stored_keytab;
+use crate::objects::{stored_keytab, stored_member_logins};
 use crate::spec::{ClusterMember, Keytab, PasswordSource, ValidCluster};
 use std::collections::BTreeSet;
 use std::fmt;
+use zk_admin_api::member::ProtectionLevel;
 
 /// A password that is missing or invalid.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -67,6 +68,16 @@ pub(crate) fn unavailable_passwords(
 pub(super) fn keytab(observed: &Observed) -> Option<Keytab> {
     let named = observed.secrets.keytab.clone()?;
     named.ok().or_else(|| stored_keytab(observed.objects.auth_secret.as_ref()?))
+}
+
+/// The JAAS file for logins between members, until they have ended. While a password is missing, the
+/// file that the members have.
+pub(super) fn member_logins(observed: &Observed, plan: &Plan) -> Option<String> {
+    if plan.effective.peer_login == ProtectionLevel::Off {
+        return None;
+    }
+    let inherited = observed.secrets.inherited.member_logins.as_ref().map(|file| file.0.clone());
+    inherited.or_else(|| stored_member_logins(observed.objects.auth_secret.as_ref()?))
 }
 
 /// The pods whose members have not read the keytab yet, if there are any.

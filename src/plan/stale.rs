@@ -80,7 +80,7 @@ pub(super) fn outdated_pods(
     recovery: Option<&Recovery>,
     replaced: &[String],
 ) -> OutdatedPods {
-    let tls = observed.objects.config.peer_tls;
+    let stored = &observed.objects.config;
     let mut outdated = OutdatedPods::default();
     for member in roster.listed_members() {
         let (Some(pod), Some(set)) =
@@ -98,11 +98,13 @@ pub(super) fn outdated_pods(
         };
 
         // With the newest hash but another setting, it has read an outdated ConfigMap.
-        let has_old_tls =
-            observed.report(member.id).is_some_and(|report| report.peer_tls.known() != tls);
+        let has_old_level = observed.report(member.id).is_some_and(|report| {
+            report.peer_tls.known() != stored.peer_tls
+                || report.peer_login.known() != stored.peer_login
+        });
         let reason = if pod.runs_apache() != set.runs_apache() {
             Some(RestartReason::ServerChanged)
-        } else if pod.config_hash != set.config_hash || (has_old_tls && !pod.runs_apache()) {
+        } else if pod.config_hash != set.config_hash || (has_old_level && !pod.runs_apache()) {
             Some(RestartReason::ConfigChanged)
         } else if let Err(reason) = &update {
             Some(reason.clone())

@@ -5,7 +5,7 @@ use super::{Inheritance, InvalidSpec, OperatorSettings, RequestedCluster, invali
 use crate::crd::spec::{ClientService, Retention, StorageType, User, VolumeMismatchPolicy};
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterSpec};
 use serde_json::json;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 
 impl RequestedCluster {
     /// Parses and checks a resource that has `spec.adopt`.
@@ -19,10 +19,14 @@ impl RequestedCluster {
         let mut cluster = Self::parse(&resource, settings)?;
         let valid = &mut cluster.valid;
         valid.constraints.inherited_objects.clone_from(&inheritance.objects);
+        valid.constraints.member_logins.clone_from(&inheritance.member_logins);
         if let Some(way_back) = &inheritance.way_back {
             valid.constraints.keep_open(way_back, inheritance.is_alone());
             if !inheritance.is_alone() {
-                cluster.peer_tls = PeerTlsMode::Off;
+                let (tls, logins) =
+                    (way_back.member_tls.as_ref(), inheritance.member_logins.as_ref());
+                cluster.peer_tls = tls.map_or(ProtectionLevel::Off, |tls| tls.level);
+                cluster.peer_login = logins.map_or(ProtectionLevel::Off, |logins| logins.level);
             }
             valid.when_deleted = Retention::Retain;
             valid.volume_mismatch = VolumeMismatchPolicy::Keep;

@@ -3,13 +3,15 @@
 //! The builders and the planner read these values. Only this file and `plan::adoption` know in which step
 //! of an adoption each applies.
 
-use super::{InvalidSpec, WayBack, invalid};
+use super::{InvalidSpec, WayBack, invalid, is_object_name};
 use crate::crd::ZooKeeperClusterSpec;
 use crate::crd::adoption::AccessLists;
-use crate::crd::compatibility::FileOwner;
+use crate::crd::compatibility::{ClientCertificates, FileOwner, Store};
 use crate::crd::names::{
-    LABEL_ACCEPTS_CLIENTS, LOG_VOLUME, OFFICIAL_LOG_VOLUME, PORT_METRICS, is_free_for_metrics,
+    LABEL_ACCEPTS_CLIENTS, LOG_VOLUME, OFFICIAL_LOG_VOLUME, PORT_METRICS, PORT_SECURE_CLIENT,
+    are_ports_usable,
 };
+use crate::crd::survey::{InheritedMemberTls, MemberLogins};
 use std::collections::{BTreeMap, BTreeSet};
 
 const DEFAULT_OWNER: FileOwner = FileOwner { user: 10001, group: 10001, fs_group: 10001 };
@@ -27,6 +29,14 @@ pub struct Constraints {
     pub pod_labels: BTreeMap<String, String>,
     /// The port of the metrics.
     pub metrics_port: i32,
+    /// The port for clients with TLS.
+    pub secure_client_port: i32,
+    /// Whether members ask those clients for a certificate.
+    pub client_certificates: ClientCertificates,
+    /// The CAs of clients' certificates, besides the operator's.
+    pub client_trust_store: Option<Store>,
+    /// The logins between members, as long as they have not ended.
+    pub member_logins: Option<MemberLogins>,
     /// Whether access lists are not checked.
     pub skips_acl: bool,
     /// Whether another tool may still list a StatefulSet of this name, and prune it.
@@ -36,6 +46,8 @@ pub struct Constraints {
 
     /// Whether Apache's server may run beside the members, or after them.
     pub may_run_apache: bool,
+    /// The certificates that Apache's members expect of each other.
+    pub member_tls: Option<InheritedMemberTls>,
     /// Whether the resource owns objects, so that Kubernetes deletes them with it.
     pub owns_objects: bool,
     /// `reconfigEnabled`.
@@ -56,18 +68,41 @@ impl Constraints {
         let compatibility = spec.compatibility.clone().unwrap_or_default();
         let skips_acl = compatibility.access_lists == Some(AccessLists::Ignore);
         let namespaces = spec.auth.as_ref().and_then(|auth| auth.user_namespaces.as_ref());
-        if skips_acl && namespaces.is_some_and(|namespaces| !namespaces.is_empty()) {
+        let is_shared = namespaces.is_some_and(|namespaces| !namespaces.is_empty());
+        if skips_acl && is_shared {
             return Err(invalid(
                 "set accessLists to Enforce, or remove auth.userNamespaces: a shared ensemble has to \
                  check access lists",
             ));
         }
 
+        let client_tls = compatibility.client_tls.unwrap_or_default();
+        let client_certificates = client_tls.client_certificates.unwrap_or_default();
+        if is_shared
+            && (client_tls.trust_store.is_some()
+                || client_certificates != ClientCertificates::Optional)
+        {
+            return Err(invalid(
+                "remove trustStore and clientCertificates from compatibility.clientTls, or remove \
+                 auth.userNamespaces: a shared ensemble accepts the certificates of its users, and no others",
+            ));
+        }
+        let stores = client_tls.key_store.iter().chain(&client_tls.trust_store);
+        if !stores.flat_map(Store::secret_names).all(is_object_name) {
+            return Err(invalid("correct the names of the Secrets in compatibility.clientTls"));
+        }
+
         let metrics_port = compatibility.metrics_port.unwrap_or(PORT_METRICS);
-        if !is_free_for_metrics(metrics_port) {
+        let secure_client_port = client_tls.port.unwrap_or(PORT_SECURE_CLIENT);
+        let alias = spec.services.as_ref().and_then(|services| services.alias.as_ref());
+        if !are_ports_usable(secure_client_port, metrics_port) {
             return Err(invalid(format!(
-                "change compatibility.metricsPort: the members use the port {metrics_port} for something else"
+                "change compatibility.metricsPort ({metrics_port}) or compatibility.clientTls.port \
+                 ({secure_client_port}): the members use one of these ports for something else"
             )));
+        }
+        if alias.is_some_and(|alias| alias.port == Some(secure_client_port)) {
+            return Err(invalid("change services.alias.port: the Service has this port for TLS"));
         }
 
         let volumes = compatibility.volumes.unwrap_or_default();
@@ -80,10 +115,15 @@ impl Constraints {
             file_owner: volumes.owner.unwrap_or(DEFAULT_OWNER),
             pod_labels: compatibility.pod_labels.unwrap_or_default(),
             metrics_port,
+            secure_client_port,
+            client_certificates,
+            client_trust_store: client_tls.trust_store,
+            member_logins: None,
             skips_acl,
             protects_stateful_set: spec.compatibility.is_some(),
             inherited_objects: BTreeSet::new(),
             may_run_apache: false,
+            member_tls: None,
             owns_objects: true,
             reconfig_enabled: true,
             apache_max_buffer: None,
@@ -96,6 +136,7 @@ impl Constraints {
     /// Adds those that let Apache's server return.
     pub(super) fn keep_open(&mut self, way_back: &WayBack, is_alone: bool) {
         self.may_run_apache = true;
+        self.member_tls.clone_from(&way_back.member_tls);
         // A person who deletes the resource to cancel an adoption does not mean to stop the ensemble.
         self.owns_objects = false;
         self.skips_acl = way_back.skips_acl;

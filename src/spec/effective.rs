@@ -4,7 +4,7 @@ use super::{ClusterMember, RequestedCluster, ValidCluster, ValidRestore};
 use crate::crd::ZooKeeperClusterSpec;
 use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
 use std::ops::Deref;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::server_list::Role;
 
 /// A cluster as the planner lets it take effect now.
@@ -16,8 +16,10 @@ pub struct EffectiveCluster {
     pub spec: ZooKeeperClusterSpec,
     /// The server's image. The running one stays if the requested version may not follow it.
     pub image: String,
-    /// How members connect to each other in the current step towards the requested value.
-    pub peer_tls: PeerTlsMode,
+    /// How far members use TLS with each other, in the current step towards the requested level.
+    pub peer_tls: ProtectionLevel,
+    /// The same for logins between members.
+    pub peer_login: ProtectionLevel,
     /// The archive that new pods get access to.
     pub restore_from: Option<ValidRestore>,
     /// The DNS domain of the members' names. A new one takes effect once its names resolve.
@@ -35,9 +37,9 @@ impl Deref for EffectiveCluster {
 impl EffectiveCluster {
     /// The cluster once everything that it asks for is in effect.
     pub fn as_requested(requested: RequestedCluster) -> Self {
-        let RequestedCluster { valid, spec, image, peer_tls, restore_from } = requested;
+        let RequestedCluster { valid, spec, image, peer_tls, peer_login, restore_from } = requested;
         let domain = valid.settings.cluster_domain.clone();
-        Self { valid, spec, image, peer_tls, restore_from, domain }
+        Self { valid, spec, image, peer_tls, peer_login, restore_from, domain }
     }
 
     /// Address of the client service, as host:port.

@@ -31,10 +31,10 @@ pub(crate) use sharing::parse_quota;
 
 use crate::crd::ZooKeeperCluster;
 use crate::crd::common::{Metadata, SecretKeyRef};
+use crate::crd::compatibility::Store;
 use crate::crd::names::{
     ANNOTATION_ALLOW_VERSION, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER,
     ANNOTATION_ROTATE_AUTHORITIES, ANNOTATION_UPDATE, LABEL_CLUSTER, PORT_CLIENT,
-    PORT_SECURE_CLIENT,
 };
 use crate::crd::rules::{
     ADOPTION, CERT_MANAGER, CONFIG_KEYS_MAX, LIFETIME_DAYS_MAX, NAME_LENGTH_MAX,
@@ -58,7 +58,7 @@ use std::fmt;
 use std::net::Ipv6Addr;
 use std::ops::Deref;
 use zk_admin_api::in_api_group;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::server_list::Role;
 use zk_protocol::tenant::NamespaceQuota;
 
@@ -158,7 +158,7 @@ impl ValidUser {
 }
 
 /// Where the members' certificate for connections of clients comes from.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum ClientCertificateSource {
     /// The operator issues it.
     Operator,
@@ -173,6 +173,8 @@ pub enum ClientCertificateSource {
     },
     /// Somebody maintains it in the Secret with this name.
     Secret(String),
+    /// Somebody maintains it in the key store that an adopted ensemble has used.
+    KeyStore(Store),
 }
 
 /// A cluster as its resource asks for it.
@@ -184,8 +186,10 @@ pub struct RequestedCluster {
     pub spec: ZooKeeperClusterSpec,
     /// The server's image.
     pub image: String,
-    /// How members are to connect to each other in the end.
-    pub peer_tls: PeerTlsMode,
+    /// How far members are to use TLS with each other in the end.
+    pub peer_tls: ProtectionLevel,
+    /// The same for logins between members. Only an unfinished adoption asks for them.
+    pub peer_login: ProtectionLevel,
     /// The data that the ensemble starts with.
     pub restore_from: Option<ValidRestore>,
 }
@@ -318,7 +322,12 @@ impl RequestedCluster {
             valid: ValidCluster::parse(resource, settings)?,
             spec: spec.clone(),
             image: spec.image.clone().unwrap_or_else(|| settings.default_image.clone()),
-            peer_tls: if uses_member_tls(spec) { PeerTlsMode::Required } else { PeerTlsMode::Off },
+            peer_tls: if uses_member_tls(spec) {
+                ProtectionLevel::Required
+            } else {
+                ProtectionLevel::Off
+            },
+            peer_login: ProtectionLevel::Off,
             restore_from: backup::parse_restore(spec)?,
         })
     }
@@ -391,7 +400,7 @@ impl ValidCluster {
             user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
             namespace_quota,
             certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
-            client_certificate: client_certificate(&client_tls)?,
+            client_certificate: client_certificate(spec, &client_tls)?,
             plaintext: client_tls.plaintext.unwrap_or_default(),
             authorities_since: annotation(ANNOTATION_ROTATE_AUTHORITIES)
                 .map(|time| time.parse().map_err(|_| InvalidTime(time))),
@@ -450,10 +459,11 @@ impl ValidCluster {
     }
 
     /// The ports that clients may use.
-    pub fn client_ports(&self) -> &'static [i32] {
+    pub fn client_ports(&self) -> Vec<i32> {
+        let secure = self.constraints.secure_client_port;
         match self.plaintext {
-            Plaintext::Allowed => &[PORT_CLIENT, PORT_SECURE_CLIENT],
-            Plaintext::Denied => &[PORT_SECURE_CLIENT],
+            Plaintext::Allowed => vec![PORT_CLIENT, secure],
+            Plaintext::Denied => vec![secure],
         }
     }
 
@@ -480,6 +490,8 @@ impl ValidCluster {
             || self.kerberos.is_some()
             || !self.users.is_empty()
             || self.client_certificate_secret().is_some()
+            || self.constraints.client_trust_store.is_some()
+            || self.constraints.member_tls.is_some()
     }
 
     /// The Secret with the certificate for connections of clients. None: the operator issues it.
@@ -488,6 +500,7 @@ impl ValidCluster {
             ClientCertificateSource::Operator => None,
             ClientCertificateSource::Issuer { .. } => Some(format!("{}-tls", self.name)),
             ClientCertificateSource::Secret(name) => Some(name.clone()),
+            ClientCertificateSource::KeyStore(store) => Some(store.secret_ref.name.clone()),
         }
     }
 
@@ -497,13 +510,21 @@ impl ValidCluster {
     }
 }
 
-fn uses_member_tls(spec: &ZooKeeperClusterSpec) -> bool {
+/// Whether the spec asks for TLS between members, as it does by default.
+pub(crate) fn uses_member_tls(spec: &ZooKeeperClusterSpec) -> bool {
     spec.tls.as_ref().and_then(|tls| tls.members.as_ref()?.mode) != Some(MemberTlsMode::Disabled)
 }
 
-fn client_certificate(tls: &ClientTls) -> Result<ClientCertificateSource, InvalidSpec> {
+fn client_certificate(
+    spec: &ZooKeeperClusterSpec,
+    tls: &ClientTls,
+) -> Result<ClientCertificateSource, InvalidSpec> {
+    let inherited =
+        spec.compatibility.as_ref().and_then(|kept| kept.client_tls.as_ref()?.key_store.clone());
     Ok(match (&tls.issuer_ref, &tls.secret_ref) {
-        (None, None) => ClientCertificateSource::Operator,
+        (None, None) => {
+            inherited.map_or(ClientCertificateSource::Operator, ClientCertificateSource::KeyStore)
+        }
         (None, Some(secret)) => ClientCertificateSource::Secret(secret.name.clone()),
         (Some(issuer), None) => ClientCertificateSource::Issuer {
             name: issuer.name.clone(),

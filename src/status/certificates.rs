@@ -2,6 +2,7 @@
 
 use super::problems::NAMED_OBJECTS_MAX;
 use crate::certificates::{CertificateFacts, CertificateUse, PROVIDED_AUTHORITY_FILE};
+use crate::crd::compatibility::Store;
 use crate::crd::names::ANNOTATION_ROTATE_AUTHORITIES;
 use crate::objects::Kind;
 use crate::plan::Plan;
@@ -38,16 +39,26 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
             continue;
         };
         let is_provided = is_provided && usage == CertificateUse::Clients;
+        let inherited = inherited_key_store(cluster, usage);
         let facts = CertificateFacts::of(pem);
         if let Some(facts) = facts.filter(|facts| facts.expires_soon(observed.now)) {
             warnings.push(format!(
                 "the members' certificate for connections of {} expires at {}: {}",
                 usage.as_str(),
                 facts.not_after,
-                how_to_renew(cluster, is_provided)
+                match inherited {
+                    Some(store) =>
+                        format!("put a new one into the Secret {}", store.secret_ref.name),
+                    None => how_to_renew(cluster, is_provided),
+                }
             ));
         }
-        let missing = if is_provided { hosts_not_covered(plan, pem) } else { Vec::new() };
+        // The clients of an adopted ensemble use the names that they have always used.
+        let missing = if is_provided && inherited.is_none() {
+            hosts_not_covered(plan, pem)
+        } else {
+            Vec::new()
+        };
         if !missing.is_empty() {
             warnings.push(format!(
                 "the certificate for clients does not name {}: clients that connect there with TLS refuse it",
@@ -56,6 +67,16 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
         }
     }
     warnings
+}
+
+fn inherited_key_store(cluster: &ValidCluster, usage: CertificateUse) -> Option<&Store> {
+    match (usage, &cluster.client_certificate) {
+        (CertificateUse::Members, _) => {
+            cluster.constraints.member_tls.as_ref().map(|tls| &tls.key_store)
+        }
+        (CertificateUse::Clients, ClientCertificateSource::KeyStore(store)) => Some(store),
+        (CertificateUse::Clients, _) => None,
+    }
 }
 
 fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {

@@ -3,13 +3,11 @@
 use super::{adoption, disks, kerberos, last_known};
 use crate::crd::names::{
     ANNOTATION_ADOPT, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, LABEL_CLUSTER, PORT_ADMIN,
-    PORT_SECURE_CLIENT,
 };
 use crate::crd::spec::VolumeMismatchPolicy;
 use crate::objects::Kind;
 use crate::plan::addresses::{domain_of, renamed_members, reported_membership};
 use crate::plan::bootstrap::{is_restoring, may_bootstrap, may_restore, older_claims};
-use crate::plan::client_certificate::UnavailableCertificate;
 use crate::plan::observed::{ContainerView, Observed, ReportError, RestoreView};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner};
 use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
@@ -588,10 +586,11 @@ fn members_unreachable(
         .operator_namespace
         .as_ref()
         .map_or("the operator".to_owned(), |name| format!("the namespace {name}"));
+    let secure_port = cluster.constraints.secure_client_port;
     (!pods.is_empty()).then(|| {
         Reason::MembersUnreachable.with(format!(
                 "the operator cannot connect to {}{}. They serve clients, but are neither restarted nor \
-                 resized. Allow TCP {PORT_ADMIN} and {PORT_SECURE_CLIENT} from {from} to the pods with the label \
+                 resized. Allow TCP {PORT_ADMIN} and {secure_port} from {from} to the pods with the label \
                  {}: check the NetworkPolicies of both namespaces, and whether a service mesh requires mTLS",
                 pods.join(", "),
                 why.map_or(String::new(), |why| format!(" ({why})")),
@@ -755,12 +754,8 @@ fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
 
 /// The certificate that the spec asks for is missing or broken.
 fn certificate_missing(plan: &Plan) -> Option<Explanation> {
-    match &plan.client_certificate {
-        Some(Err(UnavailableCertificate::Problem(problem))) => {
-            Some(Reason::CertificateUnavailable.with(problem.clone()))
-        }
-        _ => None,
-    }
+    let problems = Vec::from_iter(plan.certificate_problems().map(String::as_str));
+    (!problems.is_empty()).then(|| Reason::CertificateUnavailable.with(problems.join("; ")))
 }
 
 /// Missing or invalid passwords.

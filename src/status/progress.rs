@@ -6,18 +6,18 @@ use crate::plan::{Action, ClaimAction, ClaimChange, Plan, Waiting};
 use crate::reasons::{Explanation, Reason};
 use kube::ResourceExt;
 use std::fmt::Display;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 
 pub(super) const STOPPED: &str = "spec.replicas is 0, so no member runs";
 
 /// The step of a change between plaintext and TLS.
-fn tls_step(now: PeerTlsMode, goal: PeerTlsMode) -> String {
+fn tls_step(now: ProtectionLevel, goal: ProtectionLevel) -> String {
     let when = if now == goal { "after this last step" } else { "until the next step" };
     let now = match now {
-        PeerTlsMode::Off => "without TLS",
-        PeerTlsMode::Accepted => "without TLS, and accept TLS",
-        PeerTlsMode::Used => "with TLS, and still accept plaintext",
-        PeerTlsMode::Required => "with TLS only",
+        ProtectionLevel::Off => "without TLS",
+        ProtectionLevel::Accepted => "without TLS, and accept TLS",
+        ProtectionLevel::Used => "with TLS, and still accept plaintext",
+        ProtectionLevel::Required => "with TLS only",
     };
     format!("; {when}, members connect to each other {now}")
 }
@@ -161,8 +161,23 @@ fn restarts_left(plan: &Plan) -> String {
         plan.stale.len(),
         plan.roster.members.len(),
         list(plan.stale.iter().map(|(pod, _)| pod)),
-        plan.peer_tls_goal.map(|goal| tls_step(plan.effective.peer_tls, goal)).unwrap_or_default()
+        protection_step(plan)
     )
+}
+
+/// The change of the connections between members that the restarts are for, if any.
+fn protection_step(plan: &Plan) -> String {
+    let cluster = &plan.effective;
+    if let Some(goal) = plan.peer_tls_goal {
+        return tls_step(cluster.peer_tls, goal);
+    }
+    let steps_left = match cluster.peer_login {
+        _ if cluster.constraints.may_run_apache => return String::new(),
+        ProtectionLevel::Off | ProtectionLevel::Required => return String::new(),
+        ProtectionLevel::Used => "two more rolling restarts end",
+        ProtectionLevel::Accepted => "one more rolling restart ends",
+    };
+    format!("; {steps_left} the logins between members")
 }
 
 fn changes_left(plan: &Plan) -> String {

@@ -1,5 +1,7 @@
 //! The adoption of the ensembles in `tests/e2e/sources`, and their way back.
 
+mod secured;
+
 use crate::reconcile::fake_api::{STATEFUL_SET, claim_path, path, pod_path};
 use crate::reconcile::server_config::{parse_config, pod_volumes};
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, new_operator};
@@ -23,7 +25,10 @@ const PRAVEGA_RESOURCE: &str =
     "/apis/zookeeper.pravega.io/v1beta1/namespaces/default/zookeeperclusters/demo";
 
 /// The source under the name `demo`, with a changed spec of its StatefulSet, and a planned adoption.
-async fn planned_with((name, manifest): Source, change: impl FnOnce(&mut Value)) -> TestCluster {
+async fn planned_with(
+    (name, manifest): (&str, &str),
+    change: impl FnOnce(&mut Value),
+) -> TestCluster {
     let adopt = json!({"statefulSetRef": {"name": "demo"}, "accessLists": "Enforce"});
     let cluster = TestCluster::new(json!({"replicas": 3, "adopt": adopt}));
     let manifest = manifest
@@ -66,6 +71,12 @@ async fn planned(source: Source) -> TestCluster {
     planned_with(source, |_| {}).await
 }
 
+fn runs_apache(pod: &Value) -> bool {
+    pod["spec"]["containers"][0]["image"]
+        .as_str()
+        .is_some_and(|image| image.contains("apache-zookeeper"))
+}
+
 fn set_variable(spec: &mut Value, name: &str, value: &str) {
     let variables = spec["template"]["spec"]["containers"][0]["env"].as_array_mut();
     variables.expect("variables").push(json!({"name": name, "value": value}));
@@ -75,6 +86,12 @@ fn remove_volumes(spec: &mut Value) {
     spec["volumeClaimTemplates"] = json!([]);
     let volumes = spec["template"]["spec"]["volumes"].as_array_mut();
     volumes.expect("volumes").push(json!({"name": "data", "emptyDir": {}}));
+}
+
+fn use_existing_claim(spec: &mut Value) {
+    spec["volumeClaimTemplates"] = json!([]);
+    let volume = json!({"name": "data", "persistentVolumeClaim": {"claimName": "kept"}});
+    spec["template"]["spec"]["volumes"].as_array_mut().expect("volumes").push(volume);
 }
 
 impl TestCluster {
@@ -104,7 +121,7 @@ impl TestCluster {
         assert_eq!(self.pods_outside_of("demo-headless"), [""; 0]);
         match &self.pods_outside_of("demo")[..] {
             [] => {}
-            [pod] if self.object(pod)["spec"]["initContainers"].is_null() => {}
+            [pod] if runs_apache(&self.object(pod)) => {}
             pods => panic!("clients cannot reach {pods:?}"),
         }
     }
@@ -614,7 +631,7 @@ async fn an_empty_pod_of_pravega_returns_only_501_transactions_after_a_reconfigu
     cluster.set_adopt("goal", "Revert");
     let returned = || {
         let pods = (0..3).map(|ordinal| cluster.object(&pod_path(ordinal)));
-        pods.filter(|pod| pod["spec"]["initContainers"].is_null()).count()
+        pods.filter(runs_apache).count()
     };
     for (count, padding) in [(1, 500), (2, 1100), (3, 1700)] {
         cluster.step_until(|_| returned() == count).await;
@@ -671,31 +688,46 @@ async fn a_revert_does_not_begin_without_the_objects_that_apaches_pods_need() {
 #[tokio::test]
 async fn the_plan_names_what_cannot_be_taken_over() {
     type Change = fn(&mut Value);
-    let cases: [(Source, Change, &str); 15] = [
+    let cases: [(Source, Change, &str); 17] = [
         (
             BITNAMI,
-            |it| {
-                remove_volumes(it);
-                it["replicas"] = json!(1);
+            |set| {
+                remove_volumes(set);
+                set["replicas"] = json!(1);
             },
             "no volumes",
         ),
-        (BITNAMI, |it| set_variable(it, "ZOO_TLS_QUORUM_ENABLE", "true"), "TLS between"),
-        (BITNAMI, |it| set_variable(it, "ZOO_ENABLE_QUORUM_AUTH", "yes"), "logins between"),
-        (BITNAMI, |it| set_variable(it, "ZOO_DATA_LOG_DIR", "/tmp/log"), "dataLogDir"),
-        (BITNAMI, |it| set_variable(it, "ZOO_SERVERS", "demo-0:2888:3888::5"), "firstServerId"),
-        (BITNAMI, |it| set_variable(it, "ZOO_PORT_NUMBER", "2182"), "port 2182"),
         (
             BITNAMI,
-            |it| {
-                set_variable(it, "ZOO_SERVER_USERS", "kafka,solr,pinot");
+            |set| set_variable(set, "ZOO_TLS_QUORUM_ENABLE", "true"),
+            "without ssl.quorum.keyStore.location",
+        ),
+        (
+            BITNAMI,
+            |set| set_variable(set, "ZOO_ENABLE_QUORUM_AUTH", "yes"),
+            "ZOO_QUORUM_LEARNER_USER",
+        ),
+        (
+            BITNAMI,
+            |set| set_variable(set, "JVMFLAGS", "-Dzookeeper.ssl.crl=true"),
+            "revoked certificates",
+        ),
+        (BITNAMI, use_existing_claim, "give the volume to a PVC data-demo-0"),
+        (BITNAMI, |set| set_variable(set, "ZOO_DATA_LOG_DIR", "/tmp/log"), "dataLogDir"),
+        (BITNAMI, |set| set_variable(set, "ZOO_SERVERS", "demo-0:2888:3888::5"), "firstServerId"),
+        (BITNAMI, |set| set_variable(set, "ZOO_PORT_NUMBER", "2182"), "port 2182"),
+        (
+            BITNAMI,
+            |set| {
+                set_variable(set, "ZOO_SERVER_USERS", "kafka,solr,pinot");
             },
             "add the user pinot",
         ),
         (
             BITNAMI,
-            |it| {
-                let mounts = it["template"]["spec"]["containers"][0]["volumeMounts"].as_array_mut();
+            |set| {
+                let mounts =
+                    set["template"]["spec"]["containers"][0]["volumeMounts"].as_array_mut();
                 let path = "/opt/bitnami/zookeeper/conf/zoo_jaas.conf";
                 mounts.expect("mounts").push(json!({"name": "jaas", "mountPath": path}));
             },
@@ -703,17 +735,17 @@ async fn the_plan_names_what_cannot_be_taken_over() {
         ),
         (
             PINOT,
-            |it| set_variable(it, "JVMFLAGS", "-Djava.security.auth.login.config=/j"),
+            |set| set_variable(set, "JVMFLAGS", "-Djava.security.auth.login.config=/j"),
             "Kerberos",
         ),
-        (BITNAMI, |it| set_variable(it, "ZOO_SERVER_USERS", "kafka,super"), "the user super"),
-        (PRAVEGA, |it| set_variable(it, "SEED_NODE", "elsewhere"), "SEED_NODE"),
-        (PINOT, |it| set_variable(it, "ZOO_CFG_EXTRA", "server.9=far:2888:3888"), "outside of"),
-        (PINOT, |it| set_variable(it, "JVMFLAGS", "$(FLAGS)"), "JVMFLAGS"),
-        (PINOT, |it| it["serviceName"] = json!("zk-hs"), "serviceName"),
+        (BITNAMI, |set| set_variable(set, "ZOO_SERVER_USERS", "kafka,super"), "the user super"),
+        (PRAVEGA, |set| set_variable(set, "SEED_NODE", "elsewhere"), "SEED_NODE"),
+        (PINOT, |set| set_variable(set, "ZOO_CFG_EXTRA", "server.9=far:2888:3888"), "outside of"),
+        (PINOT, |set| set_variable(set, "JVMFLAGS", "$(FLAGS)"), "JVMFLAGS"),
+        (PINOT, |set| set["serviceName"] = json!("zk-hs"), "serviceName"),
         (
             PINOT,
-            |it| it["template"]["spec"]["containers"][0]["command"] = json!(["bin/pulsar"]),
+            |set| set["template"]["spec"]["containers"][0]["command"] = json!(["bin/pulsar"]),
             "by a backup",
         ),
     ];

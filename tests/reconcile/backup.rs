@@ -222,7 +222,8 @@ async fn an_idle_cluster_gets_one_scheduled_snapshot_and_another_if_it_fails() {
 /// Reconciles the ZooKeeperBackup and returns its status.
 async fn reconcile_backup(cluster: &TestCluster) -> Value {
     let resource = serde_json::from_value(cluster.object(BACKUP)).expect("a ZooKeeperBackup");
-    cluster.operator.reconcile_backup(&resource).await.expect("the pass succeeds");
+    // Without optimisation, each await of a large future takes its size of the test's stack.
+    Box::pin(cluster.operator.reconcile_backup(&resource)).await.expect("the pass succeeds");
     cluster.object(BACKUP)["status"].clone()
 }
 

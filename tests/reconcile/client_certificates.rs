@@ -13,10 +13,10 @@ const CERTIFICATE: &str = "/apis/cert-manager.io/v1/namespaces/default/certifica
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 /// The authority of a company.
-struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(super) struct Authority(pub(super) CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
         let name = &mut params.distinguished_name;
@@ -26,7 +26,12 @@ impl Authority {
     }
 
     /// Key and certificate for these hosts.
-    fn issue(&self, hosts: &[String], from: Timestamp, lifetime: SignedDuration) -> [String; 2] {
+    pub(super) fn issue(
+        &self,
+        hosts: &[String],
+        from: Timestamp,
+        lifetime: SignedDuration,
+    ) -> [String; 2] {
         let date = |time: Timestamp| {
             let time = ASN1Time::from_timestamp(time.as_second());
             time.expect("a time").to_datetime()
@@ -40,7 +45,12 @@ impl Authority {
     }
 }
 
-fn put_tls_secret(cluster: &TestCluster, name: &str, [key, certificate]: &[String; 2], ca: &str) {
+pub(super) fn put_tls_secret(
+    cluster: &TestCluster,
+    name: &str,
+    [key, certificate]: &[String; 2],
+    ca: &str,
+) {
     let data = [("tls.key", key.as_str()), ("tls.crt", certificate), ("ca.crt", ca)];
     let data = data.map(|(file, text)| (file.to_owned(), json!(STANDARD.encode(text))));
     let secret = json!({

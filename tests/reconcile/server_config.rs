@@ -27,11 +27,11 @@ pub(super) fn pod_volumes(cluster: &TestCluster, id: i64) -> TempDir {
         .replace("=/conf", &format!("={root}/conf"))
         .replace("=/auth", &format!("={root}/auth"));
     write("conf/zoo.cfg", &config);
-    if config.contains("jaas.conf") {
+    if config.contains("/conf/jaas.conf") {
         write("conf/jaas.conf", &cluster.config_file("jaas.conf"));
     }
     write("data/myid", &id.to_string());
-    for file in ["superDigest", "users"] {
+    for file in ["superDigest", "users", "members-jaas.conf"] {
         if cluster.object(&path("secrets", "demo-auth"))["data"][file].is_string() {
             write(&format!("auth/{file}"), &cluster.secret("demo-auth", file));
         }

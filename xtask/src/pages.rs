@@ -129,7 +129,7 @@ mod tests {
             .filter(|page| !page.starts_with("inside/") && !console_blocks(&read(page)).is_empty())
             .collect();
         // The end-to-end cases run these, because they need ensembles of Apache's server.
-        let adoptions = &["move/bitnami.md", "move/pravega.md"];
+        let adoptions = &["move/bitnami.md", "move/observe.md", "move/pravega.md"];
         let run = [KUBERNETES, COMPOSE, DEBIAN, EXAMPLES, adoptions].concat();
         assert_eq!(
             BTreeSet::from_iter(run),

@@ -1,7 +1,9 @@
 //! The changes to the source's objects, each with its inverse.
 
 use super::objects::{LiveObject, SourceKind, SourceObjects, SourceRef};
-use crate::names::{ANNOTATION_FROZEN_AT, KEEP_ANNOTATIONS, LABEL_CLUSTER, PORT_METRICS, ports};
+use crate::names::{
+    ANNOTATION_FROZEN_AT, KEEP_ANNOTATIONS, LABEL_CLUSTER, PORT_METRICS, PORT_SECURE_CLIENT, ports,
+};
 use k8s_openapi::api::core::v1::Container;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -94,7 +96,7 @@ pub(super) fn edits(name: &str, objects: &SourceObjects, container: &Container) 
 
 /// A Service's ports, with numbers in place of the names that only Apache's pods have.
 fn with_known_targets(service_ports: &Value, container: &Container) -> Value {
-    let own_names = ports(PORT_METRICS).map(|(name, _)| name);
+    let own_names = ports(PORT_SECURE_CLIENT, PORT_METRICS).map(|(name, _)| name);
     let mut ports = service_ports.clone();
     for port in ports.as_array_mut().into_iter().flatten() {
         let name = port["targetPort"].as_str().filter(|name| !own_names.contains(name));

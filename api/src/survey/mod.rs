@@ -5,12 +5,16 @@
 //! | --- | --- |
 //! | `objects` | which objects belong to a source |
 //! | `settings` | recognises a source, and finds the settings that its servers run with |
+//! | `secrets` | finds the entries of Secrets behind a server's files and variables |
+//! | `security` | what the cluster keeps of the source's TLS, and of its logins between members |
 //! | `plan` | what the cluster keeps, what stands in the way, and the plan's text |
 //! | `edits` | the changes to the source's objects, each with its inverse |
 
 mod edits;
 mod objects;
 mod plan;
+mod secrets;
+mod security;
 mod settings;
 
 pub use edits::{Edit, freeze, inverse};
@@ -21,9 +25,12 @@ pub use plan::{accepts_setting, read_entry, section, survey};
 pub use settings::{MAX_BUFFER, Server, Settings};
 
 use crate::ZooKeeperClusterSpec;
+use crate::common::SecretKeyRef;
+use crate::compatibility::Store;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use zk_admin_api::member::ProtectionLevel;
 
 /// The ZooKeeperCluster that is to adopt the StatefulSet of its name.
 #[derive(Clone, Copy)]
@@ -87,6 +94,9 @@ pub struct Inheritance {
     pub objects: BTreeSet<String>,
     /// What keeps the way back open. None: the adoption is finished.
     pub way_back: Option<WayBack>,
+    /// The source's logins between members. They outlast the way back, because they end in steps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member_logins: Option<MemberLogins>,
 }
 
 impl Inheritance {
@@ -112,4 +122,37 @@ pub struct WayBack {
     pub max_buffer: String,
     /// Whether files may belong to root.
     pub runs_as_root: bool,
+    /// The source's TLS between members.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member_tls: Option<InheritedMemberTls>,
+}
+
+/// How the source's members use TLS with each other.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct InheritedMemberTls {
+    /// How far they use it.
+    pub level: ProtectionLevel,
+    /// The key and the certificate that all of them present.
+    pub key_store: Store,
+    /// The certificates that they trust.
+    pub trust_store: Store,
+    /// The source's `ssl.quorum.hostnameVerification`.
+    pub verifies_hosts: bool,
+}
+
+/// How the source's members log in to each other.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MemberLogins {
+    /// How far they use logins.
+    pub level: ProtectionLevel,
+    /// The user as which each member logs in.
+    pub own_user: String,
+    /// That user's password.
+    pub own_password: SecretKeyRef,
+    /// The users whose logins a member accepts.
+    pub accepted_users: Vec<String>,
+    /// Their passwords, as a list in the same order.
+    pub accepted_passwords: SecretKeyRef,
 }

@@ -92,8 +92,8 @@ pub fn named_objects(adopter: Adopter<'_>, set: &Value) -> Vec<SourceRef> {
 
     if let Some(container) = pod.containers.iter().find(|found| found.name == SERVER_CONTAINER) {
         let server = Server { pod: &pod, container, objects: &SourceObjects::new() };
-        let entries = server.password_entries().into_iter();
-        named.extend(entries.map(|entry| SourceRef(SourceKind::Secret, entry.name)));
+        let secrets = server.secret_names().into_iter();
+        named.extend(secrets.map(|name| SourceRef(SourceKind::Secret, name)));
     }
     named.extend(pod.service_account_name.map(|name| SourceRef(SourceKind::ServiceAccount, name)));
     let config_maps = pod.volumes.into_iter().flatten().filter_map(|volume| volume.config_map);

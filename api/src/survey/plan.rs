@@ -2,14 +2,17 @@
 
 use super::edits::edits;
 use super::objects::{PRAVEGA_GROUP, SourceKind, SourceObjects, SourceRef};
+use super::security;
 use super::settings::{MAX_BUFFER, Server, Settings, Vendor, is_on};
 use super::{Adopter, Inheritance, Record, WayBack};
 use crate::common::{SecretKeyRef, list_items};
-use crate::compatibility::{Compatibility, FileOwner, VolumeLayout};
+use crate::compatibility::{
+    ClientCertificates, Compatibility, FileOwner, InheritedClientTls, VolumeLayout,
+};
 use crate::names::{
-    DATA_VOLUME, KEEP_ANNOTATIONS, LABEL_ACCEPTS_CLIENTS, OFFICIAL_LOG_VOLUME, PORT_CLIENT,
-    PORT_ELECTION, PORT_METRICS, PORT_QUORUM, SERVER_CONTAINER, is_free_for_metrics, is_log_volume,
-    is_tracking_key, ports,
+    DATA_VOLUME, KEEP_ANNOTATIONS, LABEL_ACCEPTS_CLIENTS, LOG_VOLUME, OFFICIAL_LOG_VOLUME,
+    PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
+    are_ports_usable, is_log_volume, is_tracking_key, ports,
 };
 use crate::quantity::requested_size;
 use crate::rules::{NUMERIC_KEYS, is_user_name};
@@ -25,15 +28,19 @@ use serde::Deserialize;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
+use zk_admin_api::member::ProtectionLevel;
 
 const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// Prefixes of keys for what the members cannot do beside Apache's.
-const UNSUPPORTED: [(&str, &str); 9] = [
-    ("secureClientPort", "TLS for clients"),
-    ("client.portUnification", "TLS for clients"),
-    ("sslQuorum", "TLS between members"),
-    ("quorum.auth.enableSasl", "logins between members"),
+const UNSUPPORTED: [(&str, &str); 12] = [
+    ("client.portUnification", "clients with and without TLS on one port"),
+    ("ssl.crl", "a check of revoked certificates"),
+    ("ssl.ocsp", "a check of revoked certificates"),
+    ("ssl.quorum.crl", "a check of revoked certificates"),
+    ("ssl.quorum.ocsp", "a check of revoked certificates"),
+    ("ssl.clientHostnameVerification", "a check of the clients' host names"),
+    ("ssl.authProvider", "a class of its own for clients' certificates"),
     ("java.security.auth.login.config", "Kerberos or other logins in a JAAS file"),
     ("DigestAuthenticationProvider.digestAlg", "another hash for passwords"),
     ("group.", "groups of voters"),
@@ -62,6 +69,7 @@ struct Survey<'a> {
     pod_labels: BTreeMap<String, String>,
     /// The port of the source's metrics for Prometheus, if it has them.
     metrics_port: Option<i32>,
+    client_tls: Option<InheritedClientTls>,
     /// Lines of the plan.
     found: Vec<String>,
     obstacles: Vec<String>,
@@ -104,6 +112,7 @@ pub fn survey(cluster: Adopter<'_>, objects: &SourceObjects) -> (Record, Vec<Str
         layout,
         pod_labels,
         metrics_port: None,
+        client_tls: None,
         found,
         obstacles,
     };
@@ -111,22 +120,37 @@ pub fn survey(cluster: Adopter<'_>, objects: &SourceObjects) -> (Record, Vec<Str
     survey.check_stateful_set(&set);
     survey.check_members(&mut settings);
     survey.inherit_volumes(&mut settings);
+    survey.inherit_client_tls(&mut settings);
+    survey.inherit_member_security(&mut settings);
     survey.inherit_metrics(&mut settings);
+    survey.check_ports();
     survey.inherit_pod();
     survey.inherit_services();
     survey.inherit_users(&settings.users);
     survey.check_logins(&mut settings);
     survey.inherit_settings(settings);
     let (monitoring, metrics_port) = (survey.monitoring(), survey.metrics_port);
-    let Survey { mut inheritance, mut way_back, layout, pod_labels, found, obstacles, .. } = survey;
+    let Survey {
+        mut inheritance,
+        mut way_back,
+        layout,
+        pod_labels,
+        client_tls,
+        found,
+        obstacles,
+        ..
+    } = survey;
     let user = layout.owner.map_or(0, |owner| owner.user);
     inheritance.defaults.compatibility = Some(Compatibility {
         volumes: Some(layout),
         pod_labels: Some(pod_labels),
         metrics_port: metrics_port.filter(|port| *port != PORT_METRICS),
         access_lists: None,
+        client_tls,
     });
-    let shared = objects.keys().filter(|it| it.0 != SourceKind::Pod);
+    // A Secret of the source must keep its content, even if the cluster needs its name.
+    let shared =
+        objects.keys().filter(|object| ![SourceKind::Pod, SourceKind::Secret].contains(&object.0));
     inheritance.objects = shared.map(SourceRef::to_string).collect();
     let facts = json!([set.uid(), live.json["spec"], inheritance, way_back]).to_string();
     let hash: String =
@@ -264,11 +288,16 @@ impl Survey<'_> {
                     storage.log = Some(log);
                 }
                 Some(_) => self.obstacles.push(
-                    "its dataLogDir is not the top of a claim template data-log or datalog, so a new \
-                     pod would lack the newest writes"
-                        .to_owned(),
+                    match log_dir.as_deref().and_then(|directory| self.existing_claim(directory)) {
+                        Some(claim) => self.needs_claim_template(LOG_VOLUME, claim),
+                        None => "its dataLogDir is not the top of a claim template data-log or datalog, so a new \
+                                 pod would lack the newest writes"
+                            .to_owned(),
+                    },
                 ),
             }
+        } else if let Some(claim) = self.existing_claim(&data_dir) {
+            self.obstacles.push(self.needs_claim_template(DATA_VOLUME, claim));
         } else if is_in_pod {
             storage.type_ = Some(StorageType::Ephemeral);
             self.found.push("no volumes: each new pod copies the leader's data".to_owned());
@@ -287,6 +316,92 @@ impl Survey<'_> {
         let size = |claim| requested_size(claim).unwrap_or_default();
         self.list("volumes", templates.map(|it| format!("{} of {}", it.name_any(), size(it))));
         self.inheritance.defaults.storage = Some(storage);
+    }
+
+    /// The PVC with a directory, if the pod names it. Bitnami's `persistence.existingClaim` has that effect.
+    fn existing_claim(&self, directory: &str) -> Option<&str> {
+        let (mount, _) = self.server.mount_of(directory)?;
+        let volume =
+            self.server.pod.volumes.iter().flatten().find(|volume| volume.name == mount.name)?;
+        Some(&volume.persistent_volume_claim.as_ref()?.claim_name)
+    }
+
+    fn needs_claim_template(&self, volume: &str, claim: &str) -> String {
+        format!(
+            "it mounts the PVC {claim} by name (existingClaim), and each of the operator's members has a PVC \
+             of its own: give the volume to a PVC {volume}-{}-0, as the section \"An existing claim\" of the \
+             book's page for Bitnami's chart shows",
+            self.cluster.name
+        )
+    }
+
+    /// Clients keep their port, the certificate that they trust, and their own certificates.
+    fn inherit_client_tls(&mut self, settings: &mut Settings) {
+        let found = security::client_tls(self.server, settings);
+        self.client_tls = self.unless_obstacle(found);
+        let Some(tls) = &self.client_tls else {
+            return;
+        };
+
+        let port = self.secure_client_port();
+        self.found.extend(tls.key_store.iter().map(|store| {
+            let secret = &store.secret_ref.name;
+            format!("TLS for clients stays on port {port}, with the certificate in the Secret {secret}. You keep renewing it")
+        }));
+        self.found.extend(tls.trust_store.iter().map(|store| {
+            let verb = if tls.client_certificates == Some(ClientCertificates::Required) {
+                "must"
+            } else {
+                "may"
+            };
+            let secret = &store.secret_ref.name;
+            format!(
+                "clients with TLS {verb} log in by a certificate that the Secret {secret} trusts"
+            )
+        }));
+    }
+
+    /// The members need the source's certificate and passwords to connect to Apache's.
+    fn inherit_member_security(&mut self, settings: &mut Settings) {
+        let tls = security::member_tls(self.server, settings);
+        let logins = security::member_logins(self.server, settings);
+        if self.inheritance.is_alone() {
+            return;
+        }
+
+        self.way_back.member_tls = self.unless_obstacle(tls);
+        self.found.extend(self.way_back.member_tls.iter().map(|tls| {
+            let secret = &tls.key_store.secret_ref.name;
+            format!("TLS between members stays, until Finish with the certificate in the Secret {secret}. Until then, its CA also controls access to the AdminServer")
+        }));
+        self.inheritance.member_logins = self.unless_obstacle(logins);
+        self.found.extend(self.inheritance.member_logins.iter().map(|logins| {
+            let (user, secret) = (&logins.own_user, &logins.own_password.name);
+            format!("members log in to each other until Finish, as {user} with the password in the Secret {secret}")
+        }));
+    }
+
+    fn unless_obstacle<T>(&mut self, found: Result<Option<T>, String>) -> Option<T> {
+        found.unwrap_or_else(|obstacle| {
+            self.obstacles.push(obstacle);
+            None
+        })
+    }
+
+    fn secure_client_port(&self) -> i32 {
+        self.client_tls.as_ref().and_then(|tls| tls.port).unwrap_or(PORT_SECURE_CLIENT)
+    }
+
+    fn check_ports(&mut self) {
+        let (secure, metrics) =
+            (self.secure_client_port(), self.metrics_port.unwrap_or(PORT_METRICS));
+        self.require(
+            are_ports_usable(secure, metrics),
+            format!(
+                "the members can't have TLS on the port {secure} and metrics on the port {metrics}: choose \
+                 ports above 1023 that they use for nothing else"
+            ),
+        );
     }
 
     fn inherit_pod(&mut self) {
@@ -350,12 +465,21 @@ impl Survey<'_> {
             self.pod_labels.extend(spec.selector.unwrap_or_default());
             self.pod_labels.remove(LABEL_ACCEPTS_CLIENTS);
 
-            let (name, port) = (service.name_any(), self.client_port_of(&service));
+            let (name, port) = (service.name_any(), self.service_port_for(&service, PORT_CLIENT));
+            // The operator's Services have TLS on the same port as the pods.
+            let secure = self.secure_client_port();
+            let keeps_tls_port =
+                self.service_port_for(&service, secure).is_none_or(|port| port == secure);
             let inherited = &mut self.inheritance.defaults.services;
             if name == format!("{}-client", self.cluster.name) {
                 inherited.get_or_insert_default().client = Some(options_of(service));
+                self.require(
+                    keeps_tls_port,
+                    format!("its Service {name} has TLS on another port than the pods, which have {secure}: make them equal"),
+                );
             } else if name == self.cluster.name
                 && port.is_some()
+                && keeps_tls_port
                 && spec.cluster_ip.as_deref() != Some("None")
             {
                 inherited.get_or_insert_default().alias =
@@ -364,16 +488,15 @@ impl Survey<'_> {
         }
     }
 
-    /// The port at which a Service accepts clients.
-    fn client_port_of(&self, service: &Service) -> Option<i32> {
+    /// The port of a Service that leads to this port of the pods.
+    fn service_port_for(&self, service: &Service, of_pods: i32) -> Option<i32> {
         let mut named = self.server.container.ports.iter().flatten();
-        let name = named
-            .find(|port| port.container_port == PORT_CLIENT)
-            .and_then(|port| port.name.as_ref());
+        let name =
+            named.find(|port| port.container_port == of_pods).and_then(|port| port.name.as_ref());
         let mut ports = service.spec.as_ref()?.ports.iter().flatten();
         let found = ports.find(|port| match &port.target_port {
-            None => port.port == PORT_CLIENT,
-            Some(IntOrString::Int(target)) => *target == PORT_CLIENT,
+            None => port.port == of_pods,
+            Some(IntOrString::Int(target)) => *target == of_pods,
             Some(IntOrString::String(target)) => Some(target) == name,
         });
         Some(found?.port)
@@ -387,13 +510,10 @@ impl Survey<'_> {
             return;
         }
         let port = port.unwrap_or_else(|| PORT_METRICS.to_string());
-        self.metrics_port = port
-            .parse()
-            .ok()
-            .filter(|port| (1024..=65535).contains(port) && is_free_for_metrics(*port));
+        self.metrics_port = port.parse().ok();
         self.require(
             self.metrics_port.is_some(),
-            format!("its metrics are on the port {port}, which the members can't use for them: choose another one"),
+            format!("its port for metrics, {port}, is no number"),
         );
     }
 
@@ -419,8 +539,8 @@ impl Survey<'_> {
 
         let declared =
             self.server.pod.containers.iter().flat_map(|container| &container.ports).flatten();
-        let closed =
-            declared.filter(|old| ports(port).iter().all(|(_, new)| *new != old.container_port));
+        let open = ports(self.secure_client_port(), port);
+        let closed = declared.filter(|old| open.iter().all(|(_, new)| *new != old.container_port));
         lines.extend(closed.map(|old| {
             let name = old.name.as_deref().unwrap_or("unnamed");
             format!("nothing listens on port {} ({name}) any more", old.container_port)
@@ -443,12 +563,12 @@ impl Survey<'_> {
             ));
         }
 
-        let mut entries = self.server.password_entries().into_iter();
         let has_all = |entry: &SecretKeyRef| {
             read_entry(self.server.objects, entry)
                 .is_some_and(|list| list_items(&list).count() == names.len())
         };
-        let Some(entry) = entries.find(has_all) else {
+        let Some(entry) = self.server.entry_of_variable("ZOO_SERVER_PASSWORDS").filter(has_all)
+        else {
             let written = self.cluster.spec.auth.iter().flat_map(|auth| &auth.users).flatten();
             for name in names {
                 self.require(
@@ -478,12 +598,23 @@ impl Survey<'_> {
     fn check_logins(&mut self, settings: &mut Settings) {
         let auth = self.cluster.spec.auth.clone().unwrap_or_default();
         let superuser = auth.superuser.and_then(|superuser| superuser.password_secret_ref);
-        let mut has = |key: &str| settings.values.remove(key).is_some_and(|it| is_on(&it));
+        let schemes = settings.values.remove("enforce.auth.schemes").unwrap_or_default();
+        let mut has = |key: &str| settings.values.remove(key).is_some_and(|value| is_on(&value));
         self.require(
             !has("DigestAuthenticationProvider.superDigest") || superuser.is_some(),
             "it has a superuser: name a Secret with its password in spec.auth.superuser",
         );
-        let requires_login = has("sessionRequireClientSASLAuth") | has("enforce.auth.enabled");
+        let (requires_sasl, enforces_schemes) =
+            (has("sessionRequireClientSASLAuth"), has("enforce.auth.enabled"));
+        // Source: `AuthenticationHelper.java`, in which the first key takes precedence.
+        self.require(
+            requires_sasl || !enforces_schemes || schemes == "sasl",
+            format!(
+                "it admits only clients with a login of {schemes} (enforce.auth.schemes), and the operator's \
+                 members can demand only SASL of them: turn enforce.auth.enabled off first"
+            ),
+        );
+        let requires_login = requires_sasl || enforces_schemes;
         match &mut self.inheritance.defaults.auth {
             Some(inherited) => inherited.require_authentication = requires_login.then_some(true),
             None => self.require(
@@ -652,10 +783,7 @@ fn changes(
             "Finish: this resource then owns the headless Service, the Service for clients, and the source's \
              other objects whose names it needs. There is no way back",
         ),
-        (
-            !is_alone,
-            "Finish turns on reconfiguration and TLS between members, with up to three rolling restarts",
-        ),
+        (!is_alone, &finish_of_several(inheritance, way_back)),
         (is_alone && !finish_restarts, "Finish does not restart the member"),
         (
             is_alone && finish_restarts,
@@ -668,4 +796,26 @@ fn changes(
     };
     section("After your approval", &lines(&steps))
         + &section("Then the adoption holds until you choose a goal", &lines(&ends))
+}
+
+/// What Finish does to an ensemble of several members.
+fn finish_of_several(inheritance: &Inheritance, way_back: &WayBack) -> String {
+    let tls = way_back.member_tls.as_ref().map(|tls| tls.level);
+    let changes = match tls {
+        None => "Finish turns on reconfiguration and TLS between members",
+        Some(_) => {
+            "Finish turns on reconfiguration, and gives the members the operator's certificates for each other"
+        }
+    };
+    let lacks_tls = tls != Some(ProtectionLevel::Required);
+    match (inheritance.member_logins.is_some(), lacks_tls) {
+        (false, false) => format!("{changes}, with up to one rolling restart"),
+        (false, true) => format!("{changes}, with up to three rolling restarts"),
+        (true, false) => format!(
+            "{changes}. Certificates then replace their logins. That takes three rolling restarts"
+        ),
+        (true, true) => format!(
+            "{changes}. Certificates then replace their logins. That takes up to six rolling restarts"
+        ),
+    }
 }

@@ -4,11 +4,12 @@
 //! `generators.go` and `zookeeperStart.sh` of pravega's operator.
 
 use super::objects::{SourceKind, SourceObjects, SourceRef};
-use crate::common::{SecretKeyRef, list_items};
+use crate::common::list_items;
 use k8s_openapi::api::core::v1::{Container, KeyToPath, PodSpec, VolumeMount};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
+use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::properties;
 
 /// The key of the longest request.
@@ -18,7 +19,7 @@ const PLAIN_PROPERTIES: [&str; 4] =
     [MAX_BUFFER, "readonlymode.enabled", "znode.container.", "java.security.auth.login.config"];
 
 /// The variables of Bitnami's image and of the official one that set one key each.
-const VARIABLES: [(&str, &str); 23] = [
+const VARIABLES: [(&str, &str); 20] = [
     ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist"),
     ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval"),
     ("ZOO_AUTOPURGE_PURGEINTERVAL", "autopurge.purgeInterval"),
@@ -27,7 +28,6 @@ const VARIABLES: [(&str, &str); 23] = [
     ("ZOO_DATA_DIR", "dataDir"),
     ("ZOO_DATA_LOG_DIR", "dataLogDir"),
     ("ZOO_ENABLE_PROMETHEUS_METRICS", "metricsProvider.className"),
-    ("ZOO_ENABLE_QUORUM_AUTH", "quorum.auth.enableSasl"),
     ("ZOO_INIT_LIMIT", "initLimit"),
     ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns"),
     ("ZOO_MAX_CNXNS", "maxCnxns"),
@@ -40,8 +40,19 @@ const VARIABLES: [(&str, &str); 23] = [
     ("ZOO_SNAPCOUNT", "snapCount"),
     ("ZOO_SYNC_LIMIT", "syncLimit"),
     ("ZOO_TICK_TIME", "tickTime"),
-    ("ZOO_TLS_CLIENT_ENABLE", "secureClientPort"),
-    ("ZOO_TLS_QUORUM_ENABLE", "sslQuorum"),
+];
+
+/// Bitnami's variables that set one key each if `ZOO_TLS_CLIENT_ENABLE` is on.
+const CLIENT_TLS_VARIABLES: [(&str, &str); 4] = [
+    ("ZOO_TLS_CLIENT_AUTH", "ssl.clientAuth"),
+    ("ZOO_TLS_CLIENT_KEYSTORE_FILE", "ssl.keyStore.location"),
+    ("ZOO_TLS_CLIENT_TRUSTSTORE_FILE", "ssl.trustStore.location"),
+    ("ZOO_TLS_PORT_NUMBER", "secureClientPort"),
+];
+/// The same for `ZOO_TLS_QUORUM_ENABLE`.
+const MEMBER_TLS_VARIABLES: [(&str, &str); 2] = [
+    ("ZOO_TLS_QUORUM_KEYSTORE_FILE", "ssl.quorum.keyStore.location"),
+    ("ZOO_TLS_QUORUM_TRUSTSTORE_FILE", "ssl.quorum.trustStore.location"),
 ];
 
 /// Who has laid out the pods.
@@ -128,9 +139,12 @@ impl<'a> Server<'a> {
             text += &self.pravega_servers(pods, &mut settings);
         }
         self.read_options_and_file(&text, &mut settings);
-        if self.variable("ZOO_ENABLE_AUTH", &mut settings).is_some_and(is_on) {
+        let has_users = self.is_enabled("ZOO_ENABLE_AUTH", &mut settings);
+        if has_users {
             let users = self.variable("ZOO_SERVER_USERS", &mut settings).unwrap_or_default();
             settings.users = list_items(users).map(str::to_owned).collect();
+        }
+        if has_users || self.is_enabled("ZOO_ENABLE_QUORUM_AUTH", &mut settings) {
             // The image generates this file from the users, unless it is mounted.
             let jaas = format!("{directory}/zoo_jaas.conf");
             if self.file(&jaas, &mut settings).is_some() {
@@ -146,40 +160,6 @@ impl<'a> Server<'a> {
             settings.unreadable.push("envFrom".to_owned());
         }
         settings
-    }
-
-    /// The entries of Secrets that may have Bitnami's list of passwords. A projected volume does not
-    /// say which of its Secrets has a file.
-    pub(super) fn password_entries(self) -> Vec<SecretKeyRef> {
-        let variable = |name| self.container.env.iter().flatten().rfind(|found| found.name == name);
-        let entry =
-            |name: &str, key: &str| SecretKeyRef { name: name.into(), key: Some(key.into()) };
-        let Some(path) = variable("ZOO_SERVER_PASSWORDS_FILE").and_then(|file| file.value.as_ref())
-        else {
-            let source = variable("ZOO_SERVER_PASSWORDS").and_then(|list| list.value_from.as_ref());
-            let selector = source.and_then(|source| source.secret_key_ref.as_ref());
-            return selector
-                .map(|selector| entry(&selector.name, &selector.key))
-                .into_iter()
-                .collect();
-        };
-
-        let Some((mount, file)) = self.mount_of(path) else {
-            return Vec::new();
-        };
-        let mut secrets = Vec::new();
-        for volume in self.pod.volumes.iter().flatten().filter(|volume| volume.name == mount.name) {
-            let direct = volume.secret.iter();
-            secrets.extend(
-                direct.filter_map(|secret| Some((secret.secret_name.as_ref()?, &secret.items))),
-            );
-            let sources =
-                volume.projected.iter().flat_map(|projected| &projected.sources).flatten();
-            let projected = sources.filter_map(|source| source.secret.as_ref());
-            secrets.extend(projected.map(|secret| (&secret.name, &secret.items)));
-        }
-        let entries = secrets.into_iter();
-        entries.filter_map(|(name, items)| Some(entry(name, key_of_file(items, &file)?))).collect()
     }
 
     /// What the variables and volumes of pravega's resource add to its `config`, or replace.
@@ -218,7 +198,7 @@ impl<'a> Server<'a> {
     }
 
     /// The value of a variable that is set and not empty.
-    fn variable(self, name: &str, settings: &mut Settings) -> Option<&'a str> {
+    pub(super) fn variable(self, name: &str, settings: &mut Settings) -> Option<&'a str> {
         let variable = self.container.env.iter().flatten().rfind(|it| it.name == name)?;
         let value = variable.value.as_deref().unwrap_or_default().trim();
         if variable.value_from.is_some() || value.contains("$(") {
@@ -227,8 +207,12 @@ impl<'a> Server<'a> {
         (!value.is_empty()).then_some(value)
     }
 
+    fn is_enabled(self, name: &str, settings: &mut Settings) -> bool {
+        self.variable(name, settings).is_some_and(is_on)
+    }
+
     /// The content of a file that a ConfigMap provides.
-    fn file(self, path: &str, settings: &mut Settings) -> Option<&'a str> {
+    pub(super) fn file(self, path: &str, settings: &mut Settings) -> Option<&'a str> {
         let (mount, inner) = self.mount_of(path)?;
         let volume = self.pod.volumes.iter().flatten().find(|it| it.name == mount.name);
         let Some(source) = volume.and_then(|it| it.config_map.as_ref()) else {
@@ -251,7 +235,20 @@ impl<'a> Server<'a> {
             Vendor::Bitnami => "dataDir=/bitnami/zookeeper/data".to_owned(),
             Vendor::Pravega | Vendor::Official => "dataDir=/data\ndataLogDir=/datalog".to_owned(),
         }];
-        for (name, key) in VARIABLES {
+        let mut variables = VARIABLES.to_vec();
+        if self.is_enabled("ZOO_TLS_CLIENT_ENABLE", settings) {
+            // The default. A later line replaces it.
+            lines.push("secureClientPort=3181".to_owned());
+            variables.extend(CLIENT_TLS_VARIABLES);
+        }
+        if self.is_enabled("ZOO_TLS_QUORUM_ENABLE", settings) {
+            lines.push("sslQuorum=true".to_owned());
+            variables.extend(MEMBER_TLS_VARIABLES);
+        }
+        if self.is_enabled("ZOO_ENABLE_QUORUM_AUTH", settings) {
+            lines.extend(ProtectionLevel::Required.login_keys().map(|key| format!("{key}=true")));
+        }
+        for (name, key) in variables {
             lines.extend(self.variable(name, settings).map(|value| format!("{key}={value}")));
         }
         let servers = self.variable("ZOO_SERVERS", settings).unwrap_or_default();
@@ -288,7 +285,7 @@ impl<'a> Server<'a> {
 }
 
 /// The key of a ConfigMap or a Secret that a volume with these `items` shows as `file`.
-fn key_of_file<'a>(items: &'a Option<Vec<KeyToPath>>, file: &'a str) -> Option<&'a str> {
+pub(super) fn key_of_file<'a>(items: &'a Option<Vec<KeyToPath>>, file: &'a str) -> Option<&'a str> {
     match items {
         Some(items) => items.iter().find(|item| item.path == file).map(|item| item.key.as_str()),
         None => Some(file),

@@ -35,7 +35,7 @@ spec:
     message: 'remove the password from config, where everyone can read it: put it into a Secret, and name that Secret in auth.users'
   - expression: object.spec.config.all(key, !['zookeeper.'].exists(prefix, key.lowerAscii().startsWith(prefix)))
     message: 'write the key without ''zookeeper.'': zoo.cfg has snapCount, not zookeeper.snapCount. Two spellings of one key could contradict each other'
-  - expression: object.spec.config.all(key, !['server.', 'group.', 'weight.'].exists(prefix, key.lowerAscii().startsWith(prefix)))
+  - expression: object.spec.config.all(key, !['server.', 'group.', 'weight.', 'quorum.auth.'].exists(prefix, key.lowerAscii().startsWith(prefix)))
     message: 'remove server.N, group.N and weight.N from config: the operator sets the members, from replicas'
   - expression: object.spec.config.all(key, key in ['autopurge.purgeInterval', 'autopurge.snapRetainCount', '4lw.commands.whitelist', 'cnxTimeout', 'forceSync', 'globalOutstandingLimit', 'initLimit', 'leaderServes', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'minSessionTimeout', 'preAllocSize', 'skipACL', 'snapCount', 'syncEnabled', 'syncLimit', 'tickTime'] || !(key.lowerAscii() in ['autopurge.purgeinterval', 'autopurge.snapretaincount', '4lw.commands.whitelist', 'cnxtimeout', 'forcesync', 'globaloutstandinglimit', 'initlimit', 'leaderserves', 'localsessionsenabled', 'localsessionsupgradingenabled', 'maxclientcnxns', 'maxcnxns', 'maxsessiontimeout', 'minsessiontimeout', 'preallocsize', 'skipacl', 'snapcount', 'syncenabled', 'synclimit', 'ticktime']))
     message: 'zoo.cfg keys are case-sensitive: write tickTime, not ticktime. Two spellings of one key could contradict each other'

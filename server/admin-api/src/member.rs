@@ -90,8 +90,11 @@ pub struct MemberReport {
     /// `None` unless it is an unlisted observer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observation: Option<Observation>,
-    /// How it connects to other members.
-    pub peer_tls: OrUnknown<PeerTlsMode>,
+    /// How far it uses TLS with other members.
+    pub peer_tls: OrUnknown<ProtectionLevel>,
+    /// How far it uses logins with other members.
+    #[serde(default)]
+    pub peer_login: OrUnknown<ProtectionLevel>,
     /// The certificates that it uses.
     pub certificates: CertificateReports,
 }
@@ -171,26 +174,56 @@ pub enum SessionPasswordMode {
     Keyed,
 }
 
-/// How members connect to each other. Members with neighbouring values understand each other.
+/// How far members use a protection of their connections to each other: TLS, or logins. Members with
+/// neighbouring levels understand each other, so a running ensemble changes by one level at a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum PeerTlsMode {
-    /// Without TLS.
+pub enum ProtectionLevel {
+    /// They do not use it.
     #[default]
     Off,
-    /// Without TLS, but they accept connections with TLS.
+    /// They connect without it, but accept connections with it.
     Accepted,
-    /// With TLS, but they accept connections without it.
+    /// They connect with it, but accept connections without it.
     Used,
-    /// With TLS only.
+    /// They accept only connections with it.
     Required,
 }
 
-impl PeerTlsMode {
-    /// The next value on the way to another one.
+/// The key of zoo.cfg that each level of logins adds. Source: `QuorumAuth.java`.
+const LOGIN_KEYS: [(ProtectionLevel, &str); 3] = [
+    (ProtectionLevel::Accepted, "quorum.auth.enableSasl"),
+    (ProtectionLevel::Used, "quorum.auth.learnerRequireSasl"),
+    (ProtectionLevel::Required, "quorum.auth.serverRequireSasl"),
+];
+
+impl ProtectionLevel {
+    /// The level of TLS for these values of `sslQuorum` and `portUnification`.
+    #[must_use]
+    pub fn of_tls(ssl_quorum: bool, port_unification: bool) -> Self {
+        match (ssl_quorum, port_unification) {
+            (false, false) => Self::Off,
+            (false, true) => Self::Accepted,
+            (true, true) => Self::Used,
+            (true, false) => Self::Required,
+        }
+    }
+
+    /// The level of logins. `is_on` says whether a key of zoo.cfg is true.
+    pub fn of_logins(is_on: impl Fn(&str) -> bool) -> Self {
+        let reached = LOGIN_KEYS.into_iter().take_while(|(_, key)| is_on(key));
+        reached.last().map_or(Self::Off, |(level, _)| level)
+    }
+
+    /// The keys of zoo.cfg that are true at this level of logins.
+    pub fn login_keys(self) -> impl Iterator<Item = &'static str> {
+        LOGIN_KEYS.into_iter().filter(move |(level, _)| *level <= self).map(|(_, key)| key)
+    }
+
+    /// The next level on the way to another one.
     #[must_use]
     pub fn next(self, wanted: Self) -> Self {
-        use PeerTlsMode::{Accepted, Off, Required, Used};
+        use ProtectionLevel::{Accepted, Off, Required, Used};
         match (self, wanted) {
             (now, wanted) if now == wanted => now,
             (Off, _) | (Used, Off) => Accepted,
@@ -292,7 +325,7 @@ mod tests {
             },
             "memory": {"usedBytes": 1, "limitBytes": 2, "low": false, "refusingWrites": false},
             "settings": {"live": {"maxClientCnxns": "60"}, "problem": null},
-            "archive": archive, "peerTls": "used", "usersVersion": 3,
+            "archive": archive, "peerTls": "used", "peerLogin": "off", "usersVersion": 3,
             "certificates": {
                 "clients": null,
                 "members": {"subject": "CN=a", "fingerprint": "0a", "starts": 1, "expires": 2, "trusted": ["0b"]},

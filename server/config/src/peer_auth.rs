@@ -1,7 +1,7 @@
 //! Logins between members. Source: `QuorumPeerConfig.java`, `QuorumAuth.java`.
 
 use crate::error::ConfigError;
-use crate::jaas_file::find_section;
+use crate::jaas_file::{find_section, read_jaas_file};
 use crate::key::{computed, flag, section, text};
 use crate::settings::RawSettings;
 use zk_auth::jaas::Section;
@@ -16,6 +16,8 @@ section! {
         learner_require_sasl: bool = flag("quorum.auth.learnerRequireSasl", false);
         /// Refuses members that do not log in.
         server_require_sasl: bool = flag("quorum.auth.serverRequireSasl", false);
+        /// JAAS file for logins between members, in place of `java.security.auth.login.config`.
+        jaas_file: Option<String> = text("quorum.auth.loginConfig", "").optional().only_here();
         /// Section of the JAAS file with the name and password of this member.
         learner_section: String = text("quorum.auth.learner.saslLoginContext", "QuorumLearner");
         /// Section of the JAAS file with the users that other members log in as.
@@ -55,10 +57,16 @@ pub(crate) fn read(
     if !auth.enable_sasl {
         return Ok(auth);
     }
+
+    let own_jaas = read_jaas_file(auth.jaas_file.as_deref())?;
+    let (jaas, file_key) = match auth.jaas_file {
+        Some(_) => (own_jaas.as_slice(), "quorum.auth.loginConfig"),
+        None => (jaas, "java.security.auth.login.config"),
+    };
     let missing = |section: &str, content: &str| {
         settings.wrong(
             "quorum.auth.enableSasl",
-            format!("needs a section {section} with {content} in the file that java.security.auth.login.config names"),
+            format!("needs a section {section} with {content} in the file that {file_key} names"),
         )
     };
     let (learner, server) = (&auth.learner_section, &auth.server_section);

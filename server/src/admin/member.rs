@@ -60,7 +60,8 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
         session_passwords: session_passwords.into(),
         archive,
         observation: status.observation.clone(),
-        peer_tls: members.mode().into(),
+        peer_tls: members.tls_level().into(),
+        peer_login: members.login_level().into(),
         certificates: CertificateReports {
             clients: clients.as_ref().map(|tls| tls.certificates()),
             members: members.tls().map(|tls| tls.certificates()),

@@ -18,7 +18,7 @@ use zk_storage::timeline;
 use zk_storage::timeline::{DataDir, RestoreSettings, Restored, Source};
 use zk_storage::{Directories, list_logs, list_snapshots};
 use zk_tools::arguments::{Output, Printing};
-use zk_tools::text::{count, format_bytes, printable};
+use zk_tools::text::{count, format_bytes, format_duration, printable};
 
 #[derive(Subcommand)]
 pub(super) enum ArchiveCommand {
@@ -119,15 +119,8 @@ fn write_origin(
     let (Some(origin), Some(last)) = (origin, ranges.last()) else {
         return Ok(());
     };
-    let seconds =
-        usize::try_from(zk_os::now().0.saturating_sub(last.to.time.0) / 1000).unwrap_or(0);
-    let minutes = seconds / 60;
-    let age = match minutes {
-        0..2 => count(seconds, "second"),
-        2..120 => count(minutes, "minute"),
-        120..2880 => count(minutes / 60, "hour"),
-        _ => count(minutes / 1440, "day"),
-    };
+    let age_ms = zk_os::now().0.saturating_sub(last.to.time.0);
+    let age = format_duration(age_ms.try_into().unwrap_or(0));
     writeln!(out, "origin      {}; the archive ends {age} ago", printable(&origin.to_string()))
 }
 

@@ -7,6 +7,7 @@ use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
+use zk_admin_api::member::ProtectionLevel;
 use zk_auth::digest_md5::{Exchange, MEMBER_REALM, Reply, Response};
 use zk_auth::{Credentials, Users};
 use zk_config::PeerAuthConfig;
@@ -45,6 +46,14 @@ impl Logins {
             users: settings.users.clone(),
             is_required: settings.server_require_sasl,
         })
+    }
+
+    pub(super) fn level(&self) -> ProtectionLevel {
+        match self.credentials {
+            _ if self.is_required => ProtectionLevel::Required,
+            Some(_) => ProtectionLevel::Used,
+            None => ProtectionLevel::Accepted,
+        }
     }
 
     /// Logs in to the member that accepted the connection, if the settings ask for it.

@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_config::{AdminConfig, PeerAuthConfig, PeerTlsConfig};
 use zk_frontend::audit::AuditLog;
 use zk_protocol::server_list::HostPort;
@@ -81,15 +81,16 @@ impl PeerSecurity {
         self.tls.as_ref()
     }
 
-    /// How this member connects to others and accepts them, as `/member` shows it.
+    /// How far this member uses TLS with others, as `/member` shows it.
     #[must_use]
-    pub fn mode(&self) -> PeerTlsMode {
-        match (self.accepts_plain, self.connects_with_tls) {
-            (true, true) => PeerTlsMode::Used,
-            (_, true) => PeerTlsMode::Required,
-            _ if self.accepts_tls => PeerTlsMode::Accepted,
-            _ => PeerTlsMode::Off,
-        }
+    pub fn tls_level(&self) -> ProtectionLevel {
+        ProtectionLevel::of_tls(self.connects_with_tls, self.accepts_plain && self.accepts_tls)
+    }
+
+    /// The same for logins.
+    #[must_use]
+    pub fn login_level(&self) -> ProtectionLevel {
+        self.logins.as_ref().map_or(ProtectionLevel::Off, |logins| logins.level())
     }
 
     /// Performs the handshake on an accepted connection, if it uses TLS.

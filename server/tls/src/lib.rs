@@ -53,6 +53,6 @@ mod tests;
 
 pub use client::TlsClient;
 pub use error::{HandshakeError, TlsError};
-pub use peers::PeerTls;
+pub use peers::{PeerTls, names_host};
 pub use server::TlsServer;
 pub use server::begins_with_handshake;

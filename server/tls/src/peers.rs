@@ -140,7 +140,8 @@ impl PeerTls {
 }
 
 /// Whether the certificate is for this host name or IP address.
-pub(crate) fn names_host(certificate: &CertificateDer<'_>, host: &str) -> bool {
+#[must_use]
+pub fn names_host(certificate: &CertificateDer<'_>, host: &str) -> bool {
     let host = host.trim_end_matches('.');
     let alternative = ServerName::try_from(host).is_ok_and(|name| {
         ParsedCertificate::try_from(certificate)

@@ -57,6 +57,14 @@ pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
+/// Milliseconds in the largest unit of which there are at least two.
+pub fn format_duration(ms: u64) -> String {
+    const UNITS: [(&str, u64); 3] = [("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000)];
+    let (unit, unit_ms) =
+        UNITS.into_iter().find(|(_, unit_ms)| ms >= 2 * unit_ms).unwrap_or(("second", 1000));
+    count((ms / unit_ms) as usize, unit)
+}
+
 /// Aligns the cells of each column, and escapes them. Returns one line for each row.
 pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     /// One long cell must not widen all rows.

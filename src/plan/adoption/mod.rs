@@ -26,7 +26,7 @@ use crate::objects::{
     DesiredObject, Kind, ObjectVersion, adoption_secret, selector_labels, to_json,
 };
 use crate::reasons::ObstacleReason;
-use crate::spec::{ClusterMember, RequestedCluster, ValidCluster, WayBack};
+use crate::spec::{ClusterMember, RequestedCluster, ValidCluster, WayBack, uses_member_tls};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -376,6 +376,10 @@ impl<'a> Adoption<'a> {
                  lists forbid";
             all.extend(obstacles(SpecConflict, [message.to_owned()]));
         }
+        // Once the members' Secret has the source's certificates, it keeps them through any problem.
+        if self.observed.objects.certificates.members.is_empty() {
+            all.extend(obstacles(CertificateUnavailable, plan.certificate_problems().cloned()));
+        }
         if !source.has_begun {
             let taken = plan
                 .foreign
@@ -585,12 +589,16 @@ fn obstacles(
 
 /// What the spec asks for, and Apache's pods could not return from.
 fn conflicts(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     source: &ZooKeeperClusterSpec,
     way_back: &WayBack,
 ) -> Vec<String> {
     let storage = source.storage.clone().unwrap_or_default();
+    let protects_members =
+        way_back.member_tls.is_some() || cluster.constraints.member_logins.is_some();
     let fields = [
+        // Finish would leave the members' connections without any protection.
+        (protects_members && !uses_member_tls(&cluster.spec), "tls.members.mode"),
         (cluster.observers.count > 0, "observers"),
         (cluster.backup.is_some(), "backup"),
         (cluster.kerberos.is_some(), "auth.kerberos"),

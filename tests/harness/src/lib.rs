@@ -20,6 +20,7 @@ mod ports;
 pub mod random;
 mod s3;
 mod server;
+pub mod sources;
 pub mod suite;
 pub mod wire;
 mod writers;

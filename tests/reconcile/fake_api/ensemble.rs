@@ -17,7 +17,7 @@ use zabra_operator::certificates::{CertificateFacts, CertificateFiles, Certifica
 use zabra_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
 use zabra_operator::members::tls::OperatorTls;
 use zabra_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
-use zabra_operator::objects::{Password, peer_tls_in, text_files};
+use zabra_operator::objects::{Password, peer_login_in, peer_tls_in, text_files};
 use zabra_operator::observe::MemberReader;
 use zabra_operator::plan::Write;
 use zabra_operator::plan::archive::ArchiveCommand;
@@ -27,7 +27,7 @@ use zabra_operator::plan::shared_nodes::{NodeWrite, Znodes};
 use zabra_operator::plan::tenants::UserNodes;
 use zabra_operator::spec::{ClusterMember, ServerId};
 use zk_admin_api::kerberos::{KerberosReport, KeyReport};
-use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::ProtectionLevel;
 use zk_admin_api::member::{
     CertificateReport, CertificateReports, LearnerReport, LoginOutcome, MemberReport, MemberState,
 };
@@ -582,6 +582,7 @@ impl State {
                 })
                 .collect(),
             peer_tls: self.peer_tls(id).into(),
+            peer_login: self.peer_login(id).into(),
             certificates: self.certificates(id),
             archive: ensemble.initial_config[&id].contains("archive.url=").then(|| {
                 let report = self.archivers.get(&id).cloned().unwrap_or(json!({}));
@@ -705,31 +706,57 @@ impl State {
         let fingerprint = |pem: &str| CertificateFacts::of(pem).expect("valid").fingerprint;
         let report = |usage| CertificateReport {
             fingerprint: files.certificate(usage).map(fingerprint).unwrap_or_default(),
-            trusted: files.trusted(usage).into_iter().map(|pem| fingerprint(&pem)).collect(),
+            trusted: files.all_trusted(usage).into_iter().map(|pem| fingerprint(&pem)).collect(),
             ..CertificateReport::default()
         };
         CertificateReports {
-            members: (self.peer_tls(id) != PeerTlsMode::Off)
+            members: (self.peer_tls(id) != ProtectionLevel::Off)
                 .then(|| report(CertificateUse::Members)),
             clients: Some(report(CertificateUse::Clients)),
         }
     }
 
-    fn peer_tls(&self, id: u8) -> PeerTlsMode {
-        peer_tls_in(&self.ensemble.initial_config[&id])
+    pub(crate) fn peer_tls(&self, id: u8) -> ProtectionLevel {
+        self.level_of_apache(id, "ZOO_TLS_QUORUM_ENABLE")
+            .unwrap_or_else(|| peer_tls_in(&self.ensemble.initial_config[&id]))
+    }
+
+    pub(crate) fn peer_login(&self, id: u8) -> ProtectionLevel {
+        self.level_of_apache(id, "ZOO_ENABLE_QUORUM_AUTH")
+            .unwrap_or_else(|| peer_login_in(&self.ensemble.initial_config[&id]))
+    }
+
+    /// The level of the protection that a variable of Bitnami's image turns on. None for a pod of the operator.
+    fn level_of_apache(&self, id: u8, variable: &str) -> Option<ProtectionLevel> {
+        let variables = self.container_of_apache(id)?["env"].as_array();
+        let definition = variables.into_iter().flatten().rfind(|found| found["name"] == variable);
+        let is_on =
+            definition.is_some_and(|found| found["value"] == "yes" || found["value"] == "true");
+        Some(if is_on { ProtectionLevel::Required } else { ProtectionLevel::Off })
+    }
+
+    fn container_of_apache(&self, id: u8) -> Option<&Value> {
+        let pod = self.objects.get(&pod_path(u64::from(id) - 1))?;
+        let container = &pod["spec"]["containers"][0];
+        container["image"].as_str()?.contains("apache-zookeeper").then_some(container)
     }
 
     /// Checks that every two members can connect to each other, also after a container's restart.
     pub(crate) fn assert_members_can_connect(&self) {
-        let running = self.running();
-        let members = running.iter();
-        let members: Vec<PeerTlsMode> = members.map(|id| self.peer_tls(*id)).collect();
-        let can_connect =
-            |one: &PeerTlsMode| members.iter().all(|other| one.next(*other) == *other);
-        assert!(
-            members.iter().all(can_connect) || self.ensemble.roles.is_empty(),
-            "{members:?} run together"
-        );
+        let mut running = self.running();
+        for (protection, level_of) in
+            [("TLS", Self::peer_tls as fn(&Self, u8) -> _), ("logins", Self::peer_login)]
+        {
+            let levels = Vec::from_iter(running.iter().map(|id| level_of(self, *id)));
+            let can_connect =
+                |one: &ProtectionLevel| levels.iter().all(|other| one.next(*other) == *other);
+            assert!(
+                levels.iter().all(can_connect) || self.ensemble.roles.is_empty(),
+                "the levels {levels:?} of {protection} run together"
+            );
+        }
+
+        running.retain(|id| self.container_of_apache(*id).is_none());
         let have = |line: &str| {
             let has = |id: &u8| self.ensemble.initial_config[id].lines().any(|has| has == line);
             running.iter().map(has).collect::<Vec<_>>()

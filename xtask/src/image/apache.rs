@@ -36,8 +36,8 @@ const SCRIPTS: [(&str, &str); 10] = [
 const RECONFIGURE: &str = "Reconfigure.java";
 
 /// The programs that the scripts use.
-const PROGRAMS: [&str; 9] =
-    ["bash", "cat", "chown", "getent", "grep", "mkdir", "setpriv", "sleep", "tail"];
+const PROGRAMS: [&str; 10] =
+    ["bash", "cat", "chown", "getent", "grep", "mkdir", "openssl", "setpriv", "sleep", "tail"];
 
 /// The provider for Prometheus is that of release 3.9. It needs these interfaces, which 3.7 lacks.
 const PROVIDER_INTERFACES: [&str; 2] = [
@@ -45,8 +45,8 @@ const PROVIDER_INTERFACES: [&str; 2] = [
     "org/apache/zookeeper/metrics/GaugeSet.class",
 ];
 
-const MODULES: &str =
-    "java.naming,java.security.jgss,jdk.security.auth,java.sql,jdk.management,jdk.unsupported";
+const MODULES: &str = "java.naming,java.security.jgss,jdk.security.auth,java.sql,\
+    jdk.crypto.ec,jdk.management,jdk.unsupported";
 
 const CONFIG: ImageConfig = ImageConfig {
     entrypoint: "/bin/bash",
@@ -72,7 +72,11 @@ pub(crate) fn load(
         format!("{} {SCRIPTS:?} {PROGRAMS:?} {MODULES}", classpath.display()).into_bytes(),
     ];
     let cached = project.cached("apache-image", &inputs.concat(), |dir| {
-        let tools = [debian("jlink", "default-jdk-headless"), debian("setpriv", "util-linux")];
+        let tools = [
+            debian("jlink", "default-jdk-headless"),
+            debian("openssl", "openssl"),
+            debian("setpriv", "util-linux"),
+        ];
         ensure_installed(project, progress, &tools)?;
         extract_provider_interfaces(project, progress, &dir.join("opt/classes"))?;
         let entries = entries(&project.root.join(SOURCES), &classpath, &dir.join("opt"))?;

@@ -89,6 +89,7 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
             "leaderId",
             "learners",
             "memory",
+            "peerLogin",
             "peerTls",
             "plaintextClients",
             "role",

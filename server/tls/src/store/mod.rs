@@ -69,6 +69,15 @@ pub fn parse(bytes: &[u8], kind: StoreKind, password: &str) -> Result<Store, Sto
     }
 }
 
+/// Parses a store of any format, which it recognises by the content.
+///
+/// # Errors
+/// [`StoreError`].
+pub fn parse_any(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
+    let is_pem = std::str::from_utf8(bytes).is_ok_and(|text| text.contains("-----BEGIN "));
+    parse(bytes, if is_pem { StoreKind::Pem } else { StoreKind::JksOrPkcs12 }, password)
+}
+
 fn read_bounded(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TlsError> {
     let unreadable = |source| TlsError::Unreadable { path: path.to_owned(), source };
     let mut bytes = Vec::new();

@@ -4,11 +4,17 @@
 use super::{Identity, Store, StoreError};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use pkcs8::der::SecretDocument;
+use pkcs8::pkcs5::pbes2::Kdf;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 const BEGIN_ENCRYPTED: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----";
 const END_ENCRYPTED: &str = "-----END ENCRYPTED PRIVATE KEY-----";
+
+/// A file says itself what its password costs to check. OWASP recommends 600,000 iterations.
+const PBKDF2_ITERATIONS_MAX: u32 = 2_000_000;
+/// scrypt's N × r × p. That is 32 MiB, and twice OpenSSL's default.
+const SCRYPT_BLOCKS_MAX: u128 = 1 << 18;
 
 /// Returns all certificates twice, as trusted ones and as the key's chain. The caller uses either.
 pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
@@ -44,9 +50,28 @@ fn decrypt(text: &str, password: &str) -> Result<PrivateKeyDer<'static>, StoreEr
              `openssl pkcs8 -topk8 -v2 aes-256-cbc`".to_owned(),
         ));
     };
+    if sealed.encryption_algorithm.pbes2().is_some_and(|scheme| is_too_costly(&scheme.kdf)) {
+        return Err(StoreError::Unusable(
+            "decrypting its private key would take too much time or memory; encrypt it again with \
+             `openssl pkcs8 -topk8 -v2 aes-256-cbc`"
+                .to_owned(),
+        ));
+    }
+
     let key = sealed.decrypt(password).map_err(|error| match error {
         pkcs8::Error::EncryptedPrivateKey(_) => StoreError::Password,
         other => StoreError::Unusable(format!("its private key can't be decrypted: {other}")),
     })?;
     Ok(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec())))
+}
+
+fn is_too_costly(kdf: &Kdf) -> bool {
+    match kdf {
+        Kdf::Pbkdf2(params) => params.iteration_count > PBKDF2_ITERATIONS_MAX,
+        Kdf::Scrypt(params) => {
+            let blocks = u128::from(params.cost_parameter) * u128::from(params.block_size);
+            blocks * u128::from(params.parallelization) > SCRYPT_BLOCKS_MAX
+        }
+        _ => true,
+    }
 }

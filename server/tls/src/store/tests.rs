@@ -153,3 +153,14 @@ fn a_pem_key_with_old_encryption_gets_advice() {
         assert!(error.contains("openssl pkcs8"), "{error}");
     }
 }
+
+/// The operator opens the stores of all namespaces, so none may use up its memory or its time.
+#[test]
+fn a_pem_key_whose_password_costs_too_much_is_refused() {
+    for (name, bytes) in
+        [("pbkdf2", golden!("key-costly-pbkdf2.pem")), ("scrypt", golden!("key-costly-scrypt.pem"))]
+    {
+        let error = parse_any(bytes, "changeit").unwrap_err().to_string();
+        assert!(error.contains("too much time or memory"), "{name}: {error}");
+    }
+}

@@ -417,10 +417,11 @@ fn manifest_of(cluster: &ClusterResource) -> Result<String, Failure> {
     let is_current = cluster.status.observed_generation == cluster.metadata.generation;
     let is_open =
         cluster.spec.adopt.as_ref().is_some_and(|adopt| adopt.goal != Some(AdoptionGoal::Finish));
-    let spec = match cluster.status.adoption.as_ref().map(|adoption| &adoption.plain_spec) {
-        Some(Some(spec)) if is_current => spec,
-        None if cluster.spec.compatibility.is_some() => &cluster.json["spec"],
-        _ if is_open => &cluster.json["spec"],
+    let adoption = cluster.status.adoption.as_ref();
+    let is_plain = adoption.is_none() && cluster.spec.compatibility.is_some();
+    let spec = match adoption.and_then(|adoption| adoption.plain_spec.as_ref()) {
+        Some(spec) if is_current => spec,
+        _ if is_plain || is_open => &cluster.json["spec"],
         _ => {
             let text = format!(
                 "the ZooKeeperCluster {name} already exists. If it adopts an ensemble, \

@@ -15,8 +15,8 @@ const REDACTED: &str = "[redacted]";
 const NAMES: &str = "accessModes address advice apiVersion bind check clientEndpoint clusterId \
     clusterIP config configVersion currentRevision effect fingerprint from hostIP image imageID \
     imagePullPolicy key kind lastZxid leader level logLevel member members mode mountPath name \
-    namespace node nodeName operator peer peerTls phase plaintext pod podIP predicate \
-    priorityClassName protocol qosClass region release role schedule secretName claimName \
+    namespace node nodeName operator peer peerLogin peerTls phase plaintext pod podIP \
+    predicate priorityClassName protocol qosClass region release role schedule secretName claimName \
     serviceAccountName session sessionPasswords severity size state status storageClassName \
     subject to topologyKey trusted type uid updatePolicy updateRevision values version volumeName \
     whenDeleted whenScaled whenUnsatisfiable zone zxid cipher kerberosPrincipals principal realm \

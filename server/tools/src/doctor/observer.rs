@@ -4,7 +4,7 @@ use super::facts::EnsembleFacts;
 use super::report::Severity::{Error, Warning};
 use super::report::{Check, DoctorReport};
 use super::{checks, ensemble};
-use crate::text::{count, format_bytes};
+use crate::text::{count, format_bytes, format_duration};
 use crate::undo::Comparison;
 use serde::Serialize;
 use zk_admin_api::observation::Observation;
@@ -206,14 +206,6 @@ impl ObserverSummary {
         paragraphs.push(("move", text.to_owned()));
         paragraphs
     }
-}
-
-/// In the largest unit of which there are at least two.
-fn format_duration(ms: u64) -> String {
-    const UNITS: [(&str, u64); 3] = [("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000)];
-    let (unit, unit_ms) =
-        UNITS.into_iter().find(|(_, unit_ms)| ms >= 2 * unit_ms).unwrap_or(("second", 1000));
-    count((ms / unit_ms) as usize, unit)
 }
 
 #[cfg(test)]

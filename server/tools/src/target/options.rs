@@ -99,7 +99,9 @@ impl<T: ClientTls + 'static, M: FindMember> Location for AddressOptions<T, M> {
             self.admin = vec![MemberAddress::at(ObserverRecord::HOST, observer.admin_port, false)];
         }
 
-        let local = self.default_to_local().filter(|_| self.client.user.is_none());
+        let local = self.default_to_local();
+        // A person who names a user does not mean the local superuser.
+        let local = if self.client.user.is_none() { local } else { None };
         let login =
             local.as_ref().map(|local| Login::Digest(format!("{SUPERUSER}:{}", local.password())));
         let route = self.client.route(self.server.unwrap_or_default(), self.admin)?;
@@ -267,9 +269,11 @@ fn admin_server(text: &str) -> Result<MemberAddress, String> {
 
 fn host_and_port(text: &str) -> Result<(String, Option<u16>), String> {
     let invalid = || format!("`{text}` must be HOST, HOST:PORT or [IPV6]:PORT");
-    let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
-        Some((host, port)) => (host, Some(port.parse().map_err(|_| invalid())?)),
-        None => (text, None),
+    let (host, port) = match text.rsplit_once(':') {
+        Some((host, port)) if !text.ends_with(']') => {
+            (host, Some(port.parse().map_err(|_| invalid())?))
+        }
+        _ => (text, None),
     };
     match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(address) => Ok((address.to_owned(), port)),

@@ -164,9 +164,11 @@ fn has_stat(node: &Node, stat: &Stat) -> bool {
 fn has_acl(node: &Node, shown: &[Acl]) -> bool {
     // Without the permission `a`, a client sees `x` in place of a password's hash.
     let is_same = |own: &Acl, shown: &Acl| {
-        let hidden_user = shown.id.id.strip_suffix(":x").filter(|_| shown.id.scheme == "digest");
-        let has_id = own.id.id == shown.id.id
-            || hidden_user.is_some_and(|user| own.id.id.split(':').next() == Some(user));
+        let hides_own_id = match shown.id.id.strip_suffix(":x") {
+            Some(user) if shown.id.scheme == "digest" => own.id.id.split(':').next() == Some(user),
+            _ => false,
+        };
+        let has_id = hides_own_id || own.id.id == shown.id.id;
         own.perms == shown.perms && own.id.scheme == shown.id.scheme && has_id
     };
     node.acl.len() == shown.len()

@@ -285,8 +285,11 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
         for number in Number::ALL {
             let steps = written().filter_map(|difference| {
                 let wanted = number.of_node(difference.then?);
-                let kept = difference.now.filter(|_| difference.action == Action::Change);
-                let mut step = wanted.saturating_sub(kept.map_or(0, |now| number.of_node(now)));
+                let kept = match difference.now {
+                    Some(now) if difference.action == Action::Change => number.of_node(now),
+                    _ => 0,
+                };
+                let mut step = wanted.saturating_sub(kept);
                 if let Number::Counter = number {
                     // Each create raises the counter by one under any leader.
                     step -= created_children.get(difference.path).copied().unwrap_or(0);

@@ -183,6 +183,18 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "the_manifest_of_an_observer_follows_bitnamis_ensemble",
         InLane(Second, adoption::bitnami_observed),
     ),
+    (
+        "a_secured_ensemble_is_observed_adopted_and_reverted_with_all_writes_and_sessions",
+        Alone(adoption::bitnami_secured_and_back),
+    ),
+    (
+        "a_secured_ensemble_whose_clients_need_certificates_finishes_its_adoption",
+        Alone(adoption::bitnami_mutual_page),
+    ),
+    (
+        "a_release_on_an_existing_claim_gets_a_claim_template_and_keeps_its_data",
+        InLane(Second, adoption::bitnami_on_claim),
+    ),
     ("the_page_for_bitnami_finishes_an_adoption", InLane(First, adoption::bitnami_page)),
     (
         "the_only_member_of_bitnamis_chart_is_adopted_with_one_outage",

@@ -13,14 +13,17 @@ use crate::writer::{Writer, now};
 use crate::{network, operator, processes};
 use harness::Outcome;
 use serde_json::{Value, json};
-use source::Source;
+use source::{OBSERVER, Source};
 use std::collections::BTreeMap;
+use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
 /// The size of all sources but one.
 const MEMBERS: usize = 3;
 const SESSIONS: &str = "200";
+/// With TLS, each has threads of its own, and its handshake is slow in a JVM with the chart's limit of CPU.
+const SESSIONS_WITH_TLS: &str = "50";
 const WRITES_PER_SECOND: u32 = 20;
 const TIMEOUT: Duration = Duration::from_secs(300);
 /// The checks of `Watchers.java`, in their order.
@@ -48,26 +51,43 @@ pub(super) fn bitnami_page(suite: &mut Suite) -> Outcome {
 /// The manifest of the page about observers, as it is.
 pub(super) fn bitnami_observed(suite: &mut Suite) -> Outcome {
     run(suite, "bitnami-observed", Source::Bitnami, |test| {
-        let kube = &test.suite.kube;
-        kube.run_with_input(
-            &["apply", "--filename=-"],
-            &read(test.suite, "deploy/observer.yaml")?,
-        )?;
-        kube.run(&["rollout", "status", "statefulset/zabra-observer", "--timeout=120s"])?;
-        test.writer.wait_for_writes(20)?;
-        let tool = |name, arguments: &[&str]| {
-            let command =
-                ["exec", "zabra-observer-0", "--", "/zabra", name, "--observer=/data/observer"];
-            kube.run(&[&command, arguments].concat())
-        };
-        let report = tool("doctor", &["--skip=backups,disk-space"])?;
-        ensure(report.contains("No digest has differed"), || report)?;
-        let history = tool("history", &["/writer"])?;
-        ensure(history.contains("/writer/k"), || history)?;
-
-        // The other checks take every pod for a member.
-        kube.run(&["delete", "statefulset/zabra-observer", "--cascade=foreground"])?;
+        test.start_observer(&read(test.suite, "deploy/observer.yaml")?)?;
         test.check_clients(HOLDING).map(drop)
+    })
+}
+
+/// The sessions use TLS. The observer follows all leaders, Apache's and the operator's.
+pub(super) fn bitnami_secured_and_back(suite: &mut Suite) -> Outcome {
+    run(suite, "bitnami-secured", Source::BitnamiSecured, |test| {
+        page::secure_observer(test.suite)?;
+        let manifest = read(test.suite, "deploy/observer.yaml")?;
+        test.start_observer(&manifest.replace("# - --config", "- --config"))?;
+        test.move_in_and_back()?;
+        wait("the observer agrees with Apache's members again", || test.check_observer())
+    })
+}
+
+/// The sessions log in by a certificate of the source's CA. So does the operator by one of its own, when it
+/// changes the membership at the end.
+pub(super) fn bitnami_mutual_page(suite: &mut Suite) -> Outcome {
+    run(suite, "bitnami-mutual", Source::BitnamiMutual, |test| test.follow_page())
+}
+
+/// The page's remedy keeps the data, and leaves a source that has a plan.
+pub(super) fn bitnami_on_claim(suite: &mut Suite) -> Outcome {
+    suite.run_in_own_namespace("bitnami-claim", &[], |suite| {
+        let source = Source::BitnamiOnClaim;
+        source.install(suite)?;
+        let ensemble = wait("Apache's member serves", || source.ensemble(suite))?;
+        let mut writer = suite.start_writer(&ensemble, "writer", WRITES_PER_SECOND)?;
+        writer.wait_for_writes(20)?;
+        let refusal = suite.kube.plugin(&["adopt", source.name()]).err().unwrap_or_default();
+        ensure(refusal.contains("the plan has obstacles"), || format!("no obstacle: {refusal}"))?;
+
+        page::run(suite, source, page::CLAIM)?;
+        let ensemble = wait("Apache's member serves again", || source.ensemble(suite))?;
+        page::run(suite, source, page::PLAN)?;
+        suite.stop_and_verify(writer, &ensemble).map(drop)
     })
 }
 
@@ -132,6 +152,38 @@ fn read(suite: &Suite, path: &str) -> Outcome<String> {
         .map_err(|error| format!("read {path}: {error}"))
 }
 
+/// The options with which Java's client trusts only the source's CA, and checks the Service's name.
+fn options_for_tls(suite: &Suite, source: Source, ensemble: &Ensemble) -> Outcome<Vec<String>> {
+    let write = |name: &str, text: String| {
+        let path = suite.directory().join(name);
+        fs::write(&path, text).map_err(|error| format!("write {name}: {error}"))?;
+        Outcome::Ok(path.display().to_string())
+    };
+    let entry = |key: &str| {
+        let template = format!("--output=go-template={{{{index .data {key:?} | base64decode}}}}");
+        suite.kube.run(&["get", "secret", "zookeeper-client-crt", &template])
+    };
+    let address = ensemble.service.trim_end_matches(":2181");
+    let mut options = vec![
+        format!("-Djdk.net.hosts.file={}", write("hosts", format!("{address} zookeeper\n"))?),
+        "-Dzookeeper.client.secure=true".to_owned(),
+        "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty".to_owned(),
+        format!("-Dzookeeper.ssl.trustStore.location={}", write("ca.pem", entry("ca.crt")?)?),
+    ];
+    if source == Source::BitnamiMutual {
+        // Java reads only keys in the format PKCS#8.
+        let key = run_command(Command::new("openssl").args([
+            "pkey",
+            "-in",
+            &write("key.pem", entry("tls.key")?)?,
+        ]))?;
+        let identity = [key, entry("tls.crt")?].join("\n");
+        options
+            .push(format!("-Dzookeeper.ssl.keyStore.location={}", write("client.pem", identity)?));
+    }
+    Ok(options)
+}
+
 /// Checks less often than [`wait_until`]: these waits are long, and the JVMs need the CPU.
 fn wait<T>(state: &str, mut check: impl FnMut() -> Outcome<T>) -> Outcome<T> {
     wait_until(state, TIMEOUT, || check().inspect_err(|_| thread::sleep(Duration::from_secs(1))))
@@ -154,11 +206,17 @@ impl<'a> Test<'a> {
         let ensemble = wait("Apache's members serve", || source.ensemble(suite))?;
         let environment = &suite.environment;
         let mut java = environment.command("java");
+        let (hosts, sessions) = if source.has_tls() {
+            java.args(options_for_tls(suite, source, &ensemble)?);
+            ("zookeeper:3181", SESSIONS_WITH_TLS)
+        } else {
+            (ensemble.service.as_str(), SESSIONS)
+        };
         java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
             .arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=error")
             .args(["-cp", &environment.classpath.clone()?])
             .arg(environment.project.join("tests/e2e/sessions/Watchers.java"))
-            .args([&ensemble.service, SESSIONS])
+            .args([hosts, sessions])
             .arg(suite.directory())
             .args([HOLDING, END]);
         let mut test = Self {
@@ -171,12 +229,32 @@ impl<'a> Test<'a> {
             since: now(),
         };
         test.wait_for_watchers("connected")?;
-        if source == Source::Bitnami {
+        if source.has_logins() {
             test.writer.wait_for_writes(1)?;
             let mut restrict = environment.script("restrict_root.py");
             run_command(restrict.arg(&ensemble.service).args(LOGINS.map(|[user, _]| user)))?;
         }
         Ok(test)
+    }
+
+    fn start_observer(&mut self, manifest: &str) -> Outcome {
+        let kube = &self.suite.kube;
+        kube.run_with_input(&["apply", "--filename=-"], manifest)?;
+        kube.run(&["rollout", "status", "statefulset", OBSERVER, "--timeout=120s"])?;
+        self.writer.wait_for_writes(20)?;
+        self.check_observer()
+    }
+
+    fn check_observer(&self) -> Outcome {
+        let tool = |name, arguments: &[&str]| {
+            let command =
+                ["exec", "zabra-observer-0", "--", "/zabra", name, "--observer=/data/observer"];
+            self.suite.kube.run(&[&command, arguments].concat())
+        };
+        let report = tool("doctor", &["--skip=backups,disk-space"])?;
+        ensure(report.contains("No digest has differed"), || report)?;
+        let history = tool("history", &["/writer"])?;
+        ensure(history.contains("/writer/k"), || history)
     }
 
     fn move_in_and_back(&mut self) -> Outcome {
@@ -196,6 +274,7 @@ impl<'a> Test<'a> {
         for member in self.source.ensemble(self.suite)?.members {
             let report = member_report(&member.uid)?;
             ensure(report["peerTls"] == "required", || format!("TLS is not required: {report}"))?;
+            ensure(report["peerLogin"] == "off", || format!("members still log in: {report}"))?;
         }
         let spec = self.resource()?["spec"].take();
         ensure(spec["adopt"].is_null() || self.source.is_pravega(), || spec.to_string())?;
@@ -337,7 +416,7 @@ impl<'a> Test<'a> {
         for (name, uid) in &self.lasting_objects {
             ensure(objects.get(name) == Some(uid), || format!("{name} was deleted"))?;
         }
-        if self.source == Source::Bitnami {
+        if self.source.has_logins() {
             self.check_logins_and_metrics(&ensemble)?;
         }
         self.writer.wait_for_writes(20)?;

@@ -6,20 +6,31 @@ use crate::network::exchange;
 use crate::suite::Suite;
 use crate::wait::ensure;
 use harness::Outcome;
+use harness::sources::secured;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 
 /// The name in `sources/pravega.yaml`.
 pub(super) const PRAVEGA_NAME: &str = "events";
+pub(super) const EXISTING_CLAIM: &str = "kept";
+/// The StatefulSet in `deploy/observer.yaml`.
+pub(super) const OBSERVER: &str = "zabra-observer";
 const PRAVEGA_RESOURCE: &str = "zookeeperclusters.zookeeper.pravega.io";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Source {
     /// With logins and metrics.
     Bitnami,
+    /// The same with TLS for clients and members, and with logins between members.
+    BitnamiSecured,
+    /// The same, and all need a certificate for their connections.
+    BitnamiMutual,
     /// With the chart's defaults: one member, no logins and no metrics.
     BitnamiAlone,
+    /// The same on the PVC [`EXISTING_CLAIM`].
+    BitnamiOnClaim,
     Pinot,
     Pravega,
     /// pravega's layout without volumes, and with a long name.
@@ -39,19 +50,27 @@ impl Source {
     /// The name of the StatefulSet.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Self::Bitnami | Self::BitnamiAlone => "zookeeper",
             Self::Pinot => "pinot-zookeeper",
             Self::Pravega => PRAVEGA_NAME,
             Self::Solr => "product-catalogue-search-spain-solrcloud-zookeeper",
+            _ => "zookeeper",
         }
     }
 
     pub(super) fn size(self) -> usize {
-        if self == Self::BitnamiAlone { 1 } else { 3 }
+        if matches!(self, Self::BitnamiAlone | Self::BitnamiOnClaim) { 1 } else { 3 }
     }
 
     pub(super) fn is_bitnami(self) -> bool {
-        matches!(self, Self::Bitnami | Self::BitnamiAlone)
+        self != Self::Pinot && !self.is_pravega()
+    }
+
+    pub(super) fn has_logins(self) -> bool {
+        self == Self::Bitnami || self.has_tls()
+    }
+
+    pub(super) fn has_tls(self) -> bool {
+        matches!(self, Self::BitnamiSecured | Self::BitnamiMutual)
     }
 
     pub(super) fn is_pravega(self) -> bool {
@@ -61,7 +80,10 @@ impl Source {
     /// Creates the source's objects.
     pub(super) fn install(self, suite: &Suite) -> Outcome {
         let (file, release, claims): (_, _, &[&str]) = match self {
-            Self::Bitnami | Self::BitnamiAlone => ("bitnami", "3.9.3", &["data"]),
+            Self::Bitnami | Self::BitnamiSecured | Self::BitnamiMutual | Self::BitnamiAlone => {
+                ("bitnami", "3.9.3", &["data"])
+            }
+            Self::BitnamiOnClaim => ("bitnami", "3.9.3", &[]),
             Self::Pinot => ("pinot", "3.9.3", &["data", "datalog"]),
             Self::Pravega => ("pravega", "3.7.1", &["data"]),
             Self::Solr => ("pravega", "3.7.1", &[]),
@@ -87,7 +109,13 @@ impl Source {
         let manifest = with_quick_readiness(&manifest)?;
         match self {
             Self::Bitnami => install_release(suite, "zookeeper", &manifest),
+            Self::BitnamiSecured => install_secured(suite, &secured(&manifest)),
+            Self::BitnamiMutual => install_secured(
+                suite,
+                &secured(&manifest).replace("_AUTH, value: none", "_AUTH, value: need"),
+            ),
             Self::BitnamiAlone => install_release(suite, "zookeeper", &with_defaults(&manifest)),
+            Self::BitnamiOnClaim => install_on_claim(suite, &with_defaults(&manifest)),
             Self::Pinot => install_release(suite, "pinot", &manifest),
             Self::Pravega | Self::Solr => {
                 self.install_with_owner(suite, &manifest.replace(PRAVEGA_NAME, self.name()))
@@ -151,10 +179,11 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// The pods that are not being deleted.
+/// The members' pods that are not being deleted.
 pub(super) fn members(suite: &Suite) -> Outcome<Vec<Member>> {
     let mut pods = suite.kube.list(&["pods"])?;
     pods.retain(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+    pods.retain(|pod| pod["metadata"]["labels"]["app"] != OBSERVER);
     let member = |pod: &Value| {
         let address = text(&pod["status"]["podIP"]);
         let mode = || {
@@ -207,6 +236,8 @@ fn with_defaults(manifest: &str) -> String {
     ];
     let has_none = |text: &str, marks: &[&str]| !marks.iter().any(|mark| text.contains(mark));
 
+    let lines = manifest.lines().filter(|line| !line.starts_with("#secured"));
+    let manifest = Vec::from_iter(lines).join("\n");
     let objects = manifest.split("\n---\n").filter(|object| has_none(object, &ADDED_OBJECTS));
     let manifest = Vec::from_iter(objects).join("\n---\n");
     let lines = manifest.lines().filter(|line| has_none(line, &ADDED_LINES));
@@ -218,9 +249,48 @@ fn with_defaults(manifest: &str) -> String {
         .replace(r#"ANONYMOUS_LOGIN, value: "no""#, r#"ANONYMOUS_LOGIN, value: "yes""#)
 }
 
+fn install_secured(suite: &Suite, manifest: &str) -> Outcome {
+    let certificates = super::read(suite, "tests/e2e/sources/bitnami-certificates.yaml")?;
+    install_release(suite, "zookeeper", &format!("{manifest}\n{certificates}"))
+}
+
+/// Installs a chart that has Bitnami's value `persistence.existingClaim`.
+fn install_on_claim(suite: &Suite, manifest: &str) -> Outcome {
+    create_volume(suite, EXISTING_CLAIM)?;
+    suite.kube.create(&json!({
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": EXISTING_CLAIM},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}},
+    }))?;
+
+    // The volumes come directly before the claim templates, which end the manifest.
+    let (before, templates) =
+        manifest.split_once("  volumeClaimTemplates:").ok_or("there is no claim template")?;
+    let volume = "        - {name: data, persistentVolumeClaim: {claimName: CLAIM}}"
+        .replace("CLAIM", "\"{{ $claim }}\"");
+    let choice = format!(
+        r#"{{{{- with $claim := dig "persistence" "existingClaim" "{EXISTING_CLAIM}" .Values.AsMap }}}}"#
+    );
+    let manifest = [
+        before,
+        &choice,
+        &volume,
+        "{{- else }}",
+        &format!("  volumeClaimTemplates:{templates}"),
+        "{{- end }}",
+    ];
+    install_release(suite, "zookeeper", &manifest.join("\n"))
+}
+
+/// The directory of the chart that [`install_release`] writes.
+pub(super) fn chart_directory(suite: &Suite) -> PathBuf {
+    suite.directory().join("chart")
+}
+
 /// Installs a chart that consists of the manifest.
 fn install_release(suite: &Suite, release: &str, manifest: &str) -> Outcome {
-    let chart = suite.directory().join("chart");
+    let chart = chart_directory(suite);
     let description = "{apiVersion: v2, name: source, version: 1.0.0}";
     fs::create_dir_all(chart.join("templates"))
         .and_then(|()| fs::write(chart.join("Chart.yaml"), description))

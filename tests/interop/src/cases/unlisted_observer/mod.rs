@@ -1,6 +1,7 @@
 //! `zabra observe` beside Apache's members, which do not list it.
 
 mod bad_days;
+mod cost;
 
 use super::Case;
 use super::reconfiguration::{reconfigure, server_line};
@@ -43,6 +44,7 @@ pub(super) fn cases() -> Vec<Case> {
     ];
     cases.extend(older);
     cases.extend(bad_days::cases());
+    cases.push(cost::case());
     cases
 }
 
