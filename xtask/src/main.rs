@@ -24,9 +24,9 @@ mod up;
 use std::env;
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand, ValueEnum};
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
@@ -99,10 +99,12 @@ enum Task {
         #[arg(long)]
         check: bool,
     },
-    /// Build a release, and push its images and its chart to a registry
+    /// Build a release, push its images and its chart to a registry, and sign it
     Release(release::ReleaseOptions),
-    /// Build the archive of the kubectl plugin for this machine, in target/plugin
-    Plugin,
+    /// Build the archives of the server and of the kubectl plugin for this machine, in target/archives
+    Archives,
+    /// Check the dependencies for known vulnerabilities; it needs the internet
+    Advisories,
     /// Write each program's licences and bill of materials to target/licenses
     Licenses,
     /// Run checks and tests
@@ -194,7 +196,13 @@ fn run(Cli { instance, task }: Cli) -> Result<()> {
             release::manifest::generate(&project, &helm, check)
         }
         Task::Release(options) => release::release(&project, &progress, &options),
-        Task::Plugin => release::plugin::build(&project, &progress),
+        Task::Advisories => {
+            let mut deny = Command::new(programs::CARGO_DENY.install(&project, &progress)?);
+            let status = deny.args(["check", "advisories"]).current_dir(&project.root).status()?;
+            ensure!(status.success(), "cargo-deny has found advisories, or could not read them");
+            Ok(())
+        }
+        Task::Archives => release::archives::build(&project, &progress),
         Task::Licenses => image::sbom::write_documents(&project),
         Task::Simulate { arguments } => simulate::simulate(&project, &progress, &arguments),
         Task::Fuzz(options) => fuzz::fuzz(&project, &progress, &options),

@@ -90,7 +90,7 @@ pub(crate) fn commands(project: &Project, pages: &[&str]) -> Result<Vec<String>>
 
 /// The contents of the page's `console` blocks, without their indentation. Leaves out tasks such as `cargo xtask up`,
 /// which are stages themselves.
-fn console_blocks(page: &str) -> Vec<String> {
+pub(crate) fn console_blocks(page: &str) -> Vec<String> {
     let mut blocks = Vec::new();
     let mut lines = page.lines();
     while let Some(start) = lines.find(|line| line.trim() == "```console") {

@@ -54,6 +54,16 @@ pub(crate) const ACTIONLINT: Program = Program {
     avoidable_minutes: Some(1),
 };
 
+pub(crate) const ZIZMOR: Program =
+    Program { name: "zizmor", version: "1.23.1", source: SHORT_BUILD, avoidable_minutes: Some(4) };
+
+pub(crate) const COSIGN: Program = Program {
+    name: "cosign",
+    version: "3.0.4",
+    source: Source::Go("github.com/sigstore/cosign/v3/cmd/cosign"),
+    avoidable_minutes: Some(8),
+};
+
 /// It stores each object as a file, which tests read and damage. MinIO and SeaweedFS have formats of their own.
 pub(crate) const S3_SERVER: Program = Program {
     name: "s3s-fs",

@@ -25,7 +25,7 @@ runs:
         echo CARGO_INCREMENTAL=0 >>"$GITHUB_ENV"
 
     - if: inputs.root == 'true'
-      uses: actions/setup-go@v6
+      uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
         go-version: stable
         cache: false
@@ -39,10 +39,9 @@ runs:
         sudo rm -rf /usr/local/lib/android /usr/local/.ghcup /usr/share/dotnet /usr/share/swift /opt/hostedtoolcache/CodeQL
         # Ubuntu's package is Compose 1, which cannot recreate containers on a current Docker engine.
         sudo ln -sf /usr/libexec/docker/cli-plugins/docker-compose /usr/local/bin/docker-compose
-        echo "$CONDA/condabin" >>"$GITHUB_PATH"
 
     - if: inputs.cache == 'true'
-      uses: Swatinem/rust-cache@v2
+      uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
       with:
         cache-directories: ~/.cache/zabra
         # These files name the versions of the tools. A cache is saved only under a new key.
@@ -57,8 +56,8 @@ runs:
       run: |
         read -ra arguments <<<"$TASK"
         if [[ $ROOT == true ]]; then
-          # sudo replaces PATH and HOME, which lead to the toolchains, the caches and the registry's login.
-          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo xtask "${arguments[@]}"
+          # sudo replaces PATH and HOME, which lead to the toolchains and the caches.
+          sudo --preserve-env env "PATH=$CONDA/condabin:$PATH" "HOME=$HOME" cargo xtask "${arguments[@]}"
         else
           cargo xtask "${arguments[@]}"
         fi
@@ -70,7 +69,7 @@ runs:
 
     # A job that reaches its timeout is cancelled.
     - if: failure() || cancelled()
-      uses: actions/upload-artifact@v7
+      uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:
         name: logs-${{ github.job }}-${{ strategy.job-index }}-${{ github.run_attempt }}
         path: target/xtask-logs

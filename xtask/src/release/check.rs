@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 use local_cluster::progress::Progress;
 use local_cluster::project::{Project, create_empty_dir};
 use local_cluster::{Cluster, NODES, command, sha256};
 
-use super::{debian_package, plugin};
+use super::archives::{DOWNLOADS, LINUX, MANIFEST, PLUGIN};
+use super::{debian_package, path_with};
 use crate::image::{self, Platform};
 use crate::names::{OPERATOR, OPERATOR_NAMESPACE, VERSION};
 use crate::pages;
@@ -64,72 +65,73 @@ fn on_node(cluster: &Cluster, node: u8, program: &str) -> Command {
     command
 }
 
-/// Pushes a release to the registries, installs the operator with Helm and with the manifest, and creates an ensemble
-/// with each. Then runs the pages about the Debian package. `xtask` is the path of this program.
-pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Path) -> Result<()> {
+/// Pushes a signed release to the registries, and verifies and installs it as its notes say. Then installs it with
+/// the manifest, and runs the pages about the Debian package. `xtask` is the path of this program.
+pub(crate) fn check(
+    project: &Project,
+    cluster: &Cluster,
+    xtask: &Path,
+    cosign: &Path,
+    log: &Path,
+) -> Result<()> {
     let dir = project.target.join("release-test");
     create_empty_dir(&dir)?;
     let _registries = Registries::start(cluster, &dir, log)?;
-    let run = |program: &Path, arguments: &[&str]| {
+    let (helm, kubectl) = (cluster.tool("helm"), cluster.tool("kubectl"));
+    let path = path_with(&[helm.clone(), kubectl.clone(), cosign.to_owned()])?;
+    let files = dir.join(VERSION);
+    let run_in = |directory: &Path, program: &Path, arguments: &[&str]| {
         let mut command = on_node(cluster, 1, &program.to_string_lossy());
         command
             .args(arguments)
+            .current_dir(directory)
+            .env("PATH", &path)
+            .env("COSIGN_PASSWORD", "")
             .env("KUBECONFIG", cluster.kubeconfig())
             .env("CARGO_MANIFEST_DIR", project.root.join("xtask"))
             .env("CARGO_TARGET_DIR", &project.target);
         command::run_logged(&mut command, log)
     };
-    let (helm, kubectl) = (cluster.tool("helm"), cluster.tool("kubectl"));
-    let platform = "--platforms=amd64";
+    let run = |program: &Path, arguments: &[&str]| run_in(&dir, program, arguments);
+    let run_block =
+        |block: &str| run_in(&files, Path::new("bash"), &["-euo", "pipefail", "-c", block]);
+
+    for owner in ["publisher", "stranger"] {
+        run(cosign, &["generate-key-pair", "--output-key-prefix", owner])?;
+    }
     let output = format!("--output={}", dir.display());
+    let (registry, download_url) =
+        (format!("--registry={REGISTRY}"), format!("--download-url={DOWNLOAD_URL}"));
     run(
         xtask,
         &[
             "release",
-            "--registry",
-            REGISTRY,
+            &registry,
             "--plain-http",
-            platform,
+            "--platforms=amd64",
+            "--key=publisher.key",
             &output,
-            "--download-url",
-            DOWNLOAD_URL,
+            &download_url,
         ],
     )?;
-    let files = dir.join(VERSION);
-    check_plugin(&files, &dir)?;
+    check_archives(&files, &dir)?;
 
-    let example = project.root.join("deploy/examples/small.yaml");
-    let example = example.to_string_lossy();
-    let create_ensemble = || {
-        run(&kubectl, &["apply", "--filename", &example])?;
-        let ready = "--for=condition=Ready";
-        run(&kubectl, &["wait", ready, "zk/demo", "--timeout=180s"])?;
-        run(&kubectl, &["delete", "--filename", &example])
+    let blocks = pages::console_blocks(&fs::read_to_string(files.join("RELEASE.md"))?);
+    let [verify, install] = &blocks[..] else {
+        bail!("RELEASE.md has other commands than those that verify and install: {blocks:?}");
     };
-    let chart = format!("oci://{REGISTRY}/charts/zabra-operator");
-    let namespace = format!("--namespace={OPERATOR_NAMESPACE}");
-    run(
-        &helm,
-        &[
-            "install",
-            OPERATOR,
-            &chart,
-            "--version",
-            VERSION,
-            &namespace,
-            "--create-namespace",
-            "--plain-http",
-            "--wait",
-        ],
-    )?;
-    create_ensemble()?;
-    let uninstall = ["uninstall", OPERATOR, &namespace, "--wait"];
-    run(&helm, &uninstall)?;
+    check_verification(&files, &dir, verify, run_block)?;
+    run_block(install)?;
+    run(&kubectl, &["delete", "zk/demo"])?;
+    run(&helm, &["uninstall", OPERATOR, "--namespace", OPERATOR_NAMESPACE, "--wait"])?;
 
     let manifest = files.join("operator.yaml");
     let apply = ["apply", "--server-side", "--filename"];
     run(&kubectl, &[apply.as_slice(), &[&manifest.to_string_lossy()]].concat())?;
-    create_ensemble()?;
+    let example = project.root.join("deploy/examples/small.yaml");
+    run(&kubectl, &["apply", "--filename", &example.to_string_lossy()])?;
+    run(&kubectl, &["wait", "--for=condition=Ready", "zk/demo", "--timeout=180s"])?;
+    run(&kubectl, &["delete", "zk/demo"])?;
 
     let mut debian = Command::new("unshare");
     debian
@@ -140,24 +142,50 @@ pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Pa
     command::run_logged(&mut debian, log)
 }
 
-/// Installs the plugin from a release's `files` as krew does, and runs it.
-fn check_plugin(files: &Path, to: &Path) -> Result<()> {
-    let name = plugin::file_name(plugin::LINUX, Platform::Amd64);
-    let checksum = sha256::hex(&fs::read(files.join(&name))?);
-    let manifest = fs::read_to_string(files.join(plugin::MANIFEST))?;
+/// The commands `verify` of the release notes must accept the release, but not with a changed file. Each of cosign's
+/// commands must fail with another key. `keys` is the directory with both public keys.
+fn check_verification(
+    files: &Path,
+    keys: &Path,
+    verify: &str,
+    run_block: impl Fn(&str) -> Result<()>,
+) -> Result<()> {
+    fs::copy(keys.join("stranger.pub"), files.join("cosign.pub"))?;
+    let without_files = verify.replace("cosign verify-blob", ":");
+    for block in [verify, &without_files] {
+        ensure!(run_block(block).is_err(), "these commands accept a stranger's key:\n{block}");
+    }
+
+    fs::copy(keys.join("publisher.pub"), files.join("cosign.pub"))?;
+    let manifest = files.join("operator.yaml");
+    let original = fs::read_to_string(&manifest)?;
+    fs::write(&manifest, format!("{original}# changed\n"))?;
+    ensure!(run_block(verify).is_err(), "the verification accepts a changed operator.yaml");
+    fs::write(&manifest, original)?;
+    run_block(verify)
+}
+
+/// Unpacks the archives in a release's `files`, and runs their programs.
+fn check_archives(files: &Path, to: &Path) -> Result<()> {
+    let plugin = PLUGIN.file_name(LINUX, Platform::Amd64);
+    let checksum = sha256::hex(&fs::read(files.join(&plugin))?);
+    let manifest = fs::read_to_string(files.join(MANIFEST))?;
     ensure!(
-        manifest.contains(&format!("{DOWNLOAD_URL}/{name}\n      sha256: {checksum}\n")),
-        "the manifest lacks {name} with the checksum {checksum}:\n{manifest}"
+        manifest.contains(&format!("{DOWNLOAD_URL}/{plugin}\n      sha256: {checksum}\n")),
+        "krew's manifest lacks {plugin} with the checksum {checksum}:\n{manifest}"
     );
-    let mut tar = Command::new("tar");
-    command::run(tar.arg("-xzf").arg(files.join(&name)).arg("-C").arg(to))?;
-    let licenses = fs::read_to_string(to.join("LICENSES"))?;
-    ensure!(licenses.contains("Tokio"), "{name} lacks licences");
-    let version = command::output(Command::new(to.join(plugin::PROGRAM)).arg("--version"))?;
-    ensure!(
-        version.starts_with("kubectl") && version.contains(VERSION),
-        "{name} does not contain the plugin {VERSION}, but {version}"
-    );
+
+    for download in DOWNLOADS {
+        let name = download.file_name(LINUX, Platform::Amd64);
+        command::run(Command::new("tar").arg("-xzf").arg(files.join(&name)).arg("-C").arg(to))?;
+        let licenses = fs::read_to_string(to.join("LICENSES"))?;
+        ensure!(licenses.contains("Tokio"), "{name} lacks licences");
+        let version = command::output(Command::new(to.join(download.program)).arg("--version"))?;
+        ensure!(
+            version.contains(VERSION),
+            "{name} does not contain version {VERSION}, but {version}"
+        );
+    }
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use local_cluster::command;
 use local_cluster::project::{Project, create_empty_dir};
 use zk_admin_api::api_group::DOMAIN;
 
-use super::plugin;
+use super::archives::PLUGIN;
 use crate::image::Platform;
 use crate::names::{SOURCE_DATE_EPOCH, VERSION};
 
@@ -104,7 +104,7 @@ pub(super) fn build(
         ("DEBIAN/prerm", 0o755, PRERM.into()),
         ("DEBIAN/postrm", 0o755, POSTRM.into()),
         ("usr/bin/zabra", 0o755, program("zabra")?),
-        ("usr/bin/kubectl-zk", 0o755, program(plugin::PROGRAM)?),
+        ("usr/bin/kubectl-zk", 0o755, program(PLUGIN.program)?),
         ("usr/share/doc/zabra/copyright", 0o644, licenses),
         ("etc/zabra/zoo.cfg", 0o644, source("zoo.cfg")?),
         ("lib/systemd/system/zabra.service", 0o644, source("zabra.service")?),
@@ -114,7 +114,7 @@ pub(super) fn build(
         fs::write(&path, content)?;
         fs::set_permissions(&path, PermissionsExt::from_mode(mode))?;
     }
-    fs::os::unix::fs::symlink(plugin::PROGRAM, root.join("usr/bin/kubectl_complete-zk"))?;
+    fs::os::unix::fs::symlink(PLUGIN.program, root.join("usr/bin/kubectl_complete-zk"))?;
     write_manuals(project, &root.join("usr/share"))?;
     let package = to.join(file_name(platform));
     command::run(
@@ -140,7 +140,7 @@ fn write_manuals(project: &Project, share: &Path) -> Result<()> {
         fs::write(share.join(dir).join(file), script)?;
     }
     let pages = share.join("man/man1");
-    for name in ["zabra", plugin::PROGRAM] {
+    for name in ["zabra", PLUGIN.program] {
         command::run(Command::new(programs.join(name)).arg("man").arg(&pages))?;
     }
     let options = ["--best", "--no-name", "--recursive"];

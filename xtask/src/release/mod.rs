@@ -1,13 +1,17 @@
-//! `cargo xtask release`: builds everything that users install, pushes the images and the chart to a registry, and
-//! writes the other files and the release notes to a directory.
+//! `cargo xtask release`: builds everything that users install, and writes it to two directories: the files that
+//! users download, and the images.
+//!
+//! The build needs no credential. `xtask/publish.sh` pushes and signs its result, here or on another machine.
 
+pub(crate) mod archives;
 pub(crate) mod check;
 mod debian_package;
 pub(crate) mod manifest;
 mod notes;
-pub(crate) mod plugin;
 mod version;
 
+use std::env;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -22,6 +26,9 @@ use local_cluster::{command, sha256};
 
 use crate::image::{self, Archive, Platform, layout, sbom, shell};
 use crate::names::{CHART, VERSION, operator_image, server_image};
+use crate::programs::COSIGN;
+use archives::{DOWNLOADS, SERVER};
+use notes::Signer;
 
 /// The programs that push images and build Debian packages.
 pub(crate) const PREREQUISITES: [Prerequisite; 2] =
@@ -45,9 +52,18 @@ pub(crate) struct ReleaseOptions {
     /// The release's git tag; fail unless it is `v` and the version, and CHANGELOG.md has a section for the version
     #[arg(long)]
     tag: Option<String>,
-    /// The directory with the archives that `cargo xtask plugin` has built on macOS
+    /// Only build; xtask/publish.sh can push and sign the result later
     #[arg(long)]
-    macos_plugins: Option<PathBuf>,
+    no_push: bool,
+    /// Sign the images, the chart and the checksums with this private key of cosign
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// The URL of the GitHub workflow that will sign without a key, for the release notes
+    #[arg(long, value_name = "URL", requires = "no_push", conflicts_with = "key")]
+    signing_workflow: Option<String>,
+    /// The directory with the archives that `cargo xtask archives` has built on macOS
+    #[arg(long, value_name = "DIR")]
+    macos_archives: Option<PathBuf>,
     /// The URL of the directory from which users will download the files; writes the plugin's manifest for krew
     #[arg(long)]
     download_url: Option<String>,
@@ -56,9 +72,9 @@ pub(crate) struct ReleaseOptions {
     source_url: Option<String>,
 }
 
-/// A pushed image.
+/// An image of the release.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Pushed {
+struct ReleasedImage {
     /// The name and the tag.
     reference: String,
     digest: String,
@@ -66,7 +82,7 @@ struct Pushed {
     download_bytes_max: usize,
 }
 
-/// Builds and pushes a release. Replaces an earlier one of the same version.
+/// Builds and publishes a release. Replaces an earlier one of the same version.
 pub(crate) fn release(
     project: &Project,
     progress: &Progress,
@@ -80,7 +96,8 @@ pub(crate) fn release(
     }
     version::update_copies(&project.root, true)?;
     let changelog = fs::read_to_string(project.root.join("CHANGELOG.md"))?;
-    let unreleased = notes::changes(&changelog, "Unreleased").filter(|_| options.tag.is_none());
+    let unreleased =
+        if options.tag.is_none() { notes::changes(&changelog, "Unreleased") } else { None };
     let changes = notes::changes(&changelog, VERSION)
         .or(unreleased)
         .with_context(|| format!("CHANGELOG.md has no section for {VERSION}"))?;
@@ -92,8 +109,8 @@ pub(crate) fn release(
     let output = options.output.clone();
     let dir = output.unwrap_or_else(|| project.target.join("release-files")).join(VERSION);
     create_empty_dir(&dir)?;
-    if let Some(archives) = &options.macos_plugins {
-        plugin::copy_macos_archives(archives, &dir, &options.platforms)?;
+    if let Some(from) = &options.macos_archives {
+        archives::copy_macos_archives(from, &dir, &options.platforms)?;
     }
     let chart = chart_for(project, registry)?;
     fs::write(dir.join("operator.yaml"), manifest::render(&helm, &chart)?)?;
@@ -114,41 +131,77 @@ pub(crate) fn release(
         shells.push(pair.with_shell(project, progress)?);
         servers.push(pair.server);
         operators.push(pair.operator);
-        let metadata = sbom::metadata(project, platform.target())?;
-        let licenses = sbom::licenses(&project.root, &metadata, plugin::PACKAGE)?;
-        let archive = dir.join(plugin::file_name(plugin::LINUX, *platform));
-        plugin::write_archive(&platform.programs(project), &licenses, &archive)?;
+        for download in DOWNLOADS {
+            let archive = dir.join(download.file_name(archives::LINUX, *platform));
+            let licenses = download.licenses(project, platform.target())?;
+            download.write_archive(&platform.programs(project), &licenses, &archive)?;
+        }
         // The server contains all crates of the plugin.
-        let licenses = sbom::licenses(&project.root, &metadata, "zabra")?;
+        let licenses = SERVER.licenses(project, platform.target())?;
         let package = debian_package::build(project, *platform, licenses, &dir)?;
         progress.note(&package.display().to_string());
+        let metadata = sbom::metadata(project, platform.target())?;
         for program in ["zabra", "zabra-operator"] {
             let file = format!("{program}_{VERSION}_{}.cdx.json", platform.name());
             fs::write(dir.join(file), sbom::sbom(&metadata, program)?)?;
         }
     }
     if let Some(url) = &options.download_url {
-        plugin::write_manifest(&dir, url)?;
+        archives::write_manifest(&dir, url)?;
     }
 
-    let push = |name: &str, suffix: &str, variants: &[Archive]| {
-        let reference = format!("{registry}/{name}:{VERSION}{suffix}");
-        progress.step(&format!("Push {reference}"), |_| {
-            push(project, &reference, variants, options.plain_http)
-        })
-    };
-    let server = push("zabra", "", &servers)?;
-    let shell = push("zabra", shell::TAG_SUFFIX, &shells)?;
-    let operator = push("zabra-operator", "", &operators)?;
-    progress.step(&format!("Push the chart to {registry}/charts"), |_| {
-        push_chart(&helm, &chart, &dir, registry, options.plain_http)
-    })?;
+    let layouts = dir.with_file_name(format!("{VERSION}-images"));
+    create_empty_dir(&layouts)?;
+    let shell_tag = format!("{VERSION}{}", shell::TAG_SUFFIX);
+    let images = [
+        write_image(&layouts, registry, "zabra", VERSION, &servers)?,
+        write_image(&layouts, registry, "zabra", &shell_tag, &shells)?,
+        write_image(&layouts, registry, "zabra-operator", VERSION, &operators)?,
+    ];
+    command::run(Command::new(&helm).arg("package").arg(&chart).arg("--destination").arg(&dir))?;
 
-    let notes = notes::notes(registry, options.plain_http, &[server, shell, operator], &changes);
+    let signer = match (&options.key, &options.signing_workflow) {
+        (Some(_), _) => Signer::Key,
+        (None, Some(url)) => Signer::Workflow(url),
+        (None, None) => Signer::Nobody,
+    };
+    let notes = notes::notes(registry, options.plain_http, signer, &images, &changes);
     fs::write(dir.join("RELEASE.md"), notes)?;
     fs::write(dir.join("SHA256SUMS"), checksums(&dir)?)?;
+
+    if !options.no_push {
+        publish(project, progress, options, &helm, &dir)?;
+    }
     println!("{}", dir.display());
     Ok(())
+}
+
+/// Runs `xtask/publish.sh` for the files in `dir`.
+fn publish(
+    project: &Project,
+    progress: &Progress,
+    options: &ReleaseOptions,
+    helm: &Path,
+    dir: &Path,
+) -> Result<()> {
+    let mut script = Command::new(project.root.join("xtask/publish.sh"));
+    let mut tools = vec![helm.to_owned()];
+    if options.plain_http {
+        script.arg("--plain-http");
+    }
+    if let Some(key) = &options.key {
+        script.arg("--key").arg(key);
+        tools.push(COSIGN.install(project, progress)?);
+    }
+    script.arg(&options.registry).arg(dir).env("PATH", path_with(&tools)?);
+    progress.step(&format!("Push to {}", options.registry), |_| command::run(&mut script))
+}
+
+/// The variable `PATH`, with the directories of these programs first.
+fn path_with(programs: &[PathBuf]) -> Result<OsString> {
+    let inherited = env::var_os("PATH").unwrap_or_default();
+    let own = programs.iter().map(|program| program.with_file_name(""));
+    Ok(env::join_paths(own.chain(env::split_paths(&inherited)))?)
 }
 
 /// Reads a file and replaces `from`, which it must contain, by `to`.
@@ -158,25 +211,17 @@ fn read_and_replace(file: &Path, from: &str, to: &str) -> Result<String> {
     Ok(text.replace(from, to))
 }
 
-fn push(
-    project: &Project,
-    reference: &str,
+/// Writes an image to the directory in which `xtask/publish.sh` expects it.
+fn write_image(
+    layouts: &Path,
+    registry: &str,
+    name: &str,
+    tag: &str,
     variants: &[Archive],
-    plain_http: bool,
-) -> Result<Pushed> {
-    let name = reference.rsplit('/').next().unwrap_or(reference);
-    let dir = project.target.join("image").join(name.replace(':', "-"));
-    create_empty_dir(&dir)?;
-    let written = layout::write(&dir, VERSION, variants)?;
-    command::run(
-        Command::new("skopeo")
-            .args(["copy", "--all", "--insecure-policy"])
-            .arg(format!("--dest-tls-verify={}", !plain_http))
-            .arg(format!("oci:{}:{VERSION}", dir.display()))
-            .arg(format!("docker://{reference}")),
-    )?;
-    Ok(Pushed {
-        reference: reference.to_owned(),
+) -> Result<ReleasedImage> {
+    let written = layout::write(&layouts.join(format!("{name}-{tag}")), VERSION, variants)?;
+    Ok(ReleasedImage {
+        reference: format!("{registry}/{name}:{tag}"),
         digest: written.digest,
         download_bytes_max: written.download_bytes_max,
     })
@@ -196,18 +241,6 @@ fn chart_for(project: &Project, registry: &str) -> Result<PathBuf> {
     )?;
     fs::write(&values, text)?;
     Ok(chart)
-}
-
-fn push_chart(helm: &Path, chart: &Path, to: &Path, registry: &str, plain: bool) -> Result<()> {
-    command::run(Command::new(helm).arg("package").arg(chart).arg("--destination").arg(to))?;
-    let mut push = Command::new(helm);
-    push.arg("push")
-        .arg(to.join(format!("zabra-operator-{VERSION}.tgz")))
-        .arg(format!("oci://{registry}/charts"));
-    if plain {
-        push.arg("--plain-http");
-    }
-    command::run(&mut push)
 }
 
 /// The checksums of all files in a directory, in the format of `sha256sum`.

@@ -14,7 +14,7 @@ use local_cluster::{Cluster, command};
 
 use super::{Form, Stage, next_dialect, nextest};
 use crate::names::{VERSION, server_image};
-use crate::programs::{ACTIONLINT, CARGO_DENY, MDBOOK, Program, S3_SERVER};
+use crate::programs::{ACTIONLINT, CARGO_DENY, COSIGN, MDBOOK, Program, S3_SERVER, ZIZMOR};
 use crate::up::EXAMPLE;
 use crate::{
     argocd, bench, cargo, cert_manager, chart, fuzz, image, java, macos, pages, python, release,
@@ -138,7 +138,10 @@ impl Session<'_> {
             Stage::Macos => macos::check(project, progress, log),
             Stage::Book => tool(&MDBOOK, &["build", "docs"]),
             Stage::Dependencies => tool(&CARGO_DENY, &["check", "licenses", "bans", "sources"]),
-            Stage::Workflows => tool(&ACTIONLINT, &[]),
+            Stage::Workflows => {
+                tool(&ACTIONLINT, &[])?;
+                tool(&ZIZMOR, &["--offline", "--no-progress", ".github"])
+            }
             Stage::Helm => self.helm(log),
             Stage::Pages => {
                 let mut up = self.xtask(&["up", "--memory"])?;
@@ -443,7 +446,8 @@ impl Session<'_> {
         self.run_xtask(&["up", "--memory", "--cluster-only", "--no-image"], log)?;
         let cluster = Cluster::find(self.project, self.instance)?;
         let xtask = env::current_exe().context("find this program")?;
-        release::check::check(self.project, &cluster, &xtask, log)?;
+        let cosign = COSIGN.install(self.project, self.progress)?;
+        release::check::check(self.project, &cluster, &xtask, &cosign, log)?;
         if self.form == Form::Long {
             self.ensure_installed(&[debian("qemu-aarch64-static", "qemu-user-static")])?;
             let python = python::create_environment(self.project, self.progress)?;
