@@ -57,6 +57,9 @@ pub const ANNOTATION_ADOPT: &str = in_api_group!("adopt");
 pub const ANNOTATION_RESTARTING: &str = in_api_group!("restarting");
 /// On a StatefulSet: its pods were stopped because they could not form their first quorum.
 pub const ANNOTATION_REBOOTSTRAP: &str = in_api_group!("rebootstrap");
+/// On a StatefulSet: the pods that it cannot create yet, because pods of a deleted cluster have their
+/// names. Separated by commas.
+pub const ANNOTATION_WAITING_FOR_PODS: &str = in_api_group!("waiting-for-pods");
 /// On a StatefulSet: the UID of the leader's pod that was asked to hand over leadership, and when.
 pub const ANNOTATION_HAND_OVER: &str = in_api_group!("hand-over");
 /// On a cluster that lost its quorum permanently: lets as many empty disks vote as a majority

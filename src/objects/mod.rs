@@ -289,6 +289,8 @@ pub(crate) struct BuildContext<'a> {
     pub recovery: Option<String>,
     /// The members that get or keep a pod.
     pub members: &'a [ClusterMember],
+    /// The members' names that pods of another controller hold.
+    pub foreign_pods: &'a BTreeSet<String>,
     /// Whether there are observers, or pods of former ones.
     pub has_observers: bool,
     /// The number of voters. While it changes, the smaller one.

@@ -5,7 +5,8 @@ use super::{
     BuildContext, Kind, labels, metadata, protect_from_pruning, selector, short_hash, to_json,
 };
 use crate::crd::names::{
-    ANNOTATION_REBOOTSTRAP, ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH, KEEP_ANNOTATIONS,
+    ANNOTATION_REBOOTSTRAP, ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH,
+    ANNOTATION_WAITING_FOR_PODS, KEEP_ANNOTATIONS,
 };
 use crate::spec::{ClusterMember, VOLUMES, ValidCluster, ValidVolume};
 use k8s_openapi::api::apps::v1::{
@@ -68,6 +69,13 @@ pub(super) fn stateful_set(
     if context.members.is_empty() && !cluster.is_stopped() {
         set["metadata"]["annotations"][ANNOTATION_REBOOTSTRAP] = "true".into();
     }
+    // The StatefulSet controller doubles its wait after each pod that it fails to create, and does not
+    // notice when a pod of another StatefulSet is gone. This annotation changes then, which makes the
+    // controller try at once. Source: `deletePod` in Kubernetes' StatefulSet controller.
+    let names_in_use = names_in_use(context, role);
+    if !names_in_use.is_empty() {
+        set["metadata"]["annotations"][ANNOTATION_WAITING_FOR_PODS] = names_in_use.join(",").into();
+    }
     set["spec"]["template"] = context.rendered.template(role).clone();
     if !cluster.is_ephemeral() {
         let current =
@@ -76,6 +84,13 @@ pub(super) fn stateful_set(
         set["spec"]["volumeClaimTemplates"] = templates.into();
     }
     set
+}
+
+/// The names of a role's pods that pods of another controller still hold.
+fn names_in_use<'a>(context: &BuildContext<'a>, role: Role) -> Vec<&'a str> {
+    let members = context.members.iter().filter(|member| member.role == role);
+    let names = members.map(|member| member.pod.as_str());
+    names.filter(|name| context.foreign_pods.contains(*name)).collect()
 }
 
 /// An existing template without the API server's defaults, so that the applied hash stays that of the

@@ -141,7 +141,7 @@ pub(crate) async fn observe(
     let (
         others,
         services,
-        pods,
+        (pods, foreign_pods),
         (mut claims, foreign_claims),
         mut secrets,
         (certificate, cert_manager),
@@ -192,6 +192,7 @@ pub(crate) async fn observe(
         foreign,
         isolated_pods,
         pods,
+        foreign_pods,
         revisions,
         claims,
         foreign_claims,
@@ -371,13 +372,13 @@ where
 
 /// Reads the cluster's pods: those of its StatefulSets, and those without a controller, which a new
 /// StatefulSet will adopt. Pods of a deleted cluster of the same name may still run, but are no
-/// members of this one.
+/// members of this one. Their names are the second result.
 async fn read_pods(
     client: &Client,
     cluster: &ValidCluster,
     set_uids: &[String],
     leaderless_since: Timestamp,
-) -> Result<BTreeMap<String, PodView>, ObserveError> {
+) -> Result<(BTreeMap<String, PodView>, BTreeSet<String>), ObserveError> {
     let pods: Vec<Pod> = if cluster.constraints.may_run_apache {
         // Those of an adoption's source may lack the label.
         let names: Vec<String> = cluster.members.iter().map(|it| it.pod.clone()).collect();
@@ -385,18 +386,18 @@ async fn read_pods(
     } else {
         list(client, cluster, &label_selection(cluster), "pods").await?
     };
-    Ok(pods
+    let (own, foreign): (Vec<Pod>, Vec<Pod>) = pods
         .into_iter()
         .filter(|pod| cluster.member_of_pod(&pod.name_any()).is_some())
-        .filter(|pod| {
+        .partition(|pod| {
             let mut owners = pod.owner_references().iter();
             let controller = owners.find(|owner| owner.controller == Some(true));
             // An adoption must not overlook a pod while it replaces the StatefulSet.
             cluster.constraints.may_run_apache
                 || controller.is_none_or(|controller| set_uids.contains(&controller.uid))
-        })
-        .map(|pod| (pod.name_any(), pods::view(pod, leaderless_since)))
-        .collect())
+        });
+    let views = own.into_iter().map(|pod| (pod.name_any(), pods::view(pod, leaderless_since)));
+    Ok((views.collect(), foreign.iter().map(Pod::name_any).collect()))
 }
 
 /// Reads which pods the other NetworkPolicies of the namespace isolate for incoming connections.

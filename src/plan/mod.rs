@@ -733,6 +733,7 @@ fn build_context<'a>(
         had_quorum: observed.cluster_id.is_some(),
         recovery: plan.recovery.as_ref().map(Recovery::text),
         members: &roster.members,
+        foreign_pods: &observed.foreign_pods,
         has_observers: members.any(|member| member.role == Role::Observer),
         voter_count: plan.ensemble.voters.len().min(requested.voters.count.into()),
         generated_secrets: &observed.objects.generated_secrets,

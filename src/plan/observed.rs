@@ -47,6 +47,8 @@ pub(crate) struct Observed {
     pub isolated_pods: Vec<Selector>,
     /// The members' pods by name: the StatefulSets', and those that a new StatefulSet will adopt.
     pub pods: BTreeMap<String, PodView>,
+    /// The members' names that pods of another controller hold, such as those of a deleted cluster.
+    pub foreign_pods: BTreeSet<String>,
     /// The templates of outdated pods, by the names of their ControllerRevisions.
     pub revisions: BTreeMap<String, PodTemplateSpec>,
     /// The cluster's volume claims, by name.

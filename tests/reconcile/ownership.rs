@@ -1,6 +1,6 @@
 //! Objects that the cluster does not own but whose names it needs.
 
-use crate::reconcile::fake_api::{CONFIG_MAP, CREATED, STATEFUL_SET, claim_path, path};
+use crate::reconcile::fake_api::{CONFIG_MAP, CREATED, STATEFUL_SET, claim_path, path, pod_path};
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use serde_json::{Value, json};
 
@@ -131,6 +131,39 @@ async fn a_recreated_cluster_waits_until_its_old_objects_are_deleted_and_uses_it
     cluster.settle_ready().await;
     let claim = cluster.object(&claim_path(0));
     assert_eq!(claim["metadata"]["uid"], old_claim["metadata"]["uid"]);
+}
+
+/// Only a change of the StatefulSet ends the back-off of its controller, which could not create a pod.
+#[tokio::test]
+async fn the_stateful_set_changes_whenever_a_pod_of_a_deleted_cluster_releases_its_name() {
+    let mut cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.edit(|resource| {
+        resource["metadata"]["uid"] = json!("another");
+        resource["status"] = Value::Null;
+    });
+    let outlives_cluster = |path: &str| path.contains("claims/") || path.contains("/pods/");
+    cluster.state().objects.retain(|path, _| path == CLUSTER || outlives_cluster(path));
+    cluster.state().ensemble.roles.clear();
+    // Kubernetes' controllers do not run meanwhile.
+    let settled_version = async || {
+        for _ in 0..10 {
+            cluster.reconcile().await.expect("the pass succeeds");
+        }
+        cluster.object(STATEFUL_SET)["metadata"]["resourceVersion"].clone()
+    };
+
+    let mut version = settled_version().await;
+    for ordinal in 0..3 {
+        assert_eq!(settled_version().await, version, "the operator writes without a reason");
+        cluster.state().objects.remove(&pod_path(ordinal));
+        let next_version = settled_version().await;
+        assert_ne!(
+            next_version, version,
+            "nothing tells the controller that pod {ordinal} is gone"
+        );
+        version = next_version;
+    }
+    cluster.settle_ready().await;
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ fn flood(
     };
     let scope = if client.is_some() { "session" } else { "member" };
     let purpose = format!(
-        "If that is not intended, limit {user} to {allowed} {measure}/s per {scope}; further requests fail. {how}"
+        "If that is not intended, limit {user} to {allowed} {measure}/s per {scope}; further requests wait. {how}"
     );
     Some(Advice { finding, steps: vec![Step { purpose, command }, lift(target, &limit, &keys)] })
 }
