@@ -1,5 +1,7 @@
+import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -21,13 +23,23 @@ public class Watchers {
     static final int SESSION_TIMEOUT_MS = 30_000;
     /** The parent of all nodes. A test may close the root to clients without a login. */
     static final String PARENT = "/watchers";
+    /** How much of an expired session's log is printed. */
+    static final int LOG_LINES = 40;
 
     public static void main(String[] arguments) throws Exception {
         var count = Integer.parseInt(arguments[1]);
         var checks = List.of(arguments).subList(3, arguments.length);
+        var log = Path.of(arguments[2], "watchers.log");
+        System.setProperty("org.slf4j.simpleLogger.logFile", log.toString());
+        System.setProperty("org.slf4j.simpleLogger.showDateTime", "true");
+        System.setProperty("org.slf4j.simpleLogger.dateTimeFormat", "HH:mm:ss.SSS");
+        System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "info");
         var sessions = new ArrayList<ZooKeeper>();
         while (sessions.size() < count) {
-            var session = new ZooKeeper(arguments[0], SESSION_TIMEOUT_MS, Watchers::exitIfExpired);
+            // The client names its threads after this one, so the log tells the sessions apart.
+            var name = "session-" + sessions.size();
+            Thread.currentThread().setName(name);
+            var session = new ZooKeeper(arguments[0], SESSION_TIMEOUT_MS, event -> exitIfExpired(event, name, log));
             awaitConnection(session);
             if (sessions.isEmpty()) {
                 session.create(PARENT, null, Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
@@ -74,10 +86,18 @@ public class Watchers {
         }
     }
 
-    static void exitIfExpired(WatchedEvent event) {
-        if (event.getState() == KeeperState.Expired) {
-            System.out.println("a session expired at " + java.time.Instant.now());
-            System.exit(1);
+    /** Prints the session's last attempts to connect: they show which one has used up its timeout. */
+    static void exitIfExpired(WatchedEvent event, String name, Path log) {
+        if (event.getState() != KeeperState.Expired) {
+            return;
         }
+        System.out.println("a session expired at " + Instant.now());
+        try (var lines = Files.lines(log)) {
+            var own = lines.filter(line -> line.contains("[" + name + "-SendThread")).toList();
+            own.subList(Math.max(0, own.size() - LOG_LINES), own.size()).forEach(System.out::println);
+        } catch (IOException error) {
+            System.out.println("read " + log + ": " + error);
+        }
+        System.exit(1);
     }
 }

@@ -22,8 +22,9 @@ use std::{fs, thread};
 /// The size of all sources but one.
 const MEMBERS: usize = 3;
 const SESSIONS: &str = "200";
-/// With TLS, each has threads of its own, and its handshake is slow in a JVM with the chart's limit of CPU.
-const SESSIONS_WITH_TLS: &str = "50";
+/// After an election, half of them reach one JVM at once. Its handshakes must end within the client's 10 s,
+/// although it shares two cores with the whole cluster.
+const SESSIONS_WITH_TLS: &str = "24";
 const WRITES_PER_SECOND: u32 = 20;
 const TIMEOUT: Duration = Duration::from_secs(300);
 /// The checks of `Watchers.java`, in their order.
@@ -213,7 +214,6 @@ impl<'a> Test<'a> {
             (ensemble.service.as_str(), SESSIONS)
         };
         java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
-            .arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=error")
             .args(["-cp", &environment.classpath.clone()?])
             .arg(environment.project.join("tests/e2e/sessions/Watchers.java"))
             .args([hosts, sessions])
@@ -355,7 +355,8 @@ impl<'a> Test<'a> {
             ensure(members.len() == MEMBERS && (1..MEMBERS).contains(&of_apache), || {
                 format!("{members:?}")
             })?;
-            let leader = members.into_iter().find(|it| it.mode.as_deref() == Some("leader"));
+            let leader =
+                members.into_iter().find(|member| member.mode.as_deref() == Some("leader"));
             leader.ok_or_else(|| "no member leads".to_owned())
         })?;
         let program = if leader.runs_apache { "java" } else { "zabra" };

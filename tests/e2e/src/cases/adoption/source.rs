@@ -156,7 +156,8 @@ impl Source {
     /// The ensemble, if all members serve.
     pub(super) fn ensemble(self, suite: &Suite) -> Outcome<Ensemble> {
         let members = members(suite)?;
-        let in_mode = |mode| members.iter().filter(move |it| it.mode.as_deref() == Some(mode));
+        let in_mode =
+            |mode| members.iter().filter(move |member| member.mode.as_deref() == Some(mode));
         ensure(in_mode("follower").count() == self.size() - 1, || format!("{members:?}"))?;
         let leader = in_mode("leader")
             .chain(in_mode("standalone"))
@@ -251,6 +252,9 @@ fn with_defaults(manifest: &str) -> String {
 
 fn install_secured(suite: &Suite, manifest: &str) -> Outcome {
     let certificates = super::read(suite, "tests/e2e/sources/bitnami-certificates.yaml")?;
+    // The book advises this. With the chart's default limit, an Apache member that gets 30 clients at once
+    // completes no handshake within their 10 s, and their sessions expire after the third attempt.
+    let manifest = manifest.replace("limits: {cpu: 375m", "limits: {cpu: 1500m");
     install_release(suite, "zookeeper", &format!("{manifest}\n{certificates}"))
 }
 
