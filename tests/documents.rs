@@ -75,10 +75,30 @@ fn alerts_about_archives_disks_and_memory_use_metrics_that_exist() {
     let alerts = include_str!("../charts/zabra-operator/files/alerts.yaml");
     let metrics = include_str!("../docs/reference/metrics.md");
     let words = alerts.split(|c: char| !c.is_ascii_lowercase() && c != '_');
-    for name in
-        words.filter(|word| ["archive_", "disk_", "memory_"].iter().any(|it| word.starts_with(it)))
-    {
+    for name in words.filter(|word| {
+        ["archive_", "disk_", "memory_"].iter().any(|prefix| word.starts_with(prefix))
+    }) {
         assert!(metrics.contains(&format!("`{name}")), "{name}");
+    }
+}
+
+/// The test with a real Prometheus has no archive and exceeds no quota. It would miss a wrong
+/// name in a query that also returns other series.
+#[test]
+fn panels_about_archives_and_quotas_use_metrics_that_exist() {
+    let dashboards = concat!(
+        include_str!("../charts/zabra-operator/files/dashboards/ensemble.json"),
+        include_str!("../charts/zabra-operator/files/dashboards/fleet.json"),
+    );
+    let metrics = include_str!("../docs/reference/metrics.md");
+    let names: BTreeSet<&str> = dashboards
+        .split(|c: char| !c.is_ascii_lowercase() && c != '_')
+        .filter(|word| word.starts_with("archive_") || word.starts_with("quota_"))
+        .collect();
+    assert!(!names.is_empty());
+    for name in names {
+        let is_listed = |end| metrics.contains(&format!("| `{name}{end}"));
+        assert!(is_listed('`') || is_listed('{'), "{name}");
     }
 }
 
