@@ -6,6 +6,7 @@ mod cargo;
 mod cert_manager;
 mod chart;
 mod crds;
+mod evidence;
 mod fuzz;
 mod image;
 mod instructions;
@@ -116,6 +117,8 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, num_args = 0..)]
         arguments: Vec<OsString>,
     },
+    /// Make long runs and record them in the book, or say which ones are older than the code
+    Evidence(evidence::EvidenceOptions),
     /// Run the fuzz targets
     Fuzz(fuzz::FuzzOptions),
     /// Record how many CPU instructions each step of a request takes
@@ -205,6 +208,7 @@ fn run(Cli { instance, task }: Cli) -> Result<()> {
         Task::Archives => release::archives::build(&project, &progress),
         Task::Licenses => image::sbom::write_documents(&project),
         Task::Simulate { arguments } => simulate::simulate(&project, &progress, &arguments),
+        Task::Evidence(options) => evidence::evidence(&project, &progress, &options),
         Task::Fuzz(options) => fuzz::fuzz(&project, &progress, &options),
         Task::Instructions { check } => instructions::instructions(&project, &progress, check),
         Task::Test(options) => test::test(&project, &progress, &instance, &options),

@@ -67,13 +67,13 @@ fn status(member: &Server) -> Outcome<Value> {
 }
 
 /// The time up to which the archive can be restored.
-fn restorable_until(member: &Server) -> Outcome<jiff::Timestamp> {
+pub(crate) fn restorable_until(member: &Server) -> Outcome<jiff::Timestamp> {
     let status = status(member)?;
     let time = status["restorable"]["until"]["time"].as_str();
     time.unwrap_or_default().parse().context(&status)
 }
 
-fn start_archiving(member: &Server) -> Outcome {
+pub(crate) fn start_archiving(member: &Server) -> Outcome {
     member
         .admin_request("POST", "/commands/archive?active=true")
         .authorization(SUPERUSER)

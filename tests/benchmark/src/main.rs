@@ -24,6 +24,7 @@ mod plot;
 mod report;
 mod results;
 mod sessions;
+mod soak;
 mod topics;
 mod tree;
 
@@ -74,7 +75,7 @@ fn run(options: &Options) -> Outcome {
     let topics = &options.topics;
     if options.is_experiment() && topics.iter().any(|topic| topic.setups().is_empty()) {
         return Err(
-            "hostile, overload and backup have fixed servers: omit --baseline, --server and --jvm"
+            "hostile, overload, backup and soak have fixed servers: omit --baseline, --server and --jvm"
                 .into(),
         );
     }
@@ -86,6 +87,9 @@ fn run(options: &Options) -> Outcome {
     }
     if topics.contains(&Topic::Backup) {
         backup::run(&Programs::ours(&server), options)?;
+    }
+    if topics.contains(&Topic::Soak) {
+        soak::run(&Programs::ours(&server), options)?;
     }
     let candidates = candidates(options, server);
     let runs = plan(options, topics, &candidates);
@@ -104,6 +108,7 @@ fn run(options: &Options) -> Outcome {
     let conditions = Conditions::now(options.length());
     let samples = measure(&runs, options.length())?;
     println!("{}", report::tables(&samples));
+    println!("{} measurements in {} runs", samples.len(), options.runs);
     if options.publishes() {
         let results = Results { conditions, samples }.to_json()?;
         std::fs::write(options.root.join(report::RESULTS), results).context(report::RESULTS)?;

@@ -29,7 +29,7 @@ pub(crate) struct Options {
     #[arg(long, value_parser = [ZABRA, APACHE, ETCD], ignore_case = true, conflicts_with = "baseline")]
     pub(crate) server: Option<String>,
     /// Seconds for which each load is measured; `backup` takes at least 10 [default: 8 with
-    /// `comparison`, otherwise 3]
+    /// `comparison`, 7200 with `soak`, otherwise 3]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: Option<u64>,
     /// How often each measurement is repeated
@@ -49,8 +49,14 @@ pub(crate) struct Options {
 impl Options {
     /// How long a load is measured.
     pub(crate) fn length(&self) -> Duration {
-        // The other topics delete no logs, so longer loads could fill the disk.
-        let default = if self.topics.contains(&Topic::Comparison) { 8 } else { 3 };
+        let default = if self.topics == [Topic::Soak] {
+            7200
+        } else if self.topics.contains(&Topic::Comparison) {
+            8
+        } else {
+            // These topics delete no logs, so longer loads could fill the disk.
+            3
+        };
         Duration::from_secs(self.seconds.unwrap_or(default))
     }
 

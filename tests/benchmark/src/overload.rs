@@ -12,20 +12,31 @@ const CONFIG: &str = "globalOutstandingLimit=1000\n";
 /// The budgets of a pod with 256 MiB.
 const BUDGETS: &str = "connectionMemoryMaxBytes=33554432\ncommitLogMaxBytes=33554432\n";
 
-/// A name, a layout, and whether the ensemble is shared.
-const SERVERS: [(&str, &str, bool); 3] =
-    [("Zabra", "SSS", false), ("Zabra, shared", "SSS", true), ("Apache", "JJJ", false)];
+/// An ensemble to overload.
+#[derive(Clone, Copy)]
+struct Subject {
+    name: &'static str,
+    layout: &'static str,
+    is_shared: bool,
+}
+
+const SERVERS: [Subject; 3] = [
+    Subject { name: "Zabra", layout: "SSS", is_shared: false },
+    Subject { name: "Zabra, shared", layout: "SSS", is_shared: true },
+    Subject { name: "Apache", layout: "JJJ", is_shared: false },
+];
 
 pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
     let only = options.only.as_deref().unwrap_or_default();
-    let selected: Vec<_> = SERVERS.into_iter().filter(|(name, ..)| name.contains(only)).collect();
+    let selected: Vec<_> =
+        SERVERS.into_iter().filter(|subject| subject.name.contains(only)).collect();
     if selected.is_empty() {
-        return Err(no_match(&SERVERS.map(|(name, ..)| name.to_owned())));
+        return Err(no_match(&SERVERS.map(|subject| subject.name.to_owned())));
     }
     let users = USERS.map(|(key, password)| format!("{key}={password}\n")).concat();
 
     let runs = selected.repeat(options.runs);
-    for (done, (name, layout, is_shared)) in runs.iter().copied().enumerate() {
+    for (done, Subject { name, layout, is_shared }) in runs.iter().copied().enumerate() {
         eprintln!("overloading {name}; about {} min left", 2 * (runs.len() - done));
         let mut ensemble =
             configure(programs, layout, &[CONFIG, BUDGETS, SUPER_DIGEST, &users].concat())?;

@@ -37,6 +37,8 @@ pub(crate) enum Topic {
     Overload,
     /// The cost and lag of an archive, and the time of a restore, without Apache's server
     Backup,
+    /// The members' memory during hours of mixed load, without Apache's server
+    Soak,
 }
 
 /// What runs on one ensemble.
@@ -141,7 +143,8 @@ impl Topic {
             | Topic::Tls
             | Topic::Hostile
             | Topic::Overload
-            | Topic::Backup => "",
+            | Topic::Backup
+            | Topic::Soak => "",
         }
     }
 
@@ -217,7 +220,7 @@ impl Topic {
                 };
                 vec![sized("xxx", sizes.map(step))]
             }
-            Topic::Hostile | Topic::Overload | Topic::Backup => Vec::new(),
+            Topic::Hostile | Topic::Overload | Topic::Backup | Topic::Soak => Vec::new(),
         }
     }
 }

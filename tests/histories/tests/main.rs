@@ -9,7 +9,7 @@
 //! - `HISTORIES_LOG_LEVEL`: the `--log-level` of the members;
 //! - `HISTORIES_ELECTION_SECONDS`: runs no tests, and counts elections for this long;
 //! - `HISTORIES_BAD_DAYS`: runs no tests, and measures each bad day this many times;
-//! - `ZOOKEEPER_CLASSPATH`: Apache ZooKeeper's jars, which adds ensembles of both servers.
+//! - `ZOOKEEPER_CLASSPATH`: Apache ZooKeeper's jars, with which only ensembles of both servers run.
 
 mod cases;
 
@@ -49,13 +49,12 @@ fn main() -> ExitCode {
         trials.extend(
             bad_days::ALL.iter().map(|day| of_day(day, Box::new(|read| day.measure(read)))),
         );
+    } else if std::env::var_os("ZOOKEEPER_CLASSPATH").is_some() {
+        trials.extend(cases::MIXED.iter().map(of_case));
     } else {
         trials.extend(cases::LONG.iter().map(of_case));
         let tested = bad_days::ALL.iter().filter(|day| day.is_test());
         trials.extend(tested.map(|day| of_day(day, Box::new(|read| day.test(read)))));
-        if std::env::var_os("ZOOKEEPER_CLASSPATH").is_some() {
-            trials.extend(cases::MIXED.iter().map(of_case));
-        }
         trials.extend(
             cases::SHORT.iter().map(|case| trial(case.name.to_owned(), Box::new(case.run))),
         );

@@ -181,9 +181,11 @@ fn check_archives(files: &Path, to: &Path) -> Result<()> {
         let licenses = fs::read_to_string(to.join("LICENSES"))?;
         ensure!(licenses.contains("Tokio"), "{name} lacks licences");
         let version = command::output(Command::new(to.join(download.program)).arg("--version"))?;
+        // The plugin calls itself `kubectl zk`.
+        let program = download.program.trim_end_matches("-zk");
         ensure!(
-            version.contains(VERSION),
-            "{name} does not contain version {VERSION}, but {version}"
+            version.starts_with(program) && version.contains(VERSION),
+            "{name} does not contain {program} {VERSION}, but {version}"
         );
     }
     Ok(())

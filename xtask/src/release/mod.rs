@@ -102,6 +102,7 @@ pub(crate) fn release(
         .or(unreleased)
         .with_context(|| format!("CHANGELOG.md has no section for {VERSION}"))?;
     let changes = notes::resolve_links(changes, options.source_url.as_deref());
+    let evidence = crate::evidence::summary(&project.root)?;
 
     ensure_installed(project, progress, &PREREQUISITES)?;
     let helm = Tools::install(project, progress)?.path("helm");
@@ -165,7 +166,7 @@ pub(crate) fn release(
         (None, Some(url)) => Signer::Workflow(url),
         (None, None) => Signer::Nobody,
     };
-    let notes = notes::notes(registry, options.plain_http, signer, &images, &changes);
+    let notes = notes::notes(registry, options.plain_http, signer, &images, &evidence, &changes);
     fs::write(dir.join("RELEASE.md"), notes)?;
     fs::write(dir.join("SHA256SUMS"), checksums(&dir)?)?;
 

@@ -19,6 +19,7 @@ pub(super) fn notes(
     plain_http: bool,
     signer: Signer<'_>,
     images: &[ReleasedImage],
+    evidence: &str,
     changes: &str,
 ) -> String {
     let row = |image: &ReleasedImage| {
@@ -32,6 +33,7 @@ pub(super) fn notes(
         .replace("{namespace}", OPERATOR_NAMESPACE)
         .replace("{registry}", registry)
         .replace("{version}", VERSION)
+        .replace("{evidence}", evidence)
         .replace("{changes}", changes)
 }
 

@@ -231,7 +231,7 @@ pub(crate) fn test(
             let run = |lane| scope.spawn(move || run_lane(session, options, lane, earlier));
             let lanes: Vec<_> = phase.iter().map(run).collect();
             let results = lanes.into_iter().map(|lane| lane.join());
-            results.map(|it| it.expect("stages do not panic")).collect()
+            results.map(|result| result.expect("stages do not panic")).collect()
         });
         outcomes.extend(finished.into_iter().flatten());
     }
@@ -239,7 +239,7 @@ pub(crate) fn test(
     print!("\n{report}");
     fs::create_dir_all(project.logs())?;
     fs::write(project.logs().join("times.txt"), report)?;
-    if outcomes.iter().any(|it| it.verdict == Verdict::Failed) {
+    if outcomes.iter().any(|outcome| outcome.verdict == Verdict::Failed) {
         bail!("stages failed; the logs are in {}", project.logs().display());
     }
     Ok(())
@@ -260,8 +260,9 @@ fn run_lane(
     let mut outcomes: Vec<Outcome> = Vec::new();
     for &stage in stages.iter().filter(|stage| options.selects(**stage)) {
         let mut before = earlier.iter().chain(&outcomes);
-        let is_blocked =
-            before.any(|it| it.verdict == Verdict::Failed && stage.needs().contains(&it.stage));
+        let is_blocked = before.any(|outcome| {
+            outcome.verdict == Verdict::Failed && stage.needs().contains(&outcome.stage)
+        });
         outcomes.push(if skips_root && stage.needs_root() {
             Outcome::skipped(stage, "it needs Linux and root")
         } else if stage == Stage::Simulation && !simulate::IS_SUPPORTED {
@@ -315,7 +316,7 @@ mod tests {
     #[test]
     fn the_full_form_runs_every_stage_once() {
         let (stages, all) = (selected(Form::Full, &[], &[]), Stage::value_variants());
-        assert!(stages.len() == all.len() && all.iter().all(|it| stages.contains(it)));
+        assert!(stages.len() == all.len() && all.iter().all(|stage| stages.contains(stage)));
     }
 
     #[test]

@@ -40,10 +40,11 @@ impl Outcome {
 /// The slowest tests and a table of the stages. `total` is less than the sum if stages ran in parallel.
 pub(super) fn report(outcomes: &[Outcome], total: Duration) -> String {
     let mut text = String::new();
-    let mut tests: Vec<_> = outcomes.iter().flat_map(|it| &it.tests).collect();
+    let mut tests: Vec<_> = outcomes.iter().flat_map(|outcome| &outcome.tests).collect();
     tests.sort_by(|first, second| second.cmp(first));
-    if !tests.is_empty() {
-        let _ = writeln!(text, "the slowest of {} tests:", tests.len());
+    let test_count = tests.len();
+    if test_count > 0 {
+        text += "the slowest tests:\n";
         for (duration, name) in tests.into_iter().take(SLOWEST) {
             let _ = writeln!(text, "{:>7.1} s  {name}", duration.as_secs_f32());
         }
@@ -61,7 +62,8 @@ pub(super) fn report(outcomes: &[Outcome], total: Duration) -> String {
         let _ = writeln!(text, "{:<13}{result}", outcome.stage.name());
     }
     let _ = writeln!(text, "{:<20}{:>8.1} s\n", "total", total.as_secs_f32());
-    text + &format!("{passed} passed, {failed} failed, {skipped} skipped\n")
+    let stages = format!("{passed} passed, {failed} failed, {skipped} skipped");
+    text + &format!("{test_count} tests passed; stages: {stages}\n")
 }
 
 #[cfg(test)]
@@ -81,6 +83,9 @@ mod tests {
         assert_eq!(text.lines().nth(1), Some("   11.0 s  test_11"));
         assert!(text.contains("test_2\n") && !text.contains("test_1\n"));
         assert!(text.contains("skipped: why"));
-        assert_eq!(text.lines().last(), Some("0 passed, 1 failed, 1 skipped"));
+        assert_eq!(
+            text.lines().last(),
+            Some("11 tests passed; stages: 0 passed, 1 failed, 1 skipped")
+        );
     }
 }

@@ -304,7 +304,7 @@ impl Session<'_> {
             debian("setpriv", "util-linux"),
         ])?;
         let checker = simulate::build_checker(self.project, self.progress, "histories", log)?;
-        // With a class path, it also runs ensembles with Apache's servers.
+        // With a class path, it runs the cases with Apache's servers instead.
         let mut tests = match env::var_os("HISTORIES_MIXED").or(env::var_os("HISTORIES_BAD_DAYS")) {
             Some(_) => self.java_tests(HISTORIES)?,
             None => self.ignored_tests(HISTORIES)?,
