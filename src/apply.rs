@@ -49,7 +49,7 @@ pub enum ApplyError {
         source: Box<kube::Error>,
     },
     /// A StatefulSet is not deleted, because the API server would refuse its successor.
-    #[error("cannot create the StatefulSet {0} again around its pods: {1}")]
+    #[error("cannot recreate the StatefulSet {0} while keeping its pods: {1}")]
     Recreation(String, String),
     /// The API server does not know a field of the status.
     #[error(
@@ -75,7 +75,7 @@ pub enum ApplyError {
 }
 
 impl ApplyError {
-    /// Whether an object has failed the API server's validation.
+    /// Whether an object has failed the API server's validation (status 422).
     pub fn is_invalid_object(&self) -> bool {
         let Self::Write { source, .. } = self else {
             return false;
@@ -308,7 +308,7 @@ impl Writer {
             "annotate StatefulSet {}/{}",
             cluster.namespace, cluster.name
         )))?;
-        Ok(version.filter(|_| done == WriteOutcome::Written))
+        Ok(if done == WriteOutcome::Written { version } else { None })
     }
 
     /// Asks the leader to hand over leadership. A refusal is no error: at SIGTERM the leader hands
@@ -346,7 +346,13 @@ impl Writer {
                 .await;
             }
             Err(refused) => {
-                tracing::warn!(namespace = cluster.namespace, name = cluster.name, pod, %refused, "the leader did not hand over leadership; it tries again when it stops");
+                tracing::warn!(
+                    namespace = cluster.namespace,
+                    name = cluster.name,
+                    pod,
+                    %refused,
+                    "the leader did not hand over leadership; it tries again when its pod stops"
+                );
                 // Backdated, so that the next step need not wait for this hand-over.
                 self.announce(
                     cluster,
@@ -624,7 +630,8 @@ fn write_error(what: String) -> impl FnOnce(kube::Error) -> ApplyError {
     move |source| ApplyError::Write { what, source: Box::new(source) }
 }
 
-/// A conflict or a missing object means that the decision is outdated. That is no error.
+/// Converts the API server's answer to a write. A missing object (404) or a conflict (409) is no
+/// error: it means that the decision is outdated.
 fn write_outcome(result: Result<(), kube::Error>) -> Result<WriteOutcome, kube::Error> {
     match result {
         Ok(()) => Ok(WriteOutcome::Written),

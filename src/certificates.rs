@@ -124,7 +124,8 @@ impl CertificateFiles {
         text.map(|text| certificates_in(text)).unwrap_or_default()
     }
 
-    /// Those of them that the operator manages: its authorities in use, and older ones.
+    /// The trusted certificates that the operator manages, each in PEM: its authorities in use, and
+    /// older ones. Those of an adopted ensemble's stores are left out.
     pub fn trusted(&self, usage: CertificateUse) -> Vec<String> {
         let inherited = certificates_in(self.inherited_trust(usage).unwrap_or_default());
         let in_use = self.authorities_in_use(usage);
@@ -139,10 +140,11 @@ impl CertificateFiles {
         self.members.get(&usage.inherited_trust_file()).map(String::as_str)
     }
 
-    /// Replaces those certificates.
+    /// Replaces the trusted certificates that come from an adopted ensemble's stores.
     ///
-    /// A client loses its access at once. Members still need each other, so their earlier certificates
-    /// stay trusted like an old authority, until [`Renewal::ForgetOldAuthorities`].
+    /// A client whose CA is removed loses its access at once. Members still need each other, so
+    /// their earlier certificates stay trusted like an old authority, until
+    /// [`Renewal::ForgetOldAuthorities`].
     pub(crate) fn set_inherited_trust(
         &mut self,
         usage: CertificateUse,
@@ -261,7 +263,7 @@ impl CertificateFacts {
         now >= self.not_after - validity / 6
     }
 
-    /// Whether this part of the lifetime has passed, in sixths.
+    /// Whether `sixths` sixths of the lifetime have passed. For example, 4 means two thirds.
     pub fn has_passed_sixths(&self, sixths: i32, now: Timestamp) -> bool {
         let lifetime = self.not_after.duration_since(self.issued);
         now >= self.issued + lifetime / 6 * sixths
@@ -399,6 +401,8 @@ pub fn issue_for_user(
     sign(issuer, params)
 }
 
+/// Issues the members' key and certificate for one kind of connections, in PEM. Members use it both
+/// as servers and as clients.
 fn issue(
     issuer: &str,
     usage: CertificateUse,

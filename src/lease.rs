@@ -37,6 +37,8 @@ impl Timing {
         Self { attempt: (2 * took).clamp(self.attempt, Self::SLOWEST.attempt) }
     }
 
+    /// The times after an attempt that has succeeded after `took`.
+    ///
     /// The times shrink slowly, because a busy API server also answers some requests at once. Besides, a
     /// renewal may be stored although its answer is lost. That Lease must outlast the earlier deadline.
     fn after_success(self, took: Duration) -> Self {
@@ -97,7 +99,10 @@ impl Election {
             tokio::select! {
                 biased;
                 cause = self.renew_until_lost(deadline) => {
-                    tracing::warn!(cause, "lost the lease; this operator changes nothing until it has it again");
+                    tracing::warn!(
+                        cause,
+                        "lost the lease; this operator changes nothing until it acquires the lease again"
+                    );
                 }
                 () = work() => return self.release().await,
             }
@@ -131,7 +136,7 @@ impl Election {
             let next_deadline = self.next_deadline();
             match self.attempt(deadline).await {
                 Ok(Attempt::Acquired) => (deadline, pause) = (next_deadline, RENEW_INTERVAL),
-                Ok(Attempt::HeldByOther(holder)) => return format!("{holder} holds it"),
+                Ok(Attempt::HeldByOther(holder)) => return format!("{holder} holds the lease"),
                 Err(error) if Instant::now() >= deadline => return error,
                 Err(error) => {
                     tracing::warn!(error, "cannot renew the lease; retrying");
@@ -184,6 +189,7 @@ impl Election {
         }
     }
 
+    /// Creates or renews the Lease, or takes it over if it is released or has expired.
     async fn try_acquire(&mut self) -> Result<Attempt, kube::Error> {
         let now = MicroTime(Timestamp::now());
         let seconds = self.timing.lease().as_secs().try_into().ok();

@@ -151,7 +151,8 @@ fn init_logging(run: &Run) -> Result<(), Failure> {
     Ok(())
 }
 
-/// By default, a request waits forever for an API server that has lost power.
+/// A client of the API server with a read timeout. Without one, a request would wait forever for an
+/// API server that has lost power.
 async fn kubernetes_client() -> Result<kube::Client, kube::Error> {
     let mut config = kube::Config::infer().await.map_err(kube::Error::InferConfig)?;
     config.read_timeout = Some(controller::READ_TIMEOUT);
@@ -189,7 +190,7 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
     );
     let [namespaces, user_namespaces] = [run.watch_namespace, run.user_namespace].map(|names| {
         // A variable may be set and empty.
-        BTreeSet::from_iter(names).into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>()
+        BTreeSet::from_iter(names).into_iter().filter(|name| !name.is_empty()).collect::<Vec<_>>()
     });
 
     // Each term begins without caches, because another operator may have worked in between.

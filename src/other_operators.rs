@@ -73,7 +73,8 @@ impl OtherOperators {
             tracing::warn!(
                 namespace,
                 error = describe(error),
-                "cannot read the lease of another operator, so it keeps its clusters"
+                "cannot read the lease of another operator, so this operator does not take over \
+                 that operator's clusters"
             );
         });
         let mut leases = self.lock_leases();

@@ -66,7 +66,7 @@ fn run(variable: &str, script: Option<&str>, login: Option<&str>) {
     let wait_for_watches = |ensemble: &Ensemble| {
         let server = &ensemble.members[0];
         wait_for("two watches", PATIENCE, || {
-            server.metric("zk_watch_count").ok().filter(|it| *it == 2)
+            server.metric("zk_watch_count").ok().filter(|count| *count == 2)
         })
         .unwrap_or_else(|error| panic!("{login:?}: {error}\n{}", server.log_tail(20)));
     };

@@ -153,7 +153,7 @@ async fn a_strangers_nodes_are_refused_also_if_a_restore_brings_them_back() {
     stranger.set_acl(ROOT, &closed, -1).await.expect("the operator's access list");
     let prepared = create(&stranger, "/prepared").await.expect("a node");
     let assert_refused = async || {
-        assert!(share(&operator).await.is_err_and(|it| it.contains("did not create")));
+        assert!(share(&operator).await.is_err_and(|error| error.contains("did not create")));
         assert_eq!(create(&a, ITEM).await, Err(ErrorCode::QUOTA_EXCEEDED));
         assert_eq!(read(&stranger, OWN).await, Err(ErrorCode::NO_AUTH));
     };
@@ -173,7 +173,7 @@ async fn access_lists_are_corrected_and_apaches_quotas_and_ephemeral_nodes_are_r
     let (_ensemble, [operator, stranger, ..]) = start().await;
     let quota = "/zookeeper/quota/namespaces";
     create(&stranger, quota).await.expect("a node");
-    assert!(share(&operator).await.is_err_and(|it| it.contains(quota)));
+    assert!(share(&operator).await.is_err_and(|error| error.contains(quota)));
     operator.delete(quota, -1).await.expect("deleted");
     for path in [SETTINGS_ROOT, "/zookeeper/config/tenants/a.app", ROOT, "/namespaces/a", OWN] {
         let (before, _) = operator.acl(path).await.expect("a list");
@@ -183,7 +183,7 @@ async fn access_lists_are_corrected_and_apaches_quotas_and_ephemeral_nodes_are_r
     }
     operator.delete(OWN, -1).await.expect("deleted");
     operator.create_as(CreateMode::Ephemeral, None, OWN, None, &*OPEN_ACL).await.expect("a node");
-    assert!(share(&operator).await.is_err_and(|it| it.contains("ephemeral")));
+    assert!(share(&operator).await.is_err_and(|error| error.contains("ephemeral")));
 }
 
 #[tokio::test]

@@ -274,7 +274,8 @@ custom_resource! {
 }
 
 impl ZooKeeperBackupStatus {
-    /// Whether it describes a snapshot that an earlier resource of this name has requested.
+    /// Whether the backup began before `resource` was created. Then an earlier resource of the same
+    /// name requested the snapshot. False if either time is unknown.
     pub fn is_older_than(&self, resource: &ObjectMeta) -> bool {
         /// The times are from the clocks of a member and of the API server.
         const CLOCK_MARGIN_SECONDS: i64 = 5;

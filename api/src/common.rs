@@ -42,7 +42,7 @@ pub fn list_items(list: &str) -> impl Iterator<Item = &str> {
     list.split([',', ';', ' ', '\n']).filter(|item| !item.is_empty())
 }
 
-/// The item of such a list at `passwordIndex`.
+/// The item at `index` (a user's `passwordIndex`) among the [`list_items`]. None if out of range.
 pub fn list_item(list: &str, index: i32) -> Option<&str> {
     list_items(list).nth(index.try_into().ok()?)
 }

@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 const QUANTITY_PATTERN: &str =
     r"^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?[0-9]+)?$";
 
-/// The value that the API server writes into a resource. No later release can change it, an adoption cannot
-/// replace it by its source's, and the resource's author needs the rights for it. So few fields have one.
+/// The default that the API server writes into the field at `path`, if the field has one. Few do:
+/// no later release can change such a value, an adoption cannot replace it by the source's value,
+/// and the resource's author needs the rights for the field.
 fn default_of(path: &str) -> Option<Value> {
     Some(match path {
         ".spec.adopt.goal" => json!("Hold"),
@@ -29,7 +30,8 @@ fn default_of(path: &str) -> Option<Value> {
     })
 }
 
-/// Changes the field at `path`, and all below it.
+/// Adds defaults, patterns, formats, nullability and list types to the schema of the field at
+/// `path`, such as `.spec.pod`, and to all fields below it.
 pub(crate) fn apply(path: &str, field: &mut JSONSchemaProps) {
     if let Some(default) = default_of(path) {
         field.default = Some(JSON(default));

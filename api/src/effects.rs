@@ -88,8 +88,9 @@ pub fn is_guaranteed(resources: &ResourceRequirements) -> bool {
     })
 }
 
-/// Compares two specs as the API server has them. `has_pending_work` says that the cluster is not ready,
-/// or waits for an update: a field that holds work back may then release a restart.
+/// Returns each field that differs between two specs, with its effect on running members. The specs
+/// are as the API server has them. `has_pending_work` says that the cluster is not ready, or waits
+/// for an update: a change of a field such as `paused` may then allow a pending restart.
 #[must_use]
 pub fn changes(before: &Value, after: &Value, has_pending_work: bool) -> Vec<FieldChange> {
     let mut specs = [before.clone(), after.clone()];
@@ -102,7 +103,8 @@ pub fn changes(before: &Value, after: &Value, has_pending_work: bool) -> Vec<Fie
         }
     }
 
-    let ([before, after], mut found) = (&specs, Vec::new());
+    let [before, after] = &specs;
+    let mut found = Vec::new();
     Specs { before, after, has_pending_work }.compare(&[], &mut found);
     found
 }
@@ -114,10 +116,13 @@ struct Specs<'a> {
 }
 
 impl Specs<'_> {
+    /// The old and the new value of the field at `path`. An unset field is null.
     fn at(&self, path: &[&str]) -> [&Value; 2] {
         [self.before, self.after].map(|spec| path.iter().fold(spec, |value, key| &value[key]))
     }
 
+    /// Adds to `found` the innermost fields at or below `path` that differ. A list counts as one
+    /// field.
     fn compare(&self, path: &[&str], found: &mut Vec<FieldChange>) {
         let [before, after] = self.at(path);
         if before == after {
@@ -139,6 +144,7 @@ impl Specs<'_> {
         });
     }
 
+    /// What the change of the field at `path` does to running members.
     fn effect(&self, path: &[&str]) -> Effect {
         let [before, after] = self.at(path);
         let is_empty = |list: &Value| list.as_array().is_none_or(Vec::is_empty);
@@ -146,6 +152,8 @@ impl Specs<'_> {
         let has_no_observers = self.before["observers"]["replicas"].as_i64().unwrap_or(0) == 0;
         let is_adopting = self.after["adopt"].is_object();
         let is_in_environment = |key| self.after.to_string().contains(&format!("['{key}']"));
+
+        // The first arm that matches decides, so exceptions precede the general rules.
         let needs_restart = match path.strip_prefix(&["observers"]).unwrap_or(path) {
             ["replicas"] if after.as_i64().unwrap_or(0) < before.as_i64().unwrap_or(0) => {
                 return Effect::Removal;

@@ -63,7 +63,8 @@ pub fn definitions_yaml() -> Result<[(&'static str, String); 4], serde_norway::E
         .into_iter()
         .chain(policy::objects_policy())
         .chain(rights::policies());
-    let policies: Result<Vec<_>, _> = policies.map(|it| serde_norway::to_string(&it)).collect();
+    let policies: Result<Vec<_>, _> =
+        policies.map(|policy| serde_norway::to_string(&policy)).collect();
     let files = [
         ("zookeeperclusters", yaml(definition::<ZooKeeperCluster>())?),
         ("zookeeperusers", yaml(definition::<ZooKeeperUser>())?),

@@ -131,25 +131,28 @@ fn resource_validations(pod: &str) -> [Value; 3] {
     [has_memory, covers_request("memory"), covers_request("cpu")]
 }
 
-fn list(words: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+/// The words as a list in CEL, such as `['a', 'b']`.
+fn cel_list(words: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let words: Vec<String> = words.into_iter().map(|word| format!("'{}'", word.as_ref())).collect();
     format!("[{}]", words.join(", "))
 }
 
-fn lower_case(words: &[&str]) -> String {
-    list(words.iter().map(|word| word.to_ascii_lowercase()))
+fn lower_case_cel_list(words: &[&str]) -> String {
+    cel_list(words.iter().map(|word| word.to_ascii_lowercase()))
 }
 
+/// A CEL expression: `spec.config` has none of these keys, in upper or lower case.
 fn none_of(keys: &[&str]) -> String {
-    format!("{CONFIG}.all(key, !(key.lowerAscii() in {}))", lower_case(keys))
+    format!("{CONFIG}.all(key, !(key.lowerAscii() in {}))", lower_case_cel_list(keys))
 }
 
+/// A CEL expression: no key of `spec.config` has one of these prefixes, in upper or lower case.
 fn none_begins_with(prefixes: &[&str]) -> String {
-    let prefixes = lower_case(prefixes);
+    let prefixes = lower_case_cel_list(prefixes);
     format!("{CONFIG}.all(key, !{prefixes}.exists(prefix, key.lowerAscii().startsWith(prefix)))")
 }
 
-/// Each expression with the message of its failure.
+/// The CEL expressions that `spec.config` must satisfy, each with the message of its failure.
 fn validations() -> Vec<(String, String)> {
     let value = format!("{CONFIG}[key]");
     let fixed = [
@@ -194,8 +197,8 @@ fn validations() -> Vec<(String, String)> {
         (
             format!(
                 "{CONFIG}.all(key, key in {} || !(key.lowerAscii() in {}))",
-                list(KNOWN_KEYS),
-                lower_case(&KNOWN_KEYS)
+                cel_list(KNOWN_KEYS),
+                lower_case_cel_list(&KNOWN_KEYS)
             ),
             "zoo.cfg keys are case-sensitive: write tickTime, not ticktime. Two spellings of one \
              key could contradict each other",
@@ -205,7 +208,7 @@ fn validations() -> Vec<(String, String)> {
         let expression = format!(
             "{CONFIG}.all(key, key.lowerAscii() != '{}' || string({value}).lowerAscii() in {})",
             protection.key.to_ascii_lowercase(),
-            list(protection.safe_values)
+            cel_list(protection.safe_values)
         );
         (expression, protection.message())
     });

@@ -57,7 +57,7 @@ pub fn disabled_protection(key: &str, value: &str) -> Option<String> {
 }
 
 /// Checks the system properties (`-D KEY=VALUE`) that `spec.pod.overrides` sets for the container
-/// named `container`.
+/// named `container`. Returns why the first one that disables a protection is rejected, or None.
 pub fn disabled_protection_in_overrides(overrides: &Value, container: &str) -> Option<String> {
     let containers = overrides["spec"]["containers"].as_array()?;
     let words = containers

@@ -7,7 +7,8 @@ pub fn requested_size(claim: &PersistentVolumeClaim) -> Option<&str> {
     Some(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
 }
 
-/// Parses a Kubernetes quantity into thousandths. None for an unknown suffix.
+/// Parses a Kubernetes quantity into thousandths: `1.5` gives 1500. None for an unknown suffix, or
+/// for a number that is malformed or too large.
 pub fn parse_quantity(text: &str) -> Option<i128> {
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, suffix) = text.split_at(split);
@@ -37,7 +38,8 @@ pub fn parse_quantity(text: &str) -> Option<i128> {
     Some(digits.checked_mul(factor)? / 10_i128.pow(u32::try_from(fraction.len()).ok()?))
 }
 
-/// A size of at least one byte.
+/// Parses a Kubernetes quantity into whole bytes. None if it is invalid, below one byte, or too
+/// large.
 pub fn parse_bytes(text: &str) -> Option<i64> {
     i64::try_from(parse_quantity(text)? / 1000).ok().filter(|bytes| *bytes > 0)
 }

@@ -43,6 +43,7 @@ pub fn reference() -> String {
     page
 }
 
+/// Appends a table row for each field below `path`, except for the content of [`KUBERNETES_TYPES`].
 fn add_fields(page: &mut String, path: &str, schema: &JSONSchemaProps) {
     for (name, field) in schema.properties.iter().flatten() {
         let path = format!("{path}.{name}");
@@ -67,6 +68,8 @@ fn add_fields(page: &mut String, path: &str, schema: &JSONSchemaProps) {
     }
 }
 
+/// The text of the column "type". `items` is the schema of a list's elements, and `foreign` is the
+/// field's entry in [`KUBERNETES_TYPES`].
 fn type_name(
     field: &JSONSchemaProps,
     items: Option<&JSONSchemaProps>,

@@ -48,7 +48,7 @@ const ADOPTION: &[Right] = &[
 enum Field {
     /// A field with all that is below it.
     Path(&'static str),
-    /// The same, but only while cert-manager issues the certificate for clients.
+    /// A field that needs its rights only while cert-manager issues the certificate for clients.
     WithIssuer(&'static str),
     Annotation(&'static str),
     Label(&'static str),
@@ -226,7 +226,7 @@ mod tests {
 
     /// The fields at or below `path` that have no rule. A rule without rights covers no new reference.
     fn unclassified(rules: Rules, path: &str, schema: &Value) -> Vec<String> {
-        let rule = rules.iter().find(|(field, _)| matches!(field, Path(it) if *it == path));
+        let rule = rules.iter().find(|(field, _)| matches!(field, Path(ruled) if *ruled == path));
         let has_reference = schema.to_string().contains("Ref\":");
         match (rule, schema["properties"].as_object()) {
             (Some((_, rights)), _) if !rights.is_empty() || !has_reference => Vec::new(),
@@ -247,7 +247,7 @@ mod tests {
         ] {
             let schema = &json!(definition)["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
             let spec = &schema["properties"]["spec"];
-            assert!(unclassified(&[], "spec", spec).iter().any(|it| it.ends_with("Ref.name")));
+            assert!(unclassified(&[], "spec", spec).iter().any(|path| path.ends_with("Ref.name")));
             let missing = unclassified(rules, "spec", spec);
             assert!(missing.is_empty(), "add {missing:?} of {}", definition.spec.names.kind);
         }

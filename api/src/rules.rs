@@ -452,6 +452,7 @@ pub(crate) fn volume_layout_is_immutable() -> Rule {
     .field_path(".compatibility.volumes")
 }
 
+/// A CEL expression: `spec`, which is `self` or `oldSelf`, has the storage type Ephemeral.
 fn is_ephemeral(spec: &str) -> String {
     format!("({spec}.?storage.?type.orValue('') == 'Ephemeral')")
 }
@@ -470,8 +471,8 @@ pub const EPHEMERAL_HAS_NO_VOLUMES: &str = "remove the volumes, their retention 
     mismatchPolicy, or storage.type: data kept in the pods has no volumes";
 
 pub(crate) fn ephemeral_has_no_volumes() -> Rule {
-    let fields =
-        ["data", "log", "retention", "mismatchPolicy"].map(|it| format!("has(self.storage.{it})"));
+    let fields = ["data", "log", "retention", "mismatchPolicy"]
+        .map(|field| format!("has(self.storage.{field})"));
     rule(
         format!(
             "!{} || !({} || self.?observers.?storage.hasValue())",

@@ -399,8 +399,8 @@ pub struct Storage {
 }
 
 /// Where the members keep their data. Persistent: in volumes. Ephemeral: in the pods, for tests. A
-/// deleted pod then loses its data, and the loss of a majority loses all data. Immutable. Defaults
-/// to Persistent.
+/// deleted pod then loses its data. The loss of a majority of the pods stops the ensemble and can
+/// lose writes. The loss of all pods loses all data. Immutable. Defaults to Persistent.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
 pub enum StorageType {
     /// In volumes.

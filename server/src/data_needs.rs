@@ -86,13 +86,14 @@ pub(crate) fn logins(tree: &FrozenDatabase) -> BTreeSet<String> {
 
 fn has_hard_quota(tree: &FrozenDatabase) -> bool {
     let nodes = find(tree, QUOTA_ROOT).into_iter().flat_map(|root| root.subtree());
-    let mut limits =
-        nodes.filter(|it| it.name() == LIMIT_NODE).filter_map(|it| StatsTrack::parse(it.data()?));
-    limits.any(|it| it.count_hard_limit() >= 0 || it.byte_hard_limit() >= 0)
+    let mut limits = nodes
+        .filter(|node| node.name() == LIMIT_NODE)
+        .filter_map(|node| StatsTrack::parse(node.data()?));
+    limits.any(|limit| limit.count_hard_limit() >= 0 || limit.byte_hard_limit() >= 0)
 }
 
 /// A frozen tree has no index.
 fn find<'a>(tree: &'a FrozenDatabase, path: &str) -> Option<NodeRef<'a>> {
     let mut names = path.split('/').skip(1);
-    names.try_fold(tree.root(), |node, name| node.children().find(|it| it.name() == name))
+    names.try_fold(tree.root(), |node, name| node.children().find(|child| child.name() == name))
 }

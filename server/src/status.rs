@@ -97,8 +97,8 @@ impl MemberStatus {
     pub(crate) fn is_in_sync(&self, learner: &LearnerStatus) -> bool {
         /// Longer than the usual stalls of a disk, and much shorter than the usual `syncLimit`.
         const LAG_MS_MAX: u64 = 2_000;
-        let votes = |it: &&LearnerStatus| it.synced && self.voters.contains(&it.id);
-        let is_far_ahead = |it: &&LearnerStatus| it.lag.ms + LAG_MS_MAX < learner.lag.ms;
+        let votes = |other: &&LearnerStatus| other.synced && self.voters.contains(&other.id);
+        let is_far_ahead = |other: &&LearnerStatus| other.lag.ms + LAG_MS_MAX < learner.lag.ms;
         let ahead = self.learners.iter().filter(votes).filter(is_far_ahead);
         // This member is part of the majority, too.
         let lags = votes(&learner) && ahead.count() >= self.voters.len() / 2;

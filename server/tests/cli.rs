@@ -321,7 +321,7 @@ fn txnlog_trim_ends_a_log_after_a_transaction_or_before_damage() {
     let output = server(&["txnlog", "trim", "--to", "0x99", &path]);
     assert_eq!(output.status.code(), Some(2));
     assert!(
-        stderr(&output).ends_with("transaction 0x99 is not in this log; it has 0x1 to 0x17\n"),
+        stderr(&output).ends_with("transaction 0x99 is not in this log; the log has 0x1 to 0x17\n"),
         "{output:?}"
     );
 

@@ -166,7 +166,7 @@ fn contents(db: &Database) -> Contents {
     while let Some(node) = open.pop() {
         // Members can have different quota counts: Java 3.9.5 recounts them when it starts, which
         // gives another result if the count is older than the limit.
-        let data = node.data().filter(|_| node.name() != "zookeeper_stats");
+        let data = if node.name() == "zookeeper_stats" { None } else { node.data() };
         let data = data.map(<[u8]>::to_vec);
         let entry = (data, node.stat_persisted(), node.acl().to_vec(), node.num_children());
         assert!(nodes.insert(node.path(), entry).is_none());

@@ -112,7 +112,8 @@ impl Writer {
             write_outcome(sets.delete(&set.name, &params).await.map(drop)).map_err(failed())?;
         if done == WriteOutcome::Written {
             let note = format!(
-                "StatefulSet {} is recreated around its running pods, because immutable fields change",
+                "StatefulSet {} is recreated because immutable fields change; its pods keep \
+                 running",
                 set.name
             );
             let reason = EventReason::RecreatingStatefulSet;
@@ -143,6 +144,7 @@ impl Writer {
     }
 }
 
+/// A copy of `body` with the `apiVersion` and the `kind` of `object`.
 fn with_type_meta(object: &DesiredObject, body: &Value) -> Value {
     let resource = object.kind.resource();
     let mut body = body.clone();

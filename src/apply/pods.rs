@@ -30,6 +30,7 @@ where
     match objects.create(&PostParams { dry_run: true, field_manager: None }, object).await {
         Ok(_) => Ok(None),
         Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => Ok(None),
+        // 400, 403 and 422 are refusals by validation, admission or a quota.
         // A webhook that is down causes the status 500, also for the StatefulSet controller.
         Err(kube::Error::Api(status))
             if matches!(status.code, 400 | 403 | 422) || status.message.contains("webhook") =>
@@ -159,6 +160,11 @@ impl Writer {
         self.find_refusal(namespace, next).await.map_err(write_error(what))
     }
 
+    /// Tries the pod and its claims in dry runs, and returns why Kubernetes would refuse them. None
+    /// if it would create them.
+    ///
+    /// A dry run checks each object alone against the quotas, so `check_quotas` decides about
+    /// those.
     async fn find_refusal(
         &self,
         namespace: &str,
@@ -167,10 +173,11 @@ impl Writer {
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), namespace);
         let mut refusals =
-            try_join_all(next.claims.iter().map(|it| refusal_of(&claims, it))).await?;
+            try_join_all(next.claims.iter().map(|claim| refusal_of(&claims, claim))).await?;
         refusals.push(refusal_of(&pods, &next.pod).await?);
         let refusals: Vec<String> = refusals.into_iter().flatten().collect();
-        let mut refusal = refusals.iter().find(|it| exceeded_quota(it).is_none()).cloned();
+        let mut refusal =
+            refusals.iter().find(|refusal| exceeded_quota(refusal).is_none()).cloned();
         // Each claim may fit a quota that two of them exceed.
         if refusal.is_none() && (!refusals.is_empty() || next.claims.len() > 1) {
             let quotas: Api<ResourceQuota> = Api::namespaced(self.client.clone(), namespace);
@@ -191,6 +198,9 @@ impl Writer {
         Ok(refusal)
     }
 
+    /// A message that names a StorageClass which `next` needs and which does not exist. None if all
+    /// exist.
+    ///
     /// Kubernetes accepts a claim whose class does not exist, and never binds it. An operator that may
     /// not read classes assumes that they exist.
     async fn find_missing_class(&self, next: &NextPod) -> Option<String> {

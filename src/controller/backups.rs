@@ -19,8 +19,8 @@ fn pending(message: impl Into<String>) -> BackupProgress {
 
 fn in_other_archive(moment: &str) -> BackupProgress {
     let message = format!(
-        "it was taken at {moment}, and the cluster's current archive does not have it. Restore it with \
-         restoreFrom.archive and restoreFrom.at"
+        "the backup was taken at {moment}, and is not in the cluster's current archive. Restore \
+         it with restoreFrom.archive and restoreFrom.at"
     );
     BackupProgress::Reported(Box::default(), BackupReason::Failed, Some(message))
 }
@@ -103,21 +103,20 @@ impl Operator {
                     || (was_requested && archiver.as_ref() == Some(member)))
             {
                 let progress = BackupProgress::reported(&cluster, &member.pod, report);
-                return Ok(
-                    match (report.zxid.map(|zxid| format!("{zxid}{in_archive}")), taken_at) {
-                        // The archive was deleted, and has begun again.
-                        (Some(moment), Some(first)) if moment != *first => in_other_archive(first),
-                        (Some(moment), None) => {
-                            match self.writer.record_moment(backup, &moment).await? {
-                                WriteOutcome::Outdated => pending("recording the backup's moment"),
-                                _ => progress,
-                            }
-                        }
+                let moment = report.zxid.map(|zxid| format!("{zxid}{in_archive}"));
+                return Ok(match (moment, taken_at) {
+                    // The archive was deleted, and has begun again.
+                    (Some(moment), Some(first)) if moment != *first => in_other_archive(first),
+                    (Some(moment), None) => match self.writer.record_moment(backup, &moment).await?
+                    {
+                        WriteOutcome::Outdated => pending("recording the backup's moment"),
                         _ => progress,
                     },
-                );
+                    _ => progress,
+                });
             }
         }
+
         let Some(member) = archiver else {
             return Ok(pending(
                 "no member archives: see the ZooKeeperCluster's condition ContinuousArchiving",

@@ -33,7 +33,8 @@ impl Operator {
     ) -> bool {
         // This saves requests. A password that the members' Secret lacks interrupts `Ready`.
         let conditions = resource.status.as_ref().and_then(|status| status.conditions.as_ref());
-        if conditions.into_iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True") {
+        let mut conditions = conditions.into_iter().flatten();
+        if conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
             return true;
         }
         let reports =
@@ -41,12 +42,10 @@ impl Operator {
                 self.reader.members.read(&cluster.member_of_pod(&pod)?, &ip, tls).await.ok()
             }));
         let reports: Vec<_> = reports.await.into_iter().flatten().collect();
-        let oldest = reports.iter().map(|report| report.users_version).min().flatten();
+
+        let oldest_read = reports.iter().map(|report| report.users_version).min().flatten();
         let versions = observed.objects.auth_secret.as_ref().map(LoginVersions::of);
-        versions
-            .unwrap_or_default()
-            .tenants
-            .get(&user.name)
-            .is_some_and(|since| oldest >= Some(*since))
+        let versions = versions.unwrap_or_default();
+        versions.tenants.get(&user.name).is_some_and(|since| oldest_read >= Some(*since))
     }
 }

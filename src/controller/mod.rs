@@ -181,8 +181,8 @@ impl Operator {
         self.reconcile_with(resource, log).await
     }
 
-    /// As [`reconcile`](Self::reconcile). `on_plan` gets all writes of the pass before the first one,
-    /// except those of the status and of Events.
+    /// Reconciles one cluster, and returns the delay until its next reconciliation. `on_plan` gets
+    /// all writes of the pass before the first one, except those of the status and of Events.
     pub async fn reconcile_with(
         &self,
         resource: &ZooKeeperCluster,
@@ -335,13 +335,13 @@ impl Operator {
         if new.update.as_ref().is_none_or(|update| update.state != UpdateState::RollingOut) {
             self.update_limiter.release_slot(&ObjectRef::from_obj(resource));
         }
-        let trouble = |status: Option<&ZooKeeperClusterStatus>| {
+        let degradation = |status: Option<&ZooKeeperClusterStatus>| {
             let conditions = status.and_then(|status| status.conditions.as_ref())?;
             let degraded =
                 conditions.iter().find(|c| c.type_ == "Degraded" && c.status == "True")?;
             Some((degraded.reason.clone(), degraded.message.clone()))
         };
-        let (before, after) = (trouble(old), trouble(Some(&new)));
+        let (before, after) = (degradation(old), degradation(Some(&new)));
         let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
         // Asking for a plan raises no alert.
         let is_unapproved_plan =
@@ -391,11 +391,12 @@ impl Operator {
                 writer.record_warning(resource, &warning.reason, warning.message.clone()).await;
             }
         }
-        let trouble = after.is_some();
+        let is_degraded = after.is_some();
         last.status = Some(new);
-        Ok(trouble)
+        Ok(is_degraded)
     }
 
+    /// Counts and logs a failed reconciliation. Returns the delay until the retry.
     fn record_failure(&self, resource: &ZooKeeperCluster, error: &ReconcileError) -> Duration {
         let key = ObjectRef::from_obj(resource);
         let mut failures = lock(&self.failures);

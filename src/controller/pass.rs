@@ -14,7 +14,8 @@ use kube::runtime::reflector::ObjectRef;
 use std::time::Duration;
 
 impl Operator {
-    /// Returns the delay until the next pass.
+    /// Observes a cluster, plans one step, reports the status and carries the step out. Returns the
+    /// delay until the next pass. `on_plan` gets the planned writes before the first one is made.
     pub(super) async fn run_pass(
         &self,
         resource: &ZooKeeperCluster,
@@ -110,6 +111,7 @@ impl Operator {
         }
     }
 
+    /// Updates the cluster's metrics about its quorum, its members and its archive.
     fn record_state(&self, cluster: &RequestedCluster, observed: &Observed, plan: &Plan) {
         let (namespace, name) = (&cluster.namespace, &cluster.name);
         let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);

@@ -23,7 +23,9 @@ impl Operator {
         let cluster = read_cluster(&self.client, &namespace, &name).await?;
         let cluster = cluster.as_ref();
         let adopts = match cluster {
-            Some(it) if self.other_operators.responsible_namespace(it).await.is_some() => {
+            Some(cluster)
+                if self.other_operators.responsible_namespace(cluster).await.is_some() =>
+            {
                 return Ok(());
             }
             Some(cluster) => cluster.spec.adopt.is_some(),
@@ -33,6 +35,7 @@ impl Operator {
                 needs_adoption(set, read(Kind::AdoptionSecret).await?)
             }
         };
+
         let lacks_account = match resource.service_account() {
             Some(account) => read_metadata(&self.client, &namespace, account, Kind::ServiceAccount)
                 .await?
@@ -66,6 +69,7 @@ impl Operator {
             }
             other => other.map(|translation| translation.ignored),
         };
+
         let status = status(&resource.status, cluster, &outcome, (self.clock)());
         if status != resource.status {
             self.writer.write_status(resource, &status).await?;
@@ -87,8 +91,9 @@ impl Operator {
         if let Ok(Some(cluster)) = read_cluster(&self.client, namespace, name).await
             && serves_pravega(&cluster)
         {
-            let note = "pravega's ZookeeperCluster is deleted, and the ensemble and its volumes stay, also with \
-                        reclaimPolicy Delete. To end it, delete this ZooKeeperCluster or its owner";
+            let note = "pravega's ZookeeperCluster was deleted, but the ensemble and its volumes stay, \
+                 even with reclaimPolicy Delete. To remove the ensemble, delete this \
+                 ZooKeeperCluster or its owner";
             self.writer
                 .record_normal_event(
                     &cluster,
@@ -101,7 +106,8 @@ impl Operator {
     }
 }
 
-/// People look at the resource that they have written, such as a SolrCloud.
+/// The resource and its owners. All get its Events, because people look at the resource that they
+/// have written, such as a SolrCloud.
 fn with_owners(resource: &PravegaCluster) -> Vec<ObjectReference> {
     let owners = resource.owner_references().iter().cloned().map(|owner| ObjectReference {
         api_version: Some(owner.api_version),

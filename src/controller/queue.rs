@@ -123,6 +123,8 @@ async fn free_slot_if_slow<T>(mut answer: BoxFuture<'_, T>) -> T {
     }
 }
 
+/// After `SLOW_MEMBER`, exchanges the slot of the current pass for a waiting slot, so that the pass
+/// of another cluster can begin.
 async fn move_to_waiting_slot() {
     tokio::time::sleep(SLOW_MEMBER).await;
     // The passes of users and backups have no slot.

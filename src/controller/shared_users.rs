@@ -45,6 +45,7 @@ impl Operator {
         {
             return Ok(CHECK_INTERVAL);
         }
+
         let parse =
             |cluster: &ZooKeeperCluster| RequestedCluster::parse(cluster, &self.settings).ok();
         let valid = cluster.as_ref().ok().and_then(|cluster| parse(cluster.as_ref()?));
@@ -55,6 +56,7 @@ impl Operator {
             }
             (Ok(_), refused) => refused,
         };
+
         let status = user_status(resource, (self.clock)(), &result);
         if resource.status.as_ref() != Some(&status) {
             self.writer.write_status(resource, &status).await?;
@@ -76,6 +78,7 @@ impl Operator {
         if grant.cluster.paused {
             return Err(waiting("spec.paused is set in the ZooKeeperCluster"));
         }
+
         let no_leader = || waiting("the ensemble has no leader");
         let leader = cluster.status.as_ref().and_then(|status| status.leader.as_ref());
         let leader = leader.ok_or_else(no_leader)?;
@@ -84,6 +87,7 @@ impl Operator {
         let (observed, leader) = observed.map_err(failed)?;
         let leader = leader.ok_or_else(no_leader)?;
         check_members(resource, &grant, &observed)?;
+
         let credentials = match observed.credentials(grant.cluster) {
             Some(credentials) => credentials,
             None => {
@@ -99,6 +103,7 @@ impl Operator {
                 return Err(waiting("the user's Secret has changed"));
             }
         }
+
         if !is_known_to_members(&grant, &observed, &credentials.password) {
             self.mark_changed(ObjectRef::from_obj(cluster));
             return Err(waiting("the members do not know the login yet"));
@@ -106,6 +111,7 @@ impl Operator {
         if !self.is_login_in_effect(resource, &grant, &observed, &leader.tls).await {
             return Err(waiting("not all members have read the login yet"));
         }
+
         let stored = self.reader.read_settings(&leader, grant.nodes.tenant()).await;
         grant.confirm(stored.map_err(failed)?)?;
         Ok(grant)

@@ -54,6 +54,8 @@ impl UpdateLimiter {
         lock(&self.started).remove(key);
     }
 
+    /// Whether this operator's other clusters leave a slot for the update of `key`. Those in
+    /// `begun` count as being updated, even if their status does not show that yet.
     fn has_free_slot_besides(
         &self,
         begun: &HashSet<ObjectRef<ZooKeeperCluster>>,

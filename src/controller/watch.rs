@@ -68,6 +68,7 @@ pub async fn run(
     let queue = Arc::new(Queue::new());
     let closing = queue.clone();
     let stop = stop.map(move |()| closing.close()).shared();
+
     // A Role allows watching one namespace only, so each namespace has its own controller.
     let scopes: Vec<Option<&String>> = match namespaces {
         [] => vec![None],
@@ -82,8 +83,10 @@ pub async fn run(
     let clusters = controllers.into_iter().map(|(namespace, controller)| {
         run_controller(&operator, &queue, namespace, controller, stop.clone())
     });
-    let only_users =
-        user_namespaces.iter().filter(|it| !namespaces.is_empty() && !namespaces.contains(it));
+
+    let only_users = user_namespaces
+        .iter()
+        .filter(|namespace| !namespaces.is_empty() && !namespaces.contains(namespace));
     let user_scopes = scopes.iter().copied().chain(only_users.map(Some));
     let (controllers, users): (Vec<_>, Vec<_>) =
         user_scopes.map(|namespace| user_controller(&operator, namespace)).unzip();
@@ -99,15 +102,19 @@ pub async fn run(
         }
         run_user_controller(&operator, controller, stop.clone())
     });
+
     let backups =
         scopes.iter().map(|namespace| run_backup_controller(&operator, *namespace, stop.clone()));
-    let pravega = scopes.iter().filter(|_| operator.settings.serves_pravega);
-    let pravega =
-        pravega.map(|namespace| run_pravega_controller(&operator, *namespace, stop.clone()));
+    let pravega_scopes: &[Option<&String>] =
+        if operator.settings.serves_pravega { &scopes } else { &[] };
+    let pravega = pravega_scopes
+        .iter()
+        .map(|namespace| run_pravega_controller(&operator, *namespace, stop.clone()));
     join4(join_all(clusters), join_all(users), join_all(backups), join_all(pravega)).await;
 }
 
-/// Without the resource's definition, only this controller's watch fails and retries.
+/// Reconciles pravega's ZookeeperClusters in `namespace`, or in all namespaces, until `stop`
+/// resolves. If their CRD is missing, only this controller's watch fails and retries.
 async fn run_pravega_controller(
     operator: &Arc<Operator>,
     namespace: Option<&String>,
@@ -152,7 +159,8 @@ async fn run_pravega_controller(
         .await;
 }
 
-/// Without the resource's definition, only this controller's watch fails and retries.
+/// Reconciles the ZooKeeperBackups in `namespace`, or in all namespaces, until `stop` resolves. If
+/// their CRD is missing, only this controller's watch fails and retries.
 async fn run_backup_controller(
     operator: &Arc<Operator>,
     namespace: Option<&String>,
@@ -201,7 +209,8 @@ fn user_controller(
     });
     // The controller ignores those of other namespaces.
     let changed = changed.filter_map(|name| async move {
-        Tenant::of_user(&name.ok()?).map(|it| ObjectRef::new(it.name).within(it.namespace))
+        Tenant::of_user(&name.ok()?)
+            .map(|tenant| ObjectRef::new(tenant.name).within(tenant.namespace))
     });
     let config = watch_config().page_size(USERS_PAGE_SIZE);
     let controller = Controller::new(api_in(&operator.client, namespace), config)
@@ -288,6 +297,8 @@ where
     }
 }
 
+/// Reconciles the ZooKeeperClusters of `controller` until `stop` resolves. A change of a cluster's
+/// own object, or of any NetworkPolicy in its namespace, also triggers a pass.
 async fn run_controller(
     operator: &Arc<Operator>,
     queue: &Arc<Queue>,
@@ -369,6 +380,7 @@ async fn run_controller(
     .await;
 }
 
+/// Waits for a slot in `queue`, and then reconciles the newest version of the cluster.
 async fn reconcile_in_turn(
     resource: Arc<WatchedCluster>,
     operator: Arc<Operator>,

@@ -24,8 +24,9 @@ pub(super) fn socket_address(ip: &str, port: u16) -> Result<SocketAddr, Connecti
     Ok(SocketAddr::new(ip, port))
 }
 
-/// Sends a request to the member at `ip`, and reads at most `bytes_max` of the response's body. The
-/// request is sent in plaintext if the ensemble may have members without TLS. So it has no password.
+/// Sends a request to the AdminServer at `ip`, and reads at most `bytes_max` of the response's
+/// body. If the TLS handshake fails and the ensemble may have members without TLS, the request is
+/// sent in plaintext. That is why it never carries a password.
 pub(crate) async fn send_request(
     ip: &str,
     tls: &OperatorTls,

@@ -34,10 +34,33 @@ pub struct OperatorTls {
     admin: Option<Arc<ClientConfig>>,
     /// None if the members' certificates are lost.
     client_verifier: Option<MemberVerifier>,
-    /// The operator's key and certificate in PEM, if the port for clients requires one.
-    client_identity: Option<String>,
+    /// Set if the port for clients requires a certificate.
+    client_issuer: Option<Issuer>,
     secure_client_port: i32,
     peer_tls: ProtectionLevel,
+}
+
+/// Issues certificates of the operator.
+#[derive(Clone)]
+struct Issuer {
+    /// The CA's key and certificate, in PEM.
+    authority: String,
+    /// The time of issue.
+    now: Timestamp,
+}
+
+impl Issuer {
+    /// None if the CA of this use is lost and has no successor yet.
+    fn of(files: &CertificateFiles, usage: CertificateUse, now: Timestamp) -> Option<Self> {
+        // If the authority is lost, members trust its successor before it issues their certificates.
+        let authority = files.issuer(usage).or_else(|| files.next_issuer(usage))?;
+        Some(Self { authority: authority.to_owned(), now })
+    }
+
+    /// A new key and certificate of the operator, in PEM.
+    fn issue_identity(&self) -> Option<String> {
+        issue_for_operator(&self.authority, self.now).ok()
+    }
 }
 
 impl fmt::Debug for OperatorTls {
@@ -58,24 +81,24 @@ impl OperatorTls {
                 own,
                 accepted: used.into_iter().map(|used| used.fingerprint).collect(),
             }),
-            client_identity: None,
+            client_issuer: None,
             secure_client_port: PORT_SECURE_CLIENT,
             peer_tls,
         }
     }
 
-    /// Adapts it to the port for clients that an adopted ensemble has kept.
+    /// Uses the settings of the port for clients that an adopted ensemble has kept.
     pub(crate) fn with_constraints(
         self,
         constraints: &Constraints,
         files: &CertificateFiles,
         now: Timestamp,
     ) -> Self {
-        let client_identity = match constraints.client_certificates {
-            ClientCertificates::Required => issue_identity(files, CertificateUse::Clients, now),
+        let client_issuer = match constraints.client_certificates {
+            ClientCertificates::Required => Issuer::of(files, CertificateUse::Clients, now),
             ClientCertificates::Ignored | ClientCertificates::Optional => None,
         };
-        Self { client_identity, secure_client_port: constraints.secure_client_port, ..self }
+        Self { client_issuer, secure_client_port: constraints.secure_client_port, ..self }
     }
 
     /// The members' port for clients with TLS.
@@ -119,8 +142,8 @@ impl OperatorTls {
         member: SocketAddr,
     ) -> io::Result<TlsStream<TcpStream>> {
         let verifier = self.client_verifier.clone().ok_or_else(lost_files)?;
-        let config =
-            client_config(verifier, self.client_identity.as_deref()).ok_or_else(lost_files)?;
+        let identity = self.client_issuer.as_ref().and_then(Issuer::issue_identity);
+        let config = client_config(verifier, identity.as_deref()).ok_or_else(lost_files)?;
         connect(&Arc::new(config), TcpStream::connect(member).await?).await
     }
 }
@@ -215,18 +238,8 @@ fn admin_config(files: &CertificateFiles, now: Timestamp) -> Option<ClientConfig
         own: certificate_verifier(files, usage)?,
         accepted: trusted.map(|facts| facts.fingerprint).collect(),
     };
-    client_config(verifier, Some(&issue_identity(files, usage, now)?))
-}
-
-/// A new key and certificate of the operator, in PEM.
-fn issue_identity(
-    files: &CertificateFiles,
-    usage: CertificateUse,
-    now: Timestamp,
-) -> Option<String> {
-    // If the authority is lost, members trust its successor before it issues their certificates.
-    let issuer = files.issuer(usage).or_else(|| files.next_issuer(usage))?;
-    issue_for_operator(issuer, now).ok()
+    let identity = Issuer::of(files, usage, now)?.issue_identity()?;
+    client_config(verifier, Some(&identity))
 }
 
 fn client_config(verifier: MemberVerifier, identity: Option<&str>) -> Option<ClientConfig> {

@@ -194,7 +194,10 @@ impl EnsembleAdmin for EnsembleClient {
             // A write that fails is a transaction, too.
             let writes = (0..PADDING_WRITES).map(|_| session.delete("/zookeeper/padding", -1));
             let mut errors = join_all(writes).await.into_iter().filter_map(Result::err);
-            errors.find(|it| it.code != ErrorCode::NO_NODE).map_or(Ok(()), |it| Err(it.into()))
+            match errors.find(|error| error.code != ErrorCode::NO_NODE) {
+                Some(error) => Err(error.into()),
+                None => Ok(()),
+            }
         })
     }
 
@@ -344,6 +347,7 @@ impl From<RequestError> for EnsembleError {
     }
 }
 
+/// Sends a command to the AdminServer. It has succeeded if `confirms` accepts the answer.
 async fn post<T: DeserializeOwned>(
     ip: &str,
     tls: &OperatorTls,

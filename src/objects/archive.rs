@@ -11,30 +11,41 @@ use std::fmt::Display;
 const DESTINATION: &str = "archive";
 const SOURCE: &str = "restore";
 
-/// The settings of a location: key of zoo.cfg, option of `init`, and value.
-fn settings(
-    prefix: &str,
-    location: &ArchiveLocation,
-) -> impl Iterator<Item = (&'static str, &'static str, String)> {
+/// A setting of an archive's location.
+struct Setting {
+    /// Its key in zoo.cfg, after `archive.`.
+    key: &'static str,
+    /// Its option of `init`, after `--restore-`.
+    option: &'static str,
+    value: String,
+}
+
+/// The settings that a location has.
+fn settings(prefix: &str, location: &ArchiveLocation) -> impl Iterator<Item = Setting> {
     let location = location.clone();
     let url = location.url.or_else(|| Some(format!("file:///{prefix}")));
     let credentials = location.credentials_secret_ref.map(|_| format!("/{prefix}-credentials"));
     let key_file = location
         .encryption_key_secret_ref
         .map(|secret| format!("/{prefix}-key/{}", secret.key.as_deref().unwrap_or("key")));
+
+    let setting = |key: &'static str, option: &'static str, value: Option<String>| {
+        value.map(|value| Setting { key, option, value })
+    };
     [
-        ("url", "from", url),
-        ("endpoint", "endpoint", location.endpoint),
-        ("region", "region", location.region),
-        ("credentialsDir", "credentials-dir", credentials),
-        ("encryptionKeyFile", "encryption-key-file", key_file),
+        setting("url", "from", url),
+        setting("endpoint", "endpoint", location.endpoint),
+        setting("region", "region", location.region),
+        setting("credentialsDir", "credentials-dir", credentials),
+        setting("encryptionKeyFile", "encryption-key-file", key_file),
     ]
     .into_iter()
-    .filter_map(|(key, option, value)| Some((key, option, value?)))
+    .flatten()
 }
 
+/// Passes each `archive.*` key of zoo.cfg and its value to `line`.
 pub(super) fn write_settings(backup: &ValidBackup, mut line: impl FnMut(&str, &dyn Display)) {
-    for (key, _, value) in settings(DESTINATION, &backup.destination) {
+    for Setting { key, value, .. } in settings(DESTINATION, &backup.destination) {
         line(&format!("archive.{key}"), &value);
     }
     line("archive.retainDays", &backup.retain_days);
@@ -52,7 +63,7 @@ pub(super) fn attach(
     let mut volumes = Vec::new();
     if let Some(ValidRestore { archive, at, keeps_versions }) = &cluster.restore_from {
         let command = init.command.get_or_insert_default();
-        for (_, option, value) in settings(SOURCE, archive) {
+        for Setting { option, value, .. } in settings(SOURCE, archive) {
             command.push(format!("--restore-{option}={value}"));
         }
         command.push(format!("--restore-at={at}"));
@@ -61,7 +72,8 @@ pub(super) fn attach(
     }
     if let Some(backup) = &cluster.backup {
         volumes.extend(mount(DESTINATION, &backup.destination, server));
-        // A new ensemble checks whether its archive has data.
+        // `init` of a new ensemble checks whether its archive has data. The volumes are the
+        // server's.
         mount(DESTINATION, &backup.destination, init);
     }
 
@@ -75,6 +87,7 @@ pub(super) fn attach(
     volumes
 }
 
+/// Mounts a location's PVC and Secrets in the container, and returns their volumes.
 fn mount(prefix: &str, location: &ArchiveLocation, container: &mut Container) -> Vec<Volume> {
     let secret = |suffix: &str, name: Option<&String>| {
         name.map(|name| Volume {
@@ -98,8 +111,14 @@ fn mount(prefix: &str, location: &ArchiveLocation, container: &mut Container) ->
     });
     let volumes: Vec<Volume> = claim
         .into_iter()
-        .chain(secret("credentials", location.credentials_secret_ref.as_ref().map(|it| &it.name)))
-        .chain(secret("key", location.encryption_key_secret_ref.as_ref().map(|it| &it.name)))
+        .chain(secret(
+            "credentials",
+            location.credentials_secret_ref.as_ref().map(|reference| &reference.name),
+        ))
+        .chain(secret(
+            "key",
+            location.encryption_key_secret_ref.as_ref().map(|reference| &reference.name),
+        ))
         .collect();
     let mounts = container.volume_mounts.get_or_insert_default();
     mounts.extend(volumes.iter().map(|volume| VolumeMount {

@@ -174,7 +174,7 @@ pub fn peer_tls_in(zoo_cfg: &str) -> ProtectionLevel {
     )
 }
 
-/// The same for logins: the inverse of `member_login_settings`.
+/// How far members with this zoo.cfg log in to each other: the inverse of `member_login_settings`.
 pub fn peer_login_in(zoo_cfg: &str) -> ProtectionLevel {
     ProtectionLevel::of_logins(|key| is_true_in(zoo_cfg, key))
 }
@@ -183,6 +183,7 @@ fn is_true_in(zoo_cfg: &str, key: &str) -> bool {
     zoo_cfg.lines().any(|line| line.strip_prefix(key) == Some("=true"))
 }
 
+/// Passes the keys for logins between members at this `level` to `line`.
 fn member_login_settings(level: ProtectionLevel, mut line: impl FnMut(&str, &dyn fmt::Display)) {
     for key in level.login_keys() {
         line(key, &true);
@@ -192,8 +193,9 @@ fn member_login_settings(level: ProtectionLevel, mut line: impl FnMut(&str, &dyn
     }
 }
 
-/// Without a memory limit, a member derives its budgets from the size of its Kubernetes node. A tenant's
-/// shares would then exceed all that the pod has requested.
+/// Sets each memory budget that the spec lacks to an eighth of the pod's memory, in a shared
+/// ensemble without memory limits. A member would otherwise derive its budgets from the size of its
+/// Kubernetes node, and a tenant's shares would exceed all that the pod has requested.
 fn shared_budgets(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
     if cluster.user_namespaces.is_empty() || has_memory_limits(cluster) {
         return;
@@ -210,6 +212,7 @@ fn shared_budgets(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fm
     }
 }
 
+/// Passes the keys of TLS for clients, between members and for the AdminServer to `line`.
 fn tls_settings(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
     let constraints = &cluster.constraints;
     line("secureClientPort", &constraints.secure_client_port);

@@ -9,8 +9,8 @@ use std::fmt::Display;
 pub(super) const KEYTAB_FILE: &str = "keytab";
 const JAAS_FILE: &str = "jaas.conf";
 
-/// The name and the text of a file beside zoo.cfg. With `*`, a member answers to each of its names,
-/// and also starts without a keytab.
+/// The name and the text of the JAAS file beside zoo.cfg. With the principal `*`, a member accepts
+/// tickets for every principal in its keytab, and also starts without a keytab.
 pub(super) fn jaas_file() -> (&'static str, String) {
     let text = format!(
         "Server {{\n  com.sun.security.auth.module.Krb5LoginModule required\n  useKeyTab=true \

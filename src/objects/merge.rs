@@ -87,7 +87,8 @@ pub(super) fn strategic_merge(base: &mut Value, patch: &Value) {
     }
 }
 
-/// `field` is the kind or the name of `base`, or the name of the list that contains it.
+/// Merges `patch` into `base`. `field` selects the strategies of the lists in `base`: it is the
+/// kind or the name of `base`, or the name of the list that contains it.
 fn merge_value(field: &str, base: &mut Value, patch: &Value) {
     match (base, patch, patch[PATCH].as_str()) {
         (Value::Object(fields), _, Some("delete")) => fields.clear(),
@@ -100,6 +101,7 @@ fn merge_value(field: &str, base: &mut Value, patch: &Value) {
     }
 }
 
+/// Merges the map `changes` into `fields`, the content of `parent`, and obeys the map's directives.
 fn merge_fields(parent: &str, fields: &mut Map<String, Value>, changes: &Map<String, Value>) {
     if let Some(Value::Array(retained)) = changes.get(RETAIN_KEYS) {
         fields.retain(|name, _| retained.iter().any(|retained| retained == name));
@@ -136,8 +138,9 @@ fn merge_fields(parent: &str, fields: &mut Map<String, Value>, changes: &Map<Str
     }
 }
 
-/// Returns the order that `$setElementOrder` takes for the old one. In it, Kubernetes has added
-/// elements in the places that deletions have freed at the end.
+/// Merges `changes` into `elements`, the list `name`. Returns the order that a `$setElementOrder`
+/// must treat as the old one. As in Kubernetes, that order ends with as many added elements as were
+/// deleted.
 fn merge_list(
     name: &str,
     strategy: Strategy,
@@ -257,6 +260,7 @@ fn group_by_key<T: Copy, K: Copy + Eq + Hash>(
     key: impl Fn(T) -> K,
 ) -> Vec<[Option<T>; 3]> {
     let (mut groups, mut positions) = (Vec::new(), HashMap::new());
+    // `base` first, then `after`, then `before`: the first list with a key places its group.
     for list in [0, 2, 1] {
         let mut counts = HashMap::new();
         for element in &mut lists[list] {
@@ -279,6 +283,7 @@ fn three_way_merge_elements(key: &str, base: &[Value], before: &[Value], after: 
     let index_after = |[.., after]: &Group| after.map(|(index, _)| index);
     let lists = [base, before, after].map(|list| list.iter().enumerate());
     let groups = group_by_key(lists, |(_, element)| &element[key]);
+    // The index in `before` and the index in `after` of each element that both have.
     let moves: BTreeSet<_> =
         groups.iter().filter_map(|[_, before, after]| Some(((*before)?.0, (*after)?.0))).collect();
     let (mut merged, added): (Vec<Group>, Vec<Group>) =
@@ -317,6 +322,7 @@ pub(super) fn three_way_merge_lines(base: &str, before: &str, after: &str) -> St
         .collect()
 }
 
+/// A copy of a patch's value without directives, and without fields that are null.
 fn without_directives(value: &Value) -> Value {
     match value {
         Value::Object(fields) => Value::Object(

@@ -81,7 +81,7 @@ pub enum Kind {
     HeadlessService,
     /// Routes clients to serving members.
     ClientService,
-    /// The same under the cluster's name.
+    /// Routes clients to serving members, under the cluster's own name.
     AliasService,
     /// Routes clients to serving observers.
     ObserverService,
@@ -343,10 +343,9 @@ pub(crate) fn desired_objects(
             Kind::ServiceAccount => service_account::service_account(cluster).as_ref().map(to_json),
             // Separate actions create them.
             Kind::SuperuserSecret | Kind::AuthoritySecret | Kind::CertificateSecret => {
-                let current = context.generated_secrets.get(&kind).cloned();
-                all.extend(
-                    current.map(|it| secrets::generated_secret(cluster, kind, it.type_, it.data)),
-                );
+                if let Some(current) = context.generated_secrets.get(&kind).cloned() {
+                    all.push(secrets::generated_secret(cluster, kind, current.type_, current.data));
+                }
                 continue;
             }
             Kind::AuthSecret => match secrets::auth_secret(cluster, context) {
@@ -382,6 +381,7 @@ pub(crate) fn desired_objects(
         };
         all.push(object(kind, body));
     }
+
     let services = context.current_member_services.iter();
     let former = services.filter(|kind| listed().all(|member| Kind::service_of(member) != **kind));
     for &kind in former {
@@ -401,6 +401,7 @@ pub(crate) fn to_json(object: &impl Serialize) -> Value {
     serde_json::to_value(object).expect("Kubernetes types have string keys only, so they serialize")
 }
 
+/// Annotates the object with the hash of its content, by which the operator detects changes.
 pub(crate) fn with_applied_hash(mut body: Value) -> Value {
     let hash = short_hash(body.to_string().as_bytes());
     body["metadata"]["annotations"][ANNOTATION_APPLIED_HASH] = Value::String(hash);
@@ -452,13 +453,16 @@ fn labels(cluster: &ValidCluster) -> Labels {
     labels
 }
 
-/// For an object without an owner. Argo CD can be set to track objects by any label, such as one of the
-/// spec's, so leaving out the known ones is not enough.
+/// Keeps deployment tools from deleting an object that has no owner. Removing the instance label is
+/// not enough, because Argo CD can be set to track objects by any label. So this adds annotations
+/// too.
 fn protect_from_pruning(labels: &mut Labels, annotations: &mut Labels) {
     labels.remove(LABEL_INSTANCE);
     annotations.extend(labels_of(KEEP_ANNOTATIONS));
 }
 
+/// The metadata of a generated object. One that must outlive the cluster gets no owner, but an
+/// annotation that lets a cluster of the same name adopt it.
 fn metadata(cluster: &ValidCluster, kind: Kind) -> ObjectMeta {
     let (mut labels, mut annotations) = (labels(cluster), cluster.metadata.annotations.clone());
     let is_retained = !cluster.constraints.owns_objects

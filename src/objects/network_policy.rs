@@ -39,6 +39,7 @@ fn ingress(ports: &[i32], from: Option<Vec<NetworkPolicyPeer>>) -> NetworkPolicy
     }
 }
 
+/// The cluster's NetworkPolicy. None if the spec disables it, or if none is needed.
 pub(super) fn network_policy(
     cluster: &ValidCluster,
     context: &BuildContext<'_>,

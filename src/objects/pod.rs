@@ -44,6 +44,7 @@ const SHUTDOWN_SECONDS: i64 = 10;
 pub(crate) const READY_PATH: &str = "/ready";
 /// The name of the init container.
 pub(crate) const INIT_CONTAINER: &str = "init";
+
 /// The pod template without the hashes that [`RenderedConfig`](super::RenderedConfig) adds.
 pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
     let options = &cluster.group(role).pod;
@@ -57,6 +58,7 @@ pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
     }
     pod_labels.extend(cluster.constraints.pod_labels.clone());
     pod_labels.extend(selector_labels(cluster, Some(role)));
+
     // Sidecars from overrides come first, and kubectl would choose them.
     let mut annotations =
         labels_of([("kubectl.kubernetes.io/default-container", SERVER_CONTAINER)]);
@@ -76,6 +78,7 @@ pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
         // Of several constraints that it may use, a pod could get one that assigns no user id.
         annotations.insert(ANNOTATION_REQUIRED_CONSTRAINTS.to_owned(), "restricted-v2".to_owned());
     }
+
     let own = to_json(&ObjectMeta {
         labels: Some(pod_labels),
         annotations: Some(annotations),
@@ -96,8 +99,9 @@ fn spec(cluster: &EffectiveCluster, role: Role) -> PodSpec {
     let group = cluster.group(role);
     let options = &group.pod;
     let owner = (!cluster.settings.assigns_user_ids).then_some(cluster.constraints.file_owner);
-    let (mut init, mut server, mut volumes) =
-        (init(cluster, role), server(cluster, group), volumes(cluster));
+    let mut init = init(cluster, role);
+    let mut server = server(cluster, group);
+    let mut volumes = volumes(cluster);
     volumes.extend(archive::attach(cluster, &mut init, &mut server));
     PodSpec {
         service_account_name: options.service_account_name.clone().or(Some(cluster.name.clone())),
@@ -105,9 +109,9 @@ fn spec(cluster: &EffectiveCluster, role: Role) -> PodSpec {
         enable_service_links: Some(false),
         security_context: Some(PodSecurityContext {
             run_as_non_root: Some(true),
-            run_as_user: owner.map(|it| it.user),
-            run_as_group: owner.map(|it| it.group),
-            fs_group: owner.map(|it| it.fs_group),
+            run_as_user: owner.map(|owner| owner.user),
+            run_as_group: owner.map(|owner| owner.group),
+            fs_group: owner.map(|owner| owner.fs_group),
             // Changing the owner of all files at every start would take long on large volumes.
             fs_group_change_policy: Some("OnRootMismatch".to_owned()),
             seccomp_profile: Some(SeccompProfile {
@@ -131,6 +135,7 @@ fn spec(cluster: &EffectiveCluster, role: Role) -> PodSpec {
     }
 }
 
+/// The volumes with zoo.cfg, passwords and certificates, and the data of an ephemeral cluster.
 fn volumes(cluster: &ValidCluster) -> Vec<Volume> {
     let config = Volume {
         name: CONFIG_VOLUME.to_owned(),
@@ -183,8 +188,8 @@ fn init(cluster: &EffectiveCluster, role: Role) -> Container {
         "/conf/adoption",
     ];
     let group = cluster.group(role);
-    let (mut base, mut command) =
-        (base_container(cluster, group), command("init", cluster, group, &arguments));
+    let mut base = base_container(cluster, group);
+    let mut command = command("init", cluster, group, &arguments);
     if cluster.constraints.changes_file_owner {
         // `fsGroup` has no effect on some kinds of volumes, such as NFS.
         let FileOwner { user, group, .. } = cluster.constraints.file_owner;
@@ -205,12 +210,16 @@ fn command(
     group: &MemberGroup,
     arguments: &[&str],
 ) -> Vec<String> {
-    let log = group.log.iter().flat_map(|_| ["-D", "dataLogDir=/data-log"]);
-    let words = ["/zabra", name, "/conf/zoo.cfg"].into_iter().chain(log);
+    let mut words = Vec::from(["/zabra", name, "/conf/zoo.cfg"].map(str::to_owned));
+    if group.log.is_some() {
+        words.extend(["-D", "dataLogDir=/data-log"].map(str::to_owned));
+    }
+    words.extend(arguments.iter().copied().map(str::to_owned));
     // Only as an option does the limit tell the server what Apache's members accept.
-    let limit = cluster.constraints.apache_max_buffer.as_ref();
-    let limit = limit.into_iter().flat_map(|it| ["-D".to_owned(), format!("jute.maxbuffer={it}")]);
-    words.chain(arguments.iter().copied()).map(str::to_owned).chain(limit).collect()
+    if let Some(limit) = &cluster.constraints.apache_max_buffer {
+        words.extend(["-D".to_owned(), format!("jute.maxbuffer={limit}")]);
+    }
+    words
 }
 
 fn server(cluster: &EffectiveCluster, group: &MemberGroup) -> Container {

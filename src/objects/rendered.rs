@@ -42,7 +42,6 @@ struct Request {
     spec: ZooKeeperClusterSpec,
     bootstrap: bool,
     peer_tls: ProtectionLevel,
-    #[serde(default)]
     peer_login: ProtectionLevel,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     inheritance: Option<Inheritance>,
@@ -122,8 +121,9 @@ impl RenderedConfig {
         serde_json::to_string(self).expect("it has string keys only, so it serializes")
     }
 
-    /// Applies changes of the spec, but no changes of the operator's release. `newest` is what this
-    /// release renders for `cluster`.
+    /// Returns this stored config with the changes of the spec, but without those of the operator's
+    /// release. `newest` is what this release renders for `cluster`. The spec's changes are the
+    /// difference between `newest` and what this release renders for the stored request.
     pub(crate) fn apply_spec_changes(self, cluster: &ValidCluster, newest: &Self) -> Self {
         if self.request == newest.request {
             return self;
@@ -136,8 +136,13 @@ impl RenderedConfig {
         }
         let zoo_cfg = three_way_merge_lines(&self.zoo_cfg, &before.zoo_cfg, &newest.zoo_cfg);
         let templates = ROLES.map(|role| {
-            let [base, before, after] = [&self, &before, newest].map(|it| it.template(role));
-            with_hashes(three_way_merge("", base, before, after), &zoo_cfg)
+            let merged = three_way_merge(
+                "",
+                self.template(role),
+                before.template(role),
+                newest.template(role),
+            );
+            with_hashes(merged, &zoo_cfg)
         });
         Self { request: newest.request.clone(), templates, zoo_cfg }
     }

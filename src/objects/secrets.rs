@@ -79,7 +79,8 @@ pub(super) fn data<T: Clone + Into<Vec<u8>>>(
 pub(super) fn auth_secret(cluster: &ValidCluster, context: &BuildContext<'_>) -> Option<Secret> {
     let (users, versions) = users(cluster, context);
     if is_owner_unchanged(cluster, context, &versions) {
-        let [users, versions] = [USERS_FILE, VERSIONS_FILE].map(|file| current_file(context, file));
+        let users = current_file(context, USERS_FILE);
+        let versions = current_file(context, VERSIONS_FILE);
         return auth_secret_with(cluster, context, users, versions);
     }
     let versions = (!cluster.user_namespaces.is_empty()).then(|| to_json(&versions).to_string());
@@ -96,6 +97,7 @@ pub(crate) fn tenants_update(
     let version = context.current_auth_secret.and_then(users_version);
     let changed = versions.tenants.iter().filter(|(_, since)| Some(**since) > version);
     let changed = changed.map(|(name, _)| name.clone()).collect();
+
     let secret =
         auth_secret_with(cluster, context, Some(users), Some(to_json(&versions).to_string()));
     let update = secret.zip(context.current_auth_secret).filter(|(new, current)| {
@@ -120,6 +122,8 @@ fn is_owner_unchanged(
     !cluster.user_namespaces.is_empty() && version >= Some(versions.owner)
 }
 
+/// The members' Secret with these texts of [`USERS_FILE`] and [`VERSIONS_FILE`]. None if it would
+/// be empty.
 fn auth_secret_with(
     cluster: &ValidCluster,
     context: &BuildContext<'_>,
@@ -189,8 +193,10 @@ fn login_line(user: &str, password: &Password) -> String {
     format!("{user}={}", password.0.replace('\\', r"\\"))
 }
 
-/// The users' passwords in the format of `java.util.Properties`. DIGEST-MD5 needs them in plain
-/// text (RFC 2831, 2.1.2.1). A password that cannot be read keeps its last value.
+/// Returns the users' file, and the versions in which its logins last changed. The file has a
+/// version line, and the passwords in the format of `java.util.Properties`. DIGEST-MD5 needs them
+/// in plain text (RFC 2831, 2.1.2.1). A password that cannot be read keeps its last value, unless
+/// it is revoked.
 fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> (String, LoginVersions) {
     let current = current_file(context, USERS_FILE).unwrap_or_default();
     let old = lines_by_user(&current);
@@ -206,15 +212,17 @@ fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> (String, LoginVe
             text.push('\n');
         }
     }
+
     let has_changed = current.split_once('\n').is_none_or(|(_, logins)| logins != text);
     let version = file_version(current.as_bytes()).unwrap_or(0).wrapping_add(has_changed.into());
+
     let new = lines_by_user(&text);
     let mut versions = context.current_auth_secret.map(LoginVersions::of).unwrap_or_default();
     // Somebody may have edited the file.
     versions.owner = versions.owner.min(version);
     for name in old.keys().chain(new.keys()) {
-        let is_tenant =
-            Tenant::of_user(name).is_some_and(|it| cluster.user_namespaces.contains(it.namespace));
+        let is_tenant = Tenant::of_user(name)
+            .is_some_and(|tenant| cluster.user_namespaces.contains(tenant.namespace));
         let since = if is_tenant {
             versions.tenants.entry((*name).to_owned()).or_insert(version)
         } else {

@@ -66,7 +66,7 @@ pub(super) fn client_service(cluster: &ValidCluster) -> Service {
     )
 }
 
-/// The same under the cluster's name, if the spec asks for it.
+/// A Service for clients that is named like the cluster. None unless the spec asks for it.
 pub(super) fn alias_service(cluster: &ValidCluster) -> Option<Service> {
     let alias = cluster.alias_service.clone()?;
     let mut ports = client_ports(cluster);
@@ -137,9 +137,9 @@ pub(super) fn member_service(cluster: &ValidCluster, member: &ClusterMember) -> 
     }
 }
 
-/// Stays after a member's removal, because running applications still have its name. Kazoo would wait
-/// for the deleted address, and the clients for Go and C don't start with a name that does not resolve.
-/// It refuses connections, and costs no load balancer.
+/// The Service of a removed member. It refuses connections, and needs no load balancer. It stays
+/// because running applications still have its name: Kazoo would wait for a deleted address, and
+/// the clients for Go and C don't start with a name that does not resolve.
 pub(super) fn former_member_service(cluster: &ValidCluster, member: &ClusterMember) -> Service {
     let mut service = member_service(cluster, member);
     let spec = service.spec.get_or_insert_default();

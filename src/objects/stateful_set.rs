@@ -29,6 +29,7 @@ pub(crate) fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<Clu
         .find_map(|volume| cluster.member_of_pod(claim.strip_prefix(volume)?.strip_prefix('-')?))
 }
 
+/// The StatefulSet of a role. An existing one keeps its claim templates, which cannot be changed.
 pub(super) fn stateful_set(
     cluster: &ValidCluster,
     context: &BuildContext<'_>,
@@ -60,6 +61,7 @@ pub(super) fn stateful_set(
         }),
         ..Default::default()
     };
+
     let mut set = to_json(&set);
     if cluster.constraints.protects_stateful_set {
         for (key, value) in KEEP_ANNOTATIONS {
@@ -76,11 +78,13 @@ pub(super) fn stateful_set(
     if !names_in_use.is_empty() {
         set["metadata"]["annotations"][ANNOTATION_WAITING_FOR_PODS] = names_in_use.join(",").into();
     }
+
     set["spec"]["template"] = context.rendered.template(role).clone();
     if !cluster.is_ephemeral() {
-        let current =
-            context.current_claim_templates.get(&role).map(|it| it.iter().map(as_written));
-        let templates = current.map_or_else(|| claim_templates(cluster, role), Iterator::collect);
+        let templates: Vec<Value> = match context.current_claim_templates.get(&role) {
+            Some(current) => current.iter().map(as_written).collect(),
+            None => claim_templates(cluster, role),
+        };
         set["spec"]["volumeClaimTemplates"] = templates.into();
     }
     set

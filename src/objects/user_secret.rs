@@ -81,6 +81,7 @@ pub(crate) fn shared_user_secret(
     desired_secret(user, metadata, files)
 }
 
+/// The files with a user's name, password, JAAS section and, if there is one, certificate and key.
 fn login_entries(name: &str, credentials: &Credentials) -> ConnectionEntries {
     let mut entries = ConnectionEntries::new();
     let mut add = |file, text: &str| entries.push((file, text.as_bytes().to_vec()));

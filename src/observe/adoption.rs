@@ -29,20 +29,22 @@ pub(crate) async fn observe_adoption(
         cluster_domain: Some(&cluster.settings.cluster_domain),
         assigns_user_ids: cluster.settings.assigns_user_ids,
     };
+
     let name = [Kind::AdoptionSecret.name(&cluster.name)];
     let secret: Option<Secret> = get_existing(client, cluster, &name, "Secret").await?.pop();
     let stored: Option<Record> = match &secret {
         Some(secret) if foreign_owner(cluster, &secret.metadata).is_some() => None,
         Some(secret) => {
-            text_files(secret).get(ADOPTION_FILE).and_then(|it| serde_json::from_str(it).ok())
+            text_files(secret).get(ADOPTION_FILE).and_then(|text| serde_json::from_str(text).ok())
         }
         // The ConfigMap has all that the pods need.
         None => {
             let config_map = read_object(client, cluster, Kind::ConfigMap).await?;
             let rendered = split_by_owner(cluster, config_map)?.0.config.rendered;
-            rendered.and_then(|it| it.inheritance().cloned()).map(Record::new)
+            rendered.and_then(|rendered| rendered.inheritance().cloned()).map(Record::new)
         }
     };
+
     let objects = match &stored {
         Some(record) if record.inheritance.way_back.is_none() => SourceObjects::new(),
         _ => {
@@ -50,11 +52,12 @@ pub(crate) async fn observe_adoption(
             read_source(client, adopter, recorded).await?
         }
     };
+
     let has_begun = stored.is_some();
     let (record, obstacles) = match stored {
         Some(record) => (record, Vec::new()),
         None if secret.is_some() => Record::refused(format!(
-            "the {} is damaged, or belongs to somebody else: delete it",
+            "the {} is damaged, or was not created for this cluster: delete that Secret",
             Kind::AdoptionSecret.describe(cluster)
         )),
         None => survey(adopter, &objects),
@@ -83,7 +86,7 @@ async fn read_source(
     };
     let own = SourceRef(SourceKind::StatefulSet, adopter.name.to_owned());
     let live: Option<(_, LiveObject)> = read(own).await?;
-    let set = recorded.or(live.as_ref().map(|(_, it)| &it.json)).unwrap_or(&Value::Null);
+    let set = recorded.or(live.as_ref().map(|(_, set)| &set.json)).unwrap_or(&Value::Null);
 
     let mut named = named_objects(adopter, set);
     named.retain(|object| is_object_name(&object.1));

@@ -36,6 +36,7 @@ pub(super) async fn read(
         // pravega's pods are observers for a moment when they join. They have no vote then.
         _ => MemberState::Looking,
     };
+
     let mut synced_followers = 0;
     if state == MemberState::Leading {
         let mntr = members.four_letter_word(ip, "mntr").await?;
@@ -43,9 +44,9 @@ pub(super) async fn read(
         let count = |key| field(&mntr, key)?.parse::<f64>().ok().map(|number| number as usize);
         synced_followers = count("zk_synced_followers\t").ok_or_else(|| {
             let problem = if mntr.contains("not in the whitelist") {
-                "add mntr to its 4lw.commands.whitelist"
+                "add mntr to the member's 4lw.commands.whitelist"
             } else {
-                "its answer to mntr has no zk_synced_followers"
+                "the member's answer to mntr has no zk_synced_followers"
             };
             ReportError::Unreachable(problem.to_owned())
         })?;
@@ -58,8 +59,9 @@ pub(super) async fn read(
             )));
         }
     }
+
     let version = field(&srvr, "Zookeeper version:").unwrap_or_default().chars().take(16);
-    let zxid = field(&srvr, "Zxid: 0x").and_then(|it| i64::from_str_radix(it, 16).ok());
+    let zxid = field(&srvr, "Zxid: 0x").and_then(|hex| i64::from_str_radix(hex, 16).ok());
     let report = MemberReport {
         server_id: member.id.into(),
         state: state.into(),
@@ -77,18 +79,18 @@ pub(super) fn add_reports(
     apache: Vec<(ServerId, Result<ApacheReport, ReportError>)>,
 ) {
     let serving_as = |state: MemberState| {
-        let all = reports
-            .values()
-            .flatten()
-            .chain(apache.iter().flat_map(|(_, it)| it).map(|it| &it.report));
-        all.filter(move |it| it.serving && it.state == state)
+        let of_apache = apache.iter().flat_map(|(_, answer)| answer).map(|answer| &answer.report);
+        let all = reports.values().flatten().chain(of_apache);
+        all.filter(move |report| report.serving && report.state == state)
     };
     // The planner accepts no leader while several members claim to lead.
-    let leader = serving_as(MemberState::Leading).next().map(|it| it.server_id);
-    let followers: Vec<_> =
-        serving_as(MemberState::Following).map(|it| (it.server_id, it.last_zxid)).collect();
+    let leader = serving_as(MemberState::Leading).next().map(|report| report.server_id);
+    let followers: Vec<_> = serving_as(MemberState::Following)
+        .map(|report| (report.server_id, report.last_zxid))
+        .collect();
+
     let complete = |ApacheReport { mut report, synced_followers }| {
-        report.leader_id = leader.filter(|_| report.serving);
+        report.leader_id = if report.serving { leader } else { None };
         if report.state == MemberState::Leading {
             // If the leader counts fewer, it is unknown which followers it has lost.
             let (role, synced) = (Role::Participant, synced_followers >= followers.len());

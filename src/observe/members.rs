@@ -103,7 +103,7 @@ pub(super) async fn read_reports(
 ) -> BTreeMap<ServerId, Result<MemberReport, ReportError>> {
     let with_pod = pods.keys().filter_map(|pod| cluster.member_of_pod(pod));
     let asked: BTreeMap<_, _> =
-        with_pod.chain(cluster.members.clone()).map(|it| (it.id, it)).collect();
+        with_pod.chain(cluster.members.clone()).map(|member| (member.id, member)).collect();
     let address = |member: &ClusterMember| match pods.get(&member.pod) {
         Some(pod) if pod.terminating => Err(ReportError::Terminating),
         pod => pod.and_then(|pod| pod.ip.as_deref()).ok_or(ReportError::NoAddress),
@@ -115,7 +115,7 @@ pub(super) async fn read_reports(
     let (own, of_source) = futures::join!(
         join_all(own.iter().map(|member| async move {
             let report = async { members.read(member, address(member)?, tls).await };
-            (member.id, report.await.and_then(|it| check_identity(cluster, member, it)))
+            (member.id, report.await.and_then(|report| check_identity(cluster, member, report)))
         })),
         join_all(of_source.iter().map(|member| async move {
             let report = async { apache::read(cluster, members, member, address(member)?).await };
@@ -153,8 +153,9 @@ fn parse_report(body: &str) -> Result<MemberReport, ReportError> {
 /// Whether this build knows all values that the planner decides by. A guess could cost the quorum.
 fn is_understood(report: &MemberReport) -> bool {
     let learners = || report.learners.iter();
-    let mut ids = report.voters.iter().chain(&report.leader_id).chain(learners().map(|it| &it.id));
-    let mut roles = learners().map(|it| &it.role).chain([&report.role]);
+    let mut ids =
+        report.voters.iter().chain(&report.leader_id).chain(learners().map(|learner| &learner.id));
+    let mut roles = learners().map(|learner| &learner.role).chain([&report.role]);
     report.state.known().is_some()
         && report.peer_tls.known().is_some()
         && report.peer_login.known().is_some()
@@ -179,7 +180,7 @@ fn check_identity(
         listed.filter_map(|id| cluster.member_with_id(id)).find(|listed| !is_possible(listed))
     {
         return Err(ReportError::WrongMember(format!(
-            "{} reports server {}, which no spec can ask for",
+            "{} reports server {}, an id that no spec of this cluster can give to a member",
             member.pod, excess.id
         )));
     }
@@ -192,6 +193,8 @@ fn check_identity(
     }
 }
 
+/// Whether any valid spec could have this member.
+///
 /// The operator creates pods and Services for reported members, so a forged report must not name hundreds.
 fn is_possible(member: &ClusterMember) -> bool {
     let count_max = match member.role {

@@ -126,7 +126,7 @@ pub(crate) async fn observe(
         Box::pin(read_request(client, settings, resource)).await?;
     let (cluster, status) = (&requested.valid, resource.status.as_ref());
 
-    let latched = status.and_then(|status| status.cluster_id.clone());
+    let recorded_cluster_id = status.and_then(|status| status.cluster_id.clone());
     let sets = ROLES.map(|role| read_object(client, cluster, Kind::StatefulSet(role)));
     let sets: Vec<_> = try_join_all(sets).await?.into_iter().flatten().collect();
     let own_sets = sets
@@ -150,7 +150,7 @@ pub(crate) async fn observe(
         try_join_all(others.map(|kind| read_object(client, cluster, kind))),
         read_services(client, cluster),
         read_pods(client, cluster, &set_uids, leaderless_since),
-        read_claims(client, cluster, latched.is_none() && set_uids.is_empty()),
+        read_claims(client, cluster, recorded_cluster_id.is_none() && set_uids.is_empty()),
         read_secrets(client, cluster),
         read_certificate(client, cluster),
         read_policies(client, cluster),
@@ -186,7 +186,7 @@ pub(crate) async fn observe(
 
     let mut observed = Observed {
         now,
-        cluster_id: latched,
+        cluster_id: recorded_cluster_id,
         status: status.cloned(),
         objects,
         foreign,
@@ -281,7 +281,11 @@ pub(crate) async fn read_metadata(
 ) -> Result<Option<ObjectMeta>, ObserveError> {
     let name = kind.name(cluster);
     let failed = read_error(format!("{} {namespace}/{name}", kind.resource().kind));
-    Ok(api(client, namespace, kind).get_opt(&name).await.map_err(failed)?.map(|it| it.metadata))
+    Ok(api(client, namespace, kind)
+        .get_opt(&name)
+        .await
+        .map_err(failed)?
+        .map(|object| object.metadata))
 }
 
 async fn read_object(
@@ -381,7 +385,7 @@ async fn read_pods(
 ) -> Result<(BTreeMap<String, PodView>, BTreeSet<String>), ObserveError> {
     let pods: Vec<Pod> = if cluster.constraints.may_run_apache {
         // Those of an adoption's source may lack the label.
-        let names: Vec<String> = cluster.members.iter().map(|it| it.pod.clone()).collect();
+        let names: Vec<String> = cluster.members.iter().map(|member| member.pod.clone()).collect();
         get_existing(client, cluster, &names, "Pod").await?
     } else {
         list(client, cluster, &label_selection(cluster), "pods").await?
@@ -419,20 +423,20 @@ async fn read_policies(
 }
 
 /// Reads the volume claims: the cluster's own, which have its label, and others with the same
-/// names, which the StatefulSet controller would use. While the cluster is `new`, claims that are
+/// names, which the StatefulSet controller would use. While the cluster `is_new`, claims that are
 /// being deleted are not its own.
 async fn read_claims(
     client: &Client,
     cluster: &ValidCluster,
-    new: bool,
+    is_new: bool,
 ) -> Result<(BTreeMap<String, ClaimView>, BTreeMap<String, ForeignOwner>), ObserveError> {
     let mut claims: Vec<PersistentVolumeClaim> =
         list(client, cluster, &label_selection(cluster), "volume claims").await?;
     let wanted: Vec<String> = cluster
         .members
         .iter()
-        .flat_map(|it| {
-            cluster.group(it.role).volumes().map(|(volume, _)| claim_name(volume, &it.pod))
+        .flat_map(|member| {
+            cluster.group(member.role).volumes().map(|(volume, _)| claim_name(volume, &member.pod))
         })
         .filter(|name| !claims.iter().any(|claim| claim.name_any() == *name))
         .collect();
@@ -466,10 +470,12 @@ async fn read_claims(
     let named =
         |claim: &&PersistentVolumeClaim| member_of_claim(cluster, &claim.name_any()).is_some();
     for claim in claims.iter().filter(named) {
-        let leaving = new && claim.metadata.deletion_timestamp.is_some();
+        let is_of_deleted_cluster = is_new && claim.metadata.deletion_timestamp.is_some();
         match foreign_claim_owner(cluster, &claim.metadata) {
             Some(holder) => drop(foreign.insert(claim.name_any(), holder)),
-            None if leaving => drop(foreign.insert(claim.name_any(), ForeignOwner::DeletedCluster)),
+            None if is_of_deleted_cluster => {
+                drop(foreign.insert(claim.name_any(), ForeignOwner::DeletedCluster))
+            }
             None => drop(own.insert(claim.name_any(), view(claim))),
         }
     }
@@ -486,7 +492,9 @@ async fn check_expansion(
     let wanted = |name: &str| {
         let member = member_of_claim(cluster, name)?;
         let mut volumes = cluster.group(member.role).volumes();
-        volumes.find(|(volume, _)| claim_name(volume, &member.pod) == name).map(|(_, it)| &it.size)
+        let (_, volume) =
+            volumes.find(|(volume_name, _)| claim_name(volume_name, &member.pod) == name)?;
+        Some(&volume.size)
     };
     let classes: Api<StorageClass> = Api::all(client.clone());
     let mut known: BTreeMap<String, Option<bool>> = BTreeMap::new();

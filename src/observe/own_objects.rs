@@ -47,6 +47,7 @@ pub(super) fn split_by_owner(
     Ok((own, foreign))
 }
 
+/// Stores an object in `own`, together with the planner's view of it if its kind has one.
 fn add(own: &mut OwnObjects, kind: Kind, object: LiveObject) -> Result<(), serde_json::Error> {
     let json = &object.json;
     let secret = || Secret::deserialize(json);
@@ -104,9 +105,9 @@ fn stateful_set(StatefulSet { metadata, spec, status }: StatefulSet) -> Stateful
         changed: last_change(&metadata),
         replicas: spec.replicas.and_then(|count| u8::try_from(count).ok()),
         is_observed,
-        update_revision: status.update_revision.filter(|_| is_observed),
+        update_revision: if is_observed { status.update_revision } else { None },
         config_hash: annotation(&pod_metadata, ANNOTATION_CONFIG_HASH).cloned(),
-        image: server.image.filter(|_| template_hash.is_some()),
+        image: if template_hash.is_some() { server.image } else { None },
         template_hash,
         has_operator_probe: probe_path.as_deref() == Some(READY_PATH),
         pod_template,

@@ -5,7 +5,7 @@ use crate::crd::names::{
     ANNOTATION_TEMPLATE_HASH, ANNOTATION_USERS_VERSION, LABEL_REVISION, SERVER_CONTAINER,
 };
 use crate::objects::INIT_CONTAINER;
-use crate::plan::admission::pod_usage;
+use crate::plan::admission::{Usage, pod_usage};
 use crate::plan::observed::{ContainerView, Failure, PodView, ResizeMark, ResizeView, RestoreView};
 use k8s_openapi::api::core::v1::{
     Container, ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
@@ -25,7 +25,8 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
         pod.status.as_ref().map_or(ContainerView::Starting, |status| server_state(pod, status));
     let unready_sidecars: Vec<&ContainerStatus> =
         pod.status.iter().flat_map(unready_sidecars).collect();
-    let serves_alone = matches!(container, ContainerView::Running { .. });
+    let server_runs = matches!(container, ContainerView::Running { .. });
+
     let partly_unready_since = match ready {
         Some(condition) if condition.status == "True" => None,
         Some(condition) => {
@@ -38,7 +39,7 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
         _ if container == (ContainerView::Running { ready: true }) => None,
         // A sidecar is unready, too, so the condition's time may not be the server's. But no server
         // has been ready since the quorum was lost.
-        Some(_) if serves_alone && !unready_sidecars.is_empty() => Some(leaderless_since),
+        Some(_) if server_runs && !unready_sidecars.is_empty() => Some(leaderless_since),
         since => since,
     };
     // The node controller changes only this condition's status, while the kubelet always gives a
@@ -46,7 +47,15 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
     let is_node_unready = unready_since.is_none()
         && unready_sidecars.is_empty()
         && ready.is_some_and(|condition| condition.reason.is_none());
+
     let has_finished = pod.status.iter().any(has_finished);
+    let usage = match &pod.spec {
+        Some(spec) if !has_finished => pod_usage(spec),
+        _ => Usage::new(),
+    };
+    let failing_sidecar =
+        if server_runs { unready_sidecars.into_iter().find_map(describe_failure) } else { None };
+
     PodView {
         uid: pod.uid().unwrap_or_default(),
         controller: pod
@@ -75,25 +84,22 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
             .zip(unready_since)
             .and_then(|(status, since)| failed_start(status, since)),
         last_failure: pod.status.as_ref().and_then(last_failure),
-        usage: pod.spec.iter().filter(|_| !has_finished).flat_map(pod_usage).collect(),
+        usage,
         volumes: pod
             .spec
             .iter()
             .flat_map(|spec| spec.volumes.iter().flatten())
-            .map(|it| it.name.clone())
+            .map(|volume| volume.name.clone())
             .collect(),
         priority_class: pod.spec.as_ref().and_then(|spec| spec.priority_class_name.clone()),
         resize: resize_state(pod),
         restore: restore_state(pod),
         destination: annotation(ANNOTATION_DESTINATION),
         ready: partly_unready_since.is_none(),
-        failing_sidecar: unready_sidecars
-            .into_iter()
-            .filter(|_| serves_alone)
-            .find_map(describe_failure),
+        failing_sidecar,
         unready_since,
         partly_unready_since,
-        node_unready_since: partly_unready_since.filter(|_| is_node_unready),
+        node_unready_since: if is_node_unready { partly_unready_since } else { None },
     }
 }
 
@@ -105,6 +111,7 @@ fn resize_state(pod: &Pod) -> ResizeView {
         pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     let status = statuses.find(|status| status.name == SERVER_CONTAINER);
     let unfinished = condition(pod, "PodResizePending").or(condition(pod, "PodResizeInProgress"));
+
     let mark = pod.annotations().get(ANNOTATION_RESIZING).and_then(|text| {
         let mut words = text.split(' ');
         Some(ResizeMark {
@@ -113,6 +120,7 @@ fn resize_state(pod: &Pod) -> ResizeView {
             is_repeated: words.next().is_some(),
         })
     });
+
     let mut policies = server.into_iter().flat_map(|server| server.resize_policy.iter().flatten());
     ResizeView {
         restarts_container: policies.any(|policy| policy.restart_policy != "NotRequired"),
@@ -141,7 +149,7 @@ fn hide_foreign_output(pod: &mut Pod) {
     let statuses = status.init_container_statuses.iter_mut().chain(&mut status.container_statuses);
     for container in statuses.flatten() {
         let mut all = spec.init_containers.iter().flatten().chain(&spec.containers);
-        if all.any(|it| it.name == container.name && has_only_server_output(it)) {
+        if all.any(|declared| declared.name == container.name && has_only_server_output(declared)) {
             continue;
         }
         let states = container.state.iter_mut().chain(&mut container.last_state);
@@ -151,13 +159,14 @@ fn hide_foreign_output(pod: &mut Pod) {
     }
 }
 
+/// Whether the container's termination message can only be the server's own output.
 fn has_only_server_output(container: &Container) -> bool {
     let words = || container.command.iter().chain(&container.args).flatten();
     [SERVER_CONTAINER, INIT_CONTAINER].contains(&container.name.as_str())
         && words().next().is_some_and(|program| program == "/zabra")
         // The kubelet expands variables, and the server repeats an invalid argument.
         && !words().any(|word| word.contains("$("))
-        && container.termination_message_path.as_ref().is_none_or(|it| it == "/dev/termination-log")
+        && container.termination_message_path.as_ref().is_none_or(|path| path == "/dev/termination-log")
 }
 
 fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {
@@ -196,8 +205,11 @@ const JVM_TERMINATED: i32 = 143;
 
 /// The server's last run, if it ended with an error or a signal.
 fn last_failure(status: &PodStatus) -> Option<Failure> {
-    let server =
-        status.container_statuses.iter().flatten().find(|it| it.name == SERVER_CONTAINER)?;
+    let server = status
+        .container_statuses
+        .iter()
+        .flatten()
+        .find(|container| container.name == SERVER_CONTAINER)?;
     let ended = server.state.as_ref().and_then(|state| state.terminated.as_ref());
     let run = ended.or_else(|| last_run(server));
     let run = run.filter(|run| ![0, JVM_TERMINATED].contains(&run.exit_code))?;
@@ -219,9 +231,12 @@ fn failed_start(status: &PodStatus, unready_since: Timestamp) -> Option<String> 
     let inits = status.init_container_statuses.iter().flatten();
     let run = inits
         .chain(status.container_statuses.iter().flatten())
-        .filter(|it| !it.ready && [SERVER_CONTAINER, INIT_CONTAINER].contains(&it.name.as_str()))
+        .filter(|container| {
+            !container.ready
+                && [SERVER_CONTAINER, INIT_CONTAINER].contains(&container.name.as_str())
+        })
         // The first restart has no back-off.
-        .filter(|it| it.restart_count > 1)
+        .filter(|container| container.restart_count > 1)
         .find_map(last_run)?;
     (run.exit_code != 0 && run.started_at.as_ref()?.0 >= unready_since).then(|| {
         exit_message(run).map_or_else(|| format!("exit code {}", run.exit_code), str::to_owned)
@@ -239,13 +254,19 @@ fn server_state(pod: &Pod, status: &PodStatus) -> ContainerView {
         let reason = status.reason.as_deref().unwrap_or("PodFinished");
         return stuck(reason, status.message.as_deref().unwrap_or_default());
     }
-    if let Some(unscheduled) = condition(pod, "PodScheduled").filter(|c| c.status == "False") {
+    if let Some(unscheduled) =
+        condition(pod, "PodScheduled").filter(|scheduled| scheduled.status == "False")
+    {
         return stuck(
             unscheduled.reason.as_deref().unwrap_or("Unschedulable"),
             unscheduled.message.as_deref().unwrap_or_default(),
         );
     }
-    let server = status.container_statuses.iter().flatten().find(|c| c.name == SERVER_CONTAINER);
+    let server = status
+        .container_statuses
+        .iter()
+        .flatten()
+        .find(|container| container.name == SERVER_CONTAINER);
     let runs = |server: &&ContainerStatus| {
         let state = server.state.as_ref();
         state.is_some_and(|state| state.running.is_some())
@@ -253,6 +274,7 @@ fn server_state(pod: &Pod, status: &PodStatus) -> ContainerView {
     if let Some(server) = server.filter(runs) {
         return ContainerView::Running { ready: server.ready };
     }
+
     let before = status.init_container_statuses.iter().flatten();
     for container in before.chain(server) {
         let Some((reason, words)) = waiting_error(container) else {
@@ -268,20 +290,25 @@ fn server_state(pod: &Pod, status: &PodStatus) -> ContainerView {
     ContainerView::Starting
 }
 
+/// How far the init container has restored the archive. None if the pod restores nothing.
 fn restore_state(pod: &Pod) -> Option<RestoreView> {
     let containers = pod.spec.as_ref()?.init_containers.as_ref()?;
-    let mut arguments = containers.iter().flat_map(|c| c.command.iter().flatten());
-    arguments.find(|argument| argument.starts_with("--restore-report="))?;
+    let mut arguments = containers.iter().flat_map(|container| container.command.iter().flatten());
+    if !arguments.any(|argument| argument.starts_with("--restore-report=")) {
+        return None;
+    }
+
     let init = pod
         .status
         .iter()
         .flat_map(|status| status.init_container_statuses.iter().flatten())
         .find(|container| container.name == INIT_CONTAINER);
-    let mut states = init.iter().flat_map(|c| c.state.iter().chain(&c.last_state));
+    let mut states = init.iter().flat_map(|init| init.state.iter().chain(&init.last_state));
     let Some(end) = states.clone().find_map(|state| state.terminated.as_ref()) else {
         let runs = states.any(|state| state.running.is_some());
         return Some(if runs { RestoreView::Running } else { RestoreView::Waiting });
     };
+
     let message = end.message.as_deref().unwrap_or_default().trim_end();
     Some(match (end.exit_code, message.lines().last()) {
         (0, _) => RestoreView::Finished(

@@ -72,7 +72,7 @@ pub(crate) async fn read_secrets(
     let password_of_user = |user: &ValidUser| {
         let value = password(user.secret(), &user.key, user.index);
         let is_generated = user.source == PasswordSource::Generated;
-        let secret = found.get(&user.secret()).filter(|_| is_generated);
+        let secret = if is_generated { found.get(&user.secret()) } else { None };
         match secret.and_then(|secret| foreign_owner(cluster, &secret.metadata)) {
             Some(ForeignOwner::DeletedCluster) => UserPassword::NotGenerated,
             Some(_) => UserPassword::Unusable(FOREIGN),
@@ -118,6 +118,8 @@ pub(crate) async fn read_secrets(
     })
 }
 
+/// The password in a ZooKeeperUser's Secret. `NotGenerated` if the resource owns no such Secret;
+/// `Missing` if the Secret is unreadable or lacks the key.
 async fn read_tenant_password(client: &Client, user: &ValidUser) -> UserPassword {
     let PasswordSource::Shared(Some(owner)) = &user.source else {
         return UserPassword::Missing;

@@ -44,7 +44,8 @@ pub(super) fn leader_ip(
 }
 
 impl Reader {
-    /// A failure is no error of the pass, which may have to repair the ensemble.
+    /// Reads the znodes of the cluster's ZooKeeperUsers from the leader. A failure is part of the
+    /// result and does not end the pass, which may have to repair the ensemble.
     pub(super) async fn read_nodes(
         &self,
         cluster: &ValidCluster,

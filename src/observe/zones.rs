@@ -44,7 +44,7 @@ impl ZoneCache {
             *is_final && (zones.is_empty() || nodes().all(|node| zones.contains_key(node)))
         });
         let age_max = if is_complete { AGE_MAX } else { INCOMPLETE_AGE_MAX };
-        let is_fresh = cached.as_ref().is_some_and(|it| now.duration_since(it.at) <= age_max);
+        let is_fresh = cached.as_ref().is_some_and(|list| now.duration_since(list.at) <= age_max);
         let mut zones = cached.as_ref().map(|list| Arc::clone(&list.zones)).unwrap_or_default();
         if nodes().next().is_some() && !is_fresh {
             let listed = list_zones(client).await;
@@ -56,7 +56,8 @@ impl ZoneCache {
     }
 }
 
-/// None after an error that may pass. An operator with a Role only may not list nodes, and knows no zones.
+/// Lists the zone of each node. None after a timeout or an error that may pass. Empty if the
+/// operator may not list nodes (403), as with a Role only.
 async fn list_zones(client: &Client) -> Option<Zones> {
     let nodes: Api<Node> = Api::all(client.clone());
     let any_version = ListParams::default().match_any();

@@ -65,8 +65,10 @@ pub(crate) fn domain_of(host: &str) -> Option<&str> {
 pub(crate) fn domain(cluster: &ValidCluster, observed: &Observed) -> String {
     let wanted = &cluster.settings.cluster_domain;
     let reported = reported_membership(observed.reports.values().flatten());
-    let known = reported.as_ref().or(observed.stored_membership());
-    let known = known.filter(|_| observed.cluster_id.is_some() && observed.resolved.is_empty());
+    let may_keep_old_domain = observed.cluster_id.is_some() && observed.resolved.is_empty();
+    let known =
+        if may_keep_old_domain { reported.as_ref().or(observed.stored_membership()) } else { None };
+
     let hosts = known.into_iter().flat_map(|known| known.hosts.values());
     let mut domains = hosts.filter_map(|host| domain_of(host));
     let first = domains.next().unwrap_or(wanted);

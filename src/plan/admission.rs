@@ -47,14 +47,18 @@ pub(super) fn pods_to_try(observed: &Observed, plan: &Plan) -> Vec<NextPod> {
     // A member that cannot return need not hand over, or leave the Services.
     let restarted = members().find(|member| Some(member.id) == plan.restarting);
     let missing = observed.objects.stateful_sets.iter().filter_map(|(role, set)| {
-        let mut own = members().filter(|it| it.role == *role && Some(it.ordinal) < set.replicas);
+        let mut own =
+            members().filter(|member| member.role == *role && Some(member.ordinal) < set.replicas);
         own.find(|member| !observed.pods.contains_key(&member.pod))
     });
-    let missing =
-        missing.filter(|_| !plan.action.writes() || matches!(plan.action, Action::CreatePod(_)));
+    let mut candidates = Vec::from_iter(restarted);
+    if !plan.action.writes() || matches!(plan.action, Action::CreatePod(_)) {
+        candidates.extend(missing);
+    }
+
     let is_wanted = plan.effective.spec.dry_run_policy != Some(DryRunPolicy::Never);
-    let all = restarted.into_iter().chain(missing);
-    let all = all.filter(|member| is_wanted || is_skipped(observed, plan, member));
+    let all =
+        candidates.into_iter().filter(|member| is_wanted || is_skipped(observed, plan, member));
     let untried = all.filter(|member| !plan.answers.admissions.contains_key(&member.pod));
     let is_replaced = |pod| observed.pods.contains_key(pod) && plan.replaced.contains(pod);
     untried
@@ -62,10 +66,11 @@ pub(super) fn pods_to_try(observed: &Observed, plan: &Plan) -> Vec<NextPod> {
         .collect()
 }
 
+/// Whether the member's pod exists, and lacks a volume of its StatefulSet's claim templates.
 fn lacks_volume(observed: &Observed, member: &ClusterMember) -> bool {
     let set = observed.objects.stateful_sets.get(&member.role);
     set.zip(observed.pods.get(&member.pod)).is_some_and(|(set, pod)| {
-        set.claim_templates.iter().any(|it| !pod.volumes.contains(&it.name_any()))
+        set.claim_templates.iter().any(|template| !pod.volumes.contains(&template.name_any()))
     })
 }
 
@@ -84,12 +89,17 @@ pub(super) fn skipped_pod(observed: &Observed, plan: &Plan) -> Option<NextPod> {
         let waits = pod.is_none_or(|pod| pod.node.is_none() && !lacks_volume(observed, member));
         let is_possible = observed.terminating_claim(&member.pod).is_none()
             && plan.answers.refusal(&member.pod).is_none();
-        (is_skipped(observed, plan, member) && waits && is_possible).then_some(())?;
+        if !is_skipped(observed, plan, member) || !waits || !is_possible {
+            return None;
+        }
+
         let next = next_pod(observed, plan, member, false)?;
         (pod.is_none() || !next.claims.is_empty()).then_some(next)
     })
 }
 
+/// The pod and the claims that the StatefulSet controller would create for a member. With
+/// `is_replaced`, the member's existing claims count as deleted.
 /// Source: `newStatefulSetPod` and `getPersistentVolumeClaims` in Kubernetes' StatefulSet controller.
 fn next_pod(
     observed: &Observed,
@@ -116,17 +126,21 @@ fn next_pod(
         controller: Some(true),
         block_owner_deletion: None,
     }]);
+
     let old = observed.pods.get(name);
     let mut freed = old.map(|pod| pod.usage.clone()).unwrap_or_default();
-    for (.., claim) in observed.claims_of(name).filter(|_| is_replaced) {
-        let ClaimView { requested, storage_class, .. } = claim;
-        add(&mut freed, claim_usage(requested.as_deref(), storage_class.as_deref()));
+    if is_replaced {
+        for (.., claim) in observed.claims_of(name) {
+            let ClaimView { requested, storage_class, .. } = claim;
+            add(&mut freed, claim_usage(requested.as_deref(), storage_class.as_deref()));
+        }
     }
+
     let (mut claims, mut classes) = (Vec::new(), Vec::new());
     for template in &set.claim_templates {
         let volume = template.name_any();
         let claim_name = claim_name(&volume, name);
-        let kept = observed.claims.get(&claim_name).filter(|_| !is_replaced);
+        let kept = if is_replaced { None } else { observed.claims.get(&claim_name) };
         if kept.is_none() {
             let mut claim = template.clone();
             claim.metadata.name = Some(claim_name.clone());
@@ -144,6 +158,7 @@ fn next_pod(
             ..Volume::default()
         });
     }
+
     // Admission gives a pod without a class the default one.
     let class = &spec.priority_class_name;
     let keeps_scope = old.is_some_and(|old| class.is_none() || old.priority_class == *class);
@@ -175,28 +190,47 @@ impl NextPod {
             let class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref());
             add(&mut needed, claim_usage(requested_size(claim), class));
         }
-        let exceeded: Vec<_> = refusals.iter().filter_map(|it| exceeded_quota(it)).collect();
+        let exceeded: Vec<_> =
+            refusals.iter().filter_map(|refusal| exceeded_quota(refusal)).collect();
         // These amounts include what admission has added, such as the defaults of a LimitRange.
-        exceeded.iter().for_each(|(_, requested)| raise(&mut needed, requested.clone()));
+        for (_, requested) in &exceeded {
+            raise(&mut needed, requested.clone());
+        }
+
         quotas.iter().find_map(|quota| {
-            let (name, spec, status) = (quota.name_any(), quota.spec.as_ref()?, quota.status.as_ref()?);
+            let (name, spec) = (quota.name_any(), quota.spec.as_ref()?);
             let has_scope = spec.scopes.is_some() || spec.scope_selector.is_some();
+            // Only a refusal shows that a quota with a scope selects the new pod.
             if has_scope && exceeded.iter().all(|(other, _)| *other != name) {
                 return None;
             }
-            status.hard.iter().flatten().find_map(|(resource, hard)| {
-                let used = status.used.as_ref()?.get(resource)?;
-                let freed = self.freed.get(resource).filter(|_| !has_scope || self.keeps_scope);
-                let needed = needed.get(resource).filter(|amount| **amount > 0)?;
-                let excess = parse_quantity(&used.0)? - freed.unwrap_or(&0) + needed - parse_quantity(&hard.0)?;
-                (excess > 0).then(|| {
-                    format!(
-                        "it would exceed {resource} of the ResourceQuota {name}, which allows {} and \
-                         has {} in use",
-                        hard.0, used.0
-                    )
-                })
-            })
+            self.describe_excess(quota, &needed, has_scope)
+        })
+    }
+
+    /// Describes the first limit of the quota that the `needed` amounts exceed.
+    fn describe_excess(
+        &self,
+        quota: &ResourceQuota,
+        needed: &Usage,
+        has_scope: bool,
+    ) -> Option<String> {
+        let (name, status) = (quota.name_any(), quota.status.as_ref()?);
+        let counts_old_objects = !has_scope || self.keeps_scope;
+
+        status.hard.iter().flatten().find_map(|(resource, hard)| {
+            let used = status.used.as_ref()?.get(resource)?;
+            let freed = if counts_old_objects { self.freed.get(resource) } else { None };
+            let needed = needed.get(resource).filter(|amount| **amount > 0)?;
+            let used_afterwards = parse_quantity(&used.0)? - freed.unwrap_or(&0) + needed;
+            if used_afterwards <= parse_quantity(&hard.0)? {
+                return None;
+            }
+            Some(format!(
+                "the new pod or its volume claims would exceed {resource} of the ResourceQuota \
+                 {name}, which allows {} and has {} in use",
+                hard.0, used.0
+            ))
         })
     }
 }
@@ -205,6 +239,7 @@ fn add(sum: &mut Usage, more: Usage) {
     more.into_iter().for_each(|(resource, amount)| *sum.entry(resource).or_default() += amount);
 }
 
+/// Raises each amount in `highest` to at least the amount in `other`.
 fn raise(highest: &mut Usage, other: Usage) {
     for (resource, amount) in other {
         highest.entry(resource).and_modify(|old| *old = amount.max(*old)).or_insert(amount);
@@ -241,7 +276,10 @@ fn resource_usage(resources: &ResourceRequirements) -> Usage {
 
 /// What a running pod counts towards quotas. Source: `PodRequests` in Kubernetes' component-helpers.
 pub(crate) fn pod_usage(pod: &PodSpec) -> Usage {
-    let usage = |it: &Container| it.resources.as_ref().map(resource_usage).unwrap_or_default();
+    let usage = |container: &Container| {
+        container.resources.as_ref().map(resource_usage).unwrap_or_default()
+    };
+
     let (mut running, mut starting) = (Usage::new(), Usage::new());
     for container in pod.init_containers.iter().flatten() {
         let mut together = running.clone();
@@ -254,6 +292,7 @@ pub(crate) fn pod_usage(pod: &PodSpec) -> Usage {
     }
     pod.containers.iter().for_each(|container| add(&mut running, usage(container)));
     raise(&mut running, starting);
+
     running.extend(pod.resources.iter().flat_map(resource_usage));
     let overhead = ResourceRequirements { limits: pod.overhead.clone(), ..Default::default() };
     add(&mut running, resource_usage(&overhead));

@@ -43,6 +43,8 @@ pub(crate) struct Archiving {
     pub commands: Vec<(ClusterMember, ArchiveCommand)>,
 }
 
+/// Chooses the archiver, and the commands that start it, request a due snapshot, and stop the
+/// others.
 pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) -> Archiving {
     let Some(backup) = &cluster.backup else {
         return Archiving::default();
@@ -53,7 +55,7 @@ pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensem
         .filter_map(|id| Some((cluster.member_with_id(*id)?, observed.archive(*id)?)))
         .collect();
     let mut active = all.iter().filter_map(|(member, report)| report.active.then_some(member));
-    let chosen = choose(cluster, observed, ensemble, &all).filter(|_| !cluster.paused);
+    let chosen = if cluster.paused { None } else { choose(cluster, observed, ensemble, &all) };
     let Some((member, report)) = chosen else {
         return Archiving {
             member: active.find(|member| ensemble.serving.contains(&member.id)).cloned(),
@@ -73,6 +75,10 @@ pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensem
 
 type Archiver<'a> = (ClusterMember, &'a ArchiveReport);
 
+/// The member that is to write the archive. None if no serving member of the spec has an archiver.
+///
+/// The current archiver stays unless it leads, has failed for too long, or has left a gap that
+/// another member's logs cover. Even then it stays if no member qualifies as its successor.
 fn choose<'a>(
     cluster: &ValidCluster,
     observed: &Observed,
@@ -104,6 +110,8 @@ fn choose<'a>(
         .filter(|(member, report)| report.active || (was_chosen(member) && gap(member).is_none()))
         .min_by_key(|(member, report)| (!was_chosen(member), report.error.is_some()));
     let Some((member, report)) = current else {
+        // `None` and `false` sort first. In order of weight, the best member leaves no gap, can
+        // continue the archive, does not lead, has no error, and is an observer.
         return candidates.min_by_key(|(member, report)| {
             (
                 gap(member),
@@ -168,7 +176,7 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
         Some(error) if error.reason == "StorageFailed" => (STORAGE_TIMEOUT, timestamp(error.since)),
         // A hung mount causes no error. A slow first snapshot is not interrupted.
         None if report.lags()
-            && observed.archive_status().is_some_and(|it| it.last_zxid.is_some()) =>
+            && observed.archive_status().is_some_and(|status| status.last_zxid.is_some()) =>
         {
             (STORAGE_TIMEOUT, outage)
         }

@@ -232,6 +232,9 @@ fn due(
             if since <= now && authority.issued.as_second() < since.as_second())
     };
     let is_requested = is_to_be_replaced(&issuer);
+
+    // The first arm that applies is the current step of a replacement: create the next authority, use
+    // it once all members trust it, and forget the old one once all have their new certificate.
     match next {
         None if is_requested || issuer.has_passed_sixths(4, now) => {
             Due::Now(vec![Renewal::CreateAuthority(usage)])
@@ -268,6 +271,7 @@ fn due(
 }
 
 impl Members<'_> {
+    /// The pods whose members do not report yet that they trust `authority`.
     fn without_trust(&self, usage: CertificateUse, authority: &CertificateFacts) -> Vec<String> {
         self.lagging(usage, |report| report.trusted.contains(&authority.fingerprint))
     }
@@ -337,7 +341,8 @@ pub(super) fn client_hosts(
     let (namespace, domain) = (&cluster.namespace, &cluster.domain);
     hosts.extend([MEMBER_NAME.to_owned(), "localhost".to_owned()]);
     // A wildcard for the members' Services would cover all Services of the namespace.
-    let listed = observed.stored_membership().into_iter().flat_map(|it| it.roles.keys());
+    let listed =
+        observed.stored_membership().into_iter().flat_map(|membership| membership.roles.keys());
     let listed = listed.filter_map(|id| cluster.member_with_id(*id));
     let members: Vec<ClusterMember> = listed.chain(cluster.members.clone()).collect();
     hosts.extend(members.iter().map(|member| cluster.service_host(member)));
@@ -366,12 +371,12 @@ pub(crate) fn outside_hosts(
     let addresses = addresses.map(|(host, _)| host.trim_matches(['[', ']']));
     let service = observed.objects.services.get(&Kind::ClientService);
     let assigned = service.into_iter().flat_map(|service| &service.hosts).map(String::as_str);
-    let nodes = observed
-        .pods
-        .values()
-        .filter(|_| cluster.client_service.type_ == Some(ServiceType::NodePort))
-        .filter_map(|pod| pod.node_ip.as_deref());
-    addresses.chain(assigned).chain(nodes).filter_map(host_in_certificate).collect()
+
+    let mut hosts: Vec<&str> = addresses.chain(assigned).collect();
+    if cluster.client_service.type_ == Some(ServiceType::NodePort) {
+        hosts.extend(observed.pods.values().filter_map(|pod| pod.node_ip.as_deref()));
+    }
+    hosts.into_iter().filter_map(host_in_certificate).collect()
 }
 
 /// The host as a certificate contains it. None if it can't.

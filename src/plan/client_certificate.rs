@@ -134,6 +134,7 @@ fn issued<'a>(
             "the {occupied} {name} was not created for this cluster: delete or rename it"
         ));
     }
+
     let Some(certificate) = &observed.objects.certificate_request else {
         return Err(UnavailableCertificate::Pending);
     };
@@ -145,7 +146,7 @@ fn issued<'a>(
     if certificate.changed.is_none_or(|since| observed.now.duration_since(since) < ISSUE_TIMEOUT) {
         return Err(UnavailableCertificate::Pending);
     }
-    let message = certificate.message.as_deref().unwrap_or("it does not answer");
+    let message = certificate.message.as_deref().unwrap_or("cert-manager has reported no reason");
     problem(format!(
         "cert-manager has not issued the Certificate {name} ({}). `kubectl describe certificate {name}` \
          and `kubectl describe {issuer}` show why",
@@ -176,8 +177,11 @@ pub(super) fn request(
     let desired = certificate(cluster, hosts);
     let is_possible = observed.cert_manager == CertManager::Installed
         && (desired.body.is_none() || foreign_object(observed, &desired.name).is_none());
-    let mut differing = drift::differing(vec![desired], observed, answers);
-    let mut request = differing.pop().filter(|_| is_possible)?;
+    if !is_possible {
+        return None;
+    }
+
+    let mut request = drift::differing(vec![desired], observed, answers).pop()?;
     request.existing = observed.objects.version(Kind::Certificate);
     Some(request)
 }
@@ -225,10 +229,12 @@ fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, Inva
     if certificates.len().max(authority.len()) > CERTIFICATES_BYTES_MAX {
         return Err(InvalidSecret::TooLarge);
     }
+
     let key = blocks(key, "PRIVATE KEY").into_iter().next();
     let key = key.ok_or(InvalidSecret::NoKey)?;
     let parsed =
         PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| InvalidSecret::UnreadableKey)?;
+
     let chain = blocks(certificates, "CERTIFICATE");
     let ders: Result<Vec<_>, _> =
         chain.iter().map(|pem| CertificateDer::from_pem_slice(pem.as_bytes())).collect();
@@ -236,6 +242,7 @@ fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, Inva
     let (Ok(ders), Some(facts)) = (ders, facts) else {
         return Err(InvalidSecret::NoCertificate);
     };
+
     // rustls could compare the two itself, but refuses certificates of version 1, which members accept.
     let signer = ring::default_provider().key_provider.load_private_key(parsed);
     let signer = signer.map_err(InvalidSecret::Unsupported)?;
@@ -248,6 +255,7 @@ fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, Inva
     if facts.not_before() > now {
         return Err(InvalidSecret::NotYetValid(facts.not_before()));
     }
+
     let given = blocks(authority, "CERTIFICATE").concat();
     let authority = if given.is_empty() { root(&chain) } else { given };
     Ok(ProvidedCertificate { key_and_certificates: key + &chain.concat(), authority })
@@ -259,7 +267,7 @@ fn root(chain: &[String]) -> String {
     let last = chain.last();
     let facts = last.and_then(|last| CertificateFacts::of(last));
     let is_root = facts.is_some_and(|facts| facts.subject == facts.issuer);
-    last.filter(|_| is_root).cloned().unwrap_or_default()
+    if is_root { last.cloned().unwrap_or_default() } else { String::new() }
 }
 
 /// The PEM blocks whose label ends like this, without the text around them.

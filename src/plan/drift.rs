@@ -40,14 +40,17 @@ fn is_drift_accepted(kind: Kind, body: &Value, live: &LiveObject, answers: &Answ
         || (matches!(kind, Kind::StatefulSet(_)) && manages_all_fields(&live.metadata, &result.metadata))
 }
 
+/// Whether the object `live` has to be written to match the desired `body`.
+///
 /// The hash of the last applied object detects a field that is no longer desired. Comparing the
 /// fields detects one that somebody else changed.
 pub(crate) fn differs(body: &Value, live: &Value) -> bool {
     !was_applied(body, live) || !covers(live, body)
 }
 
-/// As [`differs`], but accepts changed labels. A mutating webhook would repeat such a change forever,
-/// and the operator finds users' Secrets by their names.
+/// Whether a user's Secret has to be written to match `body`. Changed labels are accepted: a
+/// mutating webhook would repeat such a change forever, and the operator finds users' Secrets by
+/// their names.
 pub(super) fn user_secret_differs(body: &Value, live: &Secret) -> bool {
     let mut body = body.clone();
     body["metadata"]["labels"] = json!({});
@@ -59,6 +62,8 @@ pub(crate) fn has_drifted(body: &Value, live: &Value) -> bool {
     was_applied(body, live) && !covers(live, body)
 }
 
+/// Whether `body` is what the operator wrote to `live` last, according to the hash in an
+/// annotation.
 fn was_applied(body: &Value, live: &Value) -> bool {
     let hash = |object: &Value| object["metadata"]["annotations"][ANNOTATION_APPLIED_HASH].clone();
     hash(body) == hash(live)
@@ -136,7 +141,8 @@ fn is_quantity_map(key: &str) -> bool {
     matches!(key, "requests" | "limits")
 }
 
-/// The API server normalises quantities: it returns 1024Mi as 1Gi.
+/// Whether two maps of resources have the same amounts. Their text may differ: the API server
+/// returns 1024Mi as 1Gi.
 fn same_quantities(live: &Value, want: &Value) -> bool {
     let (Some(live), Some(want)) = (live.as_object(), want.as_object()) else {
         return live == want;

@@ -315,6 +315,7 @@ fn is_in_environment(spec: &PodSpec, key: &str) -> bool {
     fields.any(|field| field.field_path.ends_with(&format!("['{key}']")))
 }
 
+/// The merge patch that turns `old` into `new`.
 fn difference<V: PartialEq>(
     old: Option<BTreeMap<String, V>>,
     new: Option<BTreeMap<String, V>>,

@@ -131,7 +131,7 @@ fn check_trust_store(
 ) -> Result<String, String> {
     let why = match read {
         Some(Ok(trusted)) if trusted.len() <= TRUST_STORE_BYTES_MAX => return Ok(trusted.clone()),
-        Some(Ok(_)) => "its certificates have more than 64 KiB",
+        Some(Ok(_)) => "its certificates are larger than 64 KiB",
         Some(Err(why)) => why,
         None => "it has not been read",
     };

@@ -93,6 +93,8 @@ impl Roster {
         roster
     }
 
+    /// The roster of an ensemble that the spec does not stop: the committed members and the joining
+    /// ones. While the committed membership is unknown, the ConfigMap or a new bootstrap decides.
     fn while_running(
         cluster: &RequestedCluster,
         observed: &Observed,
@@ -125,6 +127,8 @@ impl Roster {
         Self::from_roles(cluster, &roles, |_| 0)
     }
 
+    /// The roster while the committed membership is unknown: the stored server list, and members
+    /// that older volumes need for a quorum. No StatefulSet gets fewer pods.
     fn from_config_map(cluster: &RequestedCluster, observed: &Observed) -> Self {
         let mut written = observed
             .stored_membership()
@@ -156,6 +160,8 @@ impl Roster {
         Self::from_roles(cluster, &written, |role| observed.objects.pod_count(role).unwrap_or(0))
     }
 
+    /// The roster whose server list is `roles`, with at least `pods_min` pods for each role.
+    ///
     /// A StatefulSet's ordinals have no gaps, so every member below the highest one has a pod, too.
     fn from_roles(
         cluster: &ValidCluster,
@@ -176,8 +182,9 @@ impl Roster {
 
     /// The members with a pod, except removed ones that keep their pod until higher ordinals are gone.
     pub(crate) fn listed_members(&self) -> impl Iterator<Item = &ClusterMember> {
-        let is_listed =
-            |member: &&ClusterMember| self.server_list.iter().any(|(it, _)| it.id == member.id);
+        let is_listed = |member: &&ClusterMember| {
+            self.server_list.iter().any(|(listed, _)| listed.id == member.id)
+        };
         self.members.iter().filter(is_listed)
     }
 }

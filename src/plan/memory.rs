@@ -46,6 +46,7 @@ pub(super) fn hold_low_limits(
     problem
 }
 
+/// Why the members of a role cannot get the wanted memory limit now. None if they can.
 fn too_low(
     before: &ValidCluster,
     wanted: &ValidCluster,
@@ -69,7 +70,10 @@ fn too_low(
             continue;
         };
         // Less memory may be the only way to get a node.
-        has_evidence |= matches!(&pod.container, ContainerView::Stuck { reason, .. } if reason == "Unschedulable");
+        has_evidence |= matches!(
+            &pod.container,
+            ContainerView::Stuck { reason, .. } if reason == "Unschedulable"
+        );
         match observed.report(member.id) {
             Some(report) => {
                 has_evidence |= report.serving;

@@ -252,14 +252,14 @@ impl Plan {
 
     /// The first claim that is too small, cannot grow, and is not replaced.
     pub(crate) fn not_expandable(&self) -> Option<&storage::DifferingClaim> {
-        self.kept_claims().find(|it| it.difference == storage::Difference::NotExpandable)
+        self.kept_claims().find(|claim| claim.difference == storage::Difference::NotExpandable)
     }
 
     /// The claims that differ from the spec, and are neither expanded nor replaced.
     pub(crate) fn kept_claims(&self) -> impl Iterator<Item = &storage::DifferingClaim> {
-        self.differing_claims.iter().filter(|it| {
-            it.difference != storage::Difference::Expandable
-                && !self.replaced.contains(&it.member.pod)
+        self.differing_claims.iter().filter(|claim| {
+            claim.difference != storage::Difference::Expandable
+                && !self.replaced.contains(&claim.member.pod)
         })
     }
 }
@@ -288,12 +288,16 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
     // Apache's members do not report their level.
     let changes_tls = !requested.constraints.may_run_apache
         && reported.chain([effective.peer_tls]).any(|tls| tls != requested.peer_tls);
+
     let loss = recovery::loss(requested, observed, &ensemble);
     let recovery = recovery::recovery(requested, observed, &ensemble, loss.as_ref());
-    let committed = ensemble.membership.iter().filter(|_| !requested.is_stopped());
-    let sizes = committed.flat_map(|now| scale::pending_changes(requested, now));
+    let size_changes = match &ensemble.membership {
+        Some(committed) if !requested.is_stopped() => scale::pending_changes(requested, committed),
+        _ => Vec::new(),
+    };
     let membership_changes =
-        addresses::address_changes(requested, observed, &ensemble).chain(sizes).collect();
+        addresses::address_changes(requested, observed, &ensemble).chain(size_changes).collect();
+
     let differing_claims = storage::differing_claims(requested, observed);
     let replaced = storage::replaced_pods(requested, observed, &ensemble, &differing_claims);
     let stale::OutdatedPods { stale, in_place } = stale::outdated_pods(
@@ -307,6 +311,7 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
     );
     let (rendered, update) =
         update::choose(requested, &effective, observed, answers, unsupported.as_ref());
+
     let mut plan = Plan {
         action: Action::Nothing,
         restarting: None,
@@ -338,6 +343,7 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
         peer_tls_goal: changes_tls.then_some(requested.peer_tls),
         effective,
     };
+
     let adoption = Adoption::new(requested, observed);
     plan.adoption = adoption.map(|adoption| adoption.status(&plan));
     let mut next = decide(requested, observed, &mut plan);
@@ -350,6 +356,7 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
         _ => None,
     };
     plan.action = adoption.and_then(|adoption| adoption.drain_before(&next)).unwrap_or(next);
+
     let context = build_context(requested, observed, &plan, &plan.roster);
     plan.users = users::refresh(&plan.effective, observed, &plan.roster, &context);
     if is_update_complete(observed, &plan) {
@@ -381,6 +388,7 @@ fn effective(
             effective.spec.image = Some(unsupported.image.clone());
         }
     }
+
     let valid = &mut effective.valid;
     valid.users.retain(|user| observed.shared_users.may_log_in(user, &shared_nodes.verified));
     // The credentials belong to the earlier cluster's volumes, which this one does not own yet.
@@ -392,10 +400,12 @@ fn effective(
             group.log = storage::kept_log_volume(requested, observed, ensemble, role);
         }
     }
+
     // These are part of the pod template, but their removal needs no restart.
     if let Some(stored) = &observed.objects.config.rendered {
         // After a restore, its ZooKeeperBackup may be deleted or replaced.
-        if effective.spec.restore_from.as_ref().is_some_and(|it| it.backup_ref.is_some()) {
+        if effective.spec.restore_from.as_ref().is_some_and(|restore| restore.backup_ref.is_some())
+        {
             effective.spec.restore_from = stored.restore_from().cloned();
             effective.restore_from = parse_restore(&effective.spec).unwrap_or_default();
         }
@@ -410,6 +420,7 @@ fn effective(
     effective
 }
 
+/// The first step that is due, in the order that the documentation of this module gives.
 fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> Action {
     if let Some(action) = release_retained(requested, observed, plan) {
         return action;
@@ -417,16 +428,20 @@ fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) ->
     if requested.paused {
         return Action::Paused;
     }
-    if let Some(action) = Adoption::new(requested, observed).and_then(|it| it.next(plan)) {
+    if let Some(action) =
+        Adoption::new(requested, observed).and_then(|adoption| adoption.next(plan))
+    {
         return action;
     }
     if !plan.foreign.is_empty() {
         return Action::Wait(Waiting::ForeignObjects);
     }
+
     let unbound = storage::unbound_replacements(&plan.effective, observed);
     if !unbound.is_empty() {
         return Action::ChangeClaims(unbound);
     }
+
     if observed.secrets.superuser == SuperuserPassword::NotGenerated {
         return Action::GenerateSuperuserPassword;
     }
@@ -438,11 +453,12 @@ fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) ->
     if let Some(change) = users::due(&plan.effective, observed, &context) {
         return Action::IssueCredentials(change);
     }
+
     let mut differing = objects_to_write(requested, observed, plan, &plan.roster);
     if let Some(set) = stateful_set_to_recreate(observed, plan, context) {
         // The new pod template may mount a new volume, so it comes afterwards. Other objects come
         // before: one that is refused would leave the pods without a StatefulSet.
-        differing.retain(|it| !matches!(it.kind, Kind::ConfigMap | Kind::StatefulSet(_)));
+        differing.retain(|object| !matches!(object.kind, Kind::ConfigMap | Kind::StatefulSet(_)));
         if differing.is_empty() {
             return Action::RecreateStatefulSet(set);
         }
@@ -450,11 +466,13 @@ fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) ->
     if !differing.is_empty() {
         return Action::Apply(differing);
     }
+
     let expansions = storage::expansions(&plan.differing_claims, &plan.replaced);
     let marks = retention::changes(&plan.effective, observed, &plan.ensemble, &plan.roster);
     if let Some(changes) = [marks, expansions].into_iter().find(|changes| !changes.is_empty()) {
         return Action::ChangeClaims(changes);
     }
+
     if requested.is_stopped() {
         let pods: Vec<String> = observed.pods.keys().cloned().collect();
         return if pods.is_empty() { Action::Nothing } else { Action::Wait(Waiting::Stop(pods)) };
@@ -481,16 +499,19 @@ fn release_retained(
     if !claims.is_empty() {
         return Some(Action::ChangeClaims(claims));
     }
+
     let secrets =
         observed.objects.generated_secrets.values().chain(observed.secrets.generated.values());
     let mut owners = secrets.flat_map(|secret| secret.metadata.owner_references.iter().flatten());
     if requested.when_deleted == Retention::Delete
-        || !owners.any(|it| it.uid == requested.owner.uid)
+        || !owners.any(|owner| owner.uid == requested.owner.uid)
     {
         return None;
     }
     let mut secrets = objects_to_write(requested, observed, plan, &plan.roster);
-    secrets.retain(|it| it.kind.has_credentials() && it.existing.is_some() && it.body.is_some());
+    secrets.retain(|secret| {
+        secret.kind.has_credentials() && secret.existing.is_some() && secret.body.is_some()
+    });
     (!secrets.is_empty()).then_some(Action::Apply(secrets))
 }
 
@@ -504,7 +525,9 @@ fn stateful_set_to_recreate(
         |role: &Role| storage::has_outdated_templates(&plan.effective, observed, *role);
     let kind = Kind::StatefulSet(ROLES.into_iter().find(is_outdated)?);
     let context = BuildContext { current_claim_templates: BTreeMap::new(), ..context };
-    let set = desired_objects(&plan.effective, &context).into_iter().find(|it| it.kind == kind)?;
+    let set = desired_objects(&plan.effective, &context)
+        .into_iter()
+        .find(|object| object.kind == kind)?;
     set.body.is_some().then(|| DesiredObject { existing: observed.objects.version(kind), ..set })
 }
 
@@ -523,15 +546,16 @@ fn change_members(
     if let Some(patch) = in_place::next(observed, plan) {
         return Some(Action::PatchPod(patch));
     }
+
     let is_resizing = in_place::is_resizing(observed, plan);
-    let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
+    let is_rollout_stopped = plan.unsupported.as_ref().is_some_and(|version| version.stops_rollout);
     let Plan { ensemble, roster, stale, replaced, recovery, answers, blocked_by, .. } = plan;
     let endangers_data =
-        |it: &ClusterMember| adoption::endangers_data(requested, observed, ensemble, it);
+        |member: &ClusterMember| adoption::endangers_data(requested, observed, ensemble, member);
     let next = rollout::next(
         RestartContext { cluster: requested, observed, answers, ensemble, roster, stale, replaced },
         |member| {
-            let may_roll = !is_stopped || needs_repair(observed, recovery.as_ref(), member);
+            let may_roll = !is_rollout_stopped || needs_repair(observed, recovery.as_ref(), member);
             let waits_for_resize = is_resizing && is_ready(observed, &member.pod);
             may_roll && !waits_for_resize && !endangers_data(member)
         },
@@ -542,8 +566,9 @@ fn change_members(
     }
     if blocked_by.is_empty() && !stale.is_empty() {
         let needed = roster.members.iter().find(|member| endangers_data(member));
-        blocked_by.extend(needed.map(|it| restart_permit::no_quorum_without(ensemble, it)));
+        blocked_by.extend(needed.map(|member| restart_permit::no_quorum_without(ensemble, member)));
     }
+
     let rolling = restarts_come_first(requested, plan);
     let step = scale::next(
         requested,
@@ -574,7 +599,7 @@ fn restarts_come_first(cluster: &ValidCluster, plan: &Plan) -> bool {
         wanted > current
             && plan.blocked_by.iter().any(|failed| failed.predicate == Predicate::VolumeIsSettled)
     };
-    let mut voters = plan.roster.members.iter().filter(|it| it.role == Role::Participant);
+    let mut voters = plan.roster.members.iter().filter(|member| member.role == Role::Participant);
     voters.any(|voter| plan.is_stale(voter)) && !resizes_first
 }
 
@@ -589,8 +614,9 @@ fn remaining_step(
         return Action::Wait(Waiting::Rebootstrap);
     }
     let missing = pods_not_serving(observed, plan);
-    let is_voter =
-        |pod: &String| cluster.member_of_pod(pod).is_some_and(|it| it.role == Role::Participant);
+    let is_voter = |pod: &String| {
+        cluster.member_of_pod(pod).is_some_and(|member| member.role == Role::Participant)
+    };
     let are_voters_settled = !missing.iter().any(is_voter) && !restarts_come_first(cluster, plan);
     let outdated = pods_with_old_settings(observed, plan);
     if are_voters_settled && let Some(request) = certificate_request(cluster, observed, plan) {
@@ -626,7 +652,7 @@ fn remaining_step(
 fn needs_repair(observed: &Observed, recovery: Option<&Recovery>, member: &ClusterMember) -> bool {
     let pod = observed.pods.get(&member.pod);
     pod.is_some_and(|pod| matches!(pod.container, observed::ContainerView::Stuck { .. }))
-        || recovery.is_some_and(|it| it.voting.contains(&member.id))
+        || recovery.is_some_and(|recovery| recovery.voting.contains(&member.id))
 }
 
 /// The Certificate for cert-manager, if it has to be written or deleted. This comes last, because
@@ -681,6 +707,7 @@ pub(crate) fn runs_newest_template(observed: &Observed, plan: &Plan) -> bool {
         && plan.in_place.is_empty()
 }
 
+/// The objects that differ from what the plan and the roster ask for, in the order of writing.
 fn objects_to_write(
     requested: &RequestedCluster,
     observed: &Observed,
@@ -691,14 +718,15 @@ fn objects_to_write(
     let mut desired = desired_objects(&plan.effective, &context);
     // The cluster waits for those that it needs.
     desired.retain(|desired| !observed.foreign.contains_key(&desired.kind));
-    let config_map = desired.iter().find(|d| d.kind == Kind::ConfigMap).cloned();
+    let config_map = desired.iter().find(|object| object.kind == Kind::ConfigMap).cloned();
     let mut differing = drift::differing(desired, observed, &plan.answers);
+
     // A StatefulSet that does not exist has no resourceVersion to check. So the ConfigMap is
     // written first: that write fails if another operator has changed it.
-    let is_new_set = |it: &DesiredObject| {
-        matches!(it.kind, Kind::StatefulSet(_)) && !observed.objects.contains(it.kind)
+    let is_new_set = |object: &DesiredObject| {
+        matches!(object.kind, Kind::StatefulSet(_)) && !observed.objects.contains(object.kind)
     };
-    if differing.iter().all(|it| it.kind != Kind::ConfigMap)
+    if differing.iter().all(|object| object.kind != Kind::ConfigMap)
         && let Some(index) = differing.iter().position(is_new_set)
     {
         differing.splice(index..index, config_map);
@@ -706,6 +734,7 @@ fn objects_to_write(
     for desired in &mut differing {
         desired.existing = observed.objects.version(desired.kind);
     }
+
     // Before the members' Secret, which names the former users.
     let mut all = users::secrets_to_write(&plan.effective, observed, &context);
     all.append(&mut differing);

@@ -115,7 +115,10 @@ impl Observed {
     /// A deleted claim that only this pod keeps. Kubernetes keeps claims for pods that have a node.
     pub(crate) fn claim_kept_by(&self, pod: &str) -> Option<String> {
         let view = self.pods.get(pod)?;
-        self.terminating_claim(pod).filter(|_| view.node.is_some() && !view.terminating)
+        if view.node.is_none() || view.terminating {
+            return None;
+        }
+        self.terminating_claim(pod)
     }
 
     /// The deleted claim whose data a restart of the member would destroy. None if the member
@@ -126,7 +129,7 @@ impl Observed {
         let is_empty = report.any(|report| {
             report.state == MemberState::Looking && report.has_no_vote() && report.fault.is_none()
         });
-        self.claim_kept_by(&member.pod).filter(|_| !is_empty)
+        if is_empty { None } else { self.claim_kept_by(&member.pod) }
     }
 
     /// A member's report, if it has answered.
@@ -180,7 +183,9 @@ impl Observed {
     pub(crate) fn was_stopped(&self) -> bool {
         let mut conditions =
             self.status.iter().flat_map(|status| status.conditions.iter().flatten());
-        conditions.any(|it| it.type_ == "QuorumAvailable" && it.reason == Reason::Stopped.name())
+        conditions.any(|condition| {
+            condition.type_ == "QuorumAvailable" && condition.reason == Reason::Stopped.name()
+        })
     }
 }
 

@@ -101,7 +101,9 @@ impl StatefulSetView {
 
     /// Whether new pods have a separate volume for the transaction log.
     pub(crate) fn has_log_volume(&self) -> bool {
-        self.claim_templates.iter().any(|it| it.metadata.name.as_deref().is_some_and(is_log_volume))
+        self.claim_templates
+            .iter()
+            .any(|template| template.metadata.name.as_deref().is_some_and(is_log_volume))
     }
 }
 

@@ -62,8 +62,11 @@ pub(crate) fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option
     }
 }
 
-/// As [`foreign_owner`], but an adoption makes some objects of its source the cluster's own. The
-/// StatefulSet counts from the beginning, and `plan::adoption` lets nothing write it before the approval.
+/// The foreign owner of the object of this kind. None if the cluster controls it, may adopt it, or
+/// has inherited it from an adoption's source.
+///
+/// The source's StatefulSet counts as the cluster's own from the beginning. `plan::adoption` lets
+/// nothing write it before the approval.
 pub(crate) fn foreign_owner_of_kind(
     cluster: &ValidCluster,
     kind: Kind,
@@ -107,10 +110,11 @@ pub(crate) fn foreign_claim_owner(
 }
 
 fn has_label(cluster: &ValidCluster, meta: &ObjectMeta) -> bool {
-    meta.labels.as_ref().and_then(|it| it.get(LABEL_CLUSTER)) == Some(&cluster.name)
+    meta.labels.as_ref().and_then(|labels| labels.get(LABEL_CLUSTER)) == Some(&cluster.name)
 }
 
-/// Only one resource of a name exists at a time, so another UID is that of a deleted one.
+/// Whether `owner` is a deleted ZooKeeperCluster with this cluster's name. Only one resource of a
+/// name exists at a time, so another UID is that of a deleted one.
 fn is_deleted_cluster(cluster: &ValidCluster, owner: &OwnerReference) -> bool {
     let own = &cluster.owner;
     (&owner.kind, &owner.name) == (&own.kind, &own.name)
@@ -137,26 +141,29 @@ pub(crate) fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<Foreig
         | Kind::StatefulSet(Role::Observer) => cluster.observers.count > 0,
         _ => true,
     };
-    let objects = observed.foreign.iter().filter(|(kind, holder)| is_needed(**kind, holder)).map(
-        |(kind, holder)| ForeignObject {
+
+    let needed = observed.foreign.iter().filter(|(kind, holder)| is_needed(**kind, holder));
+    let mut objects: Vec<ForeignObject> = needed
+        .map(|(kind, holder)| ForeignObject {
             kind: kind.resource().kind,
             name: kind.name(&cluster.name),
             owner: holder.clone(),
-        },
-    );
-    // An adoption labels them.
-    let claims = observed.foreign_claims.iter().filter(|_| cluster.constraints.owns_objects);
-    let claims = claims.map(|(name, holder)| ForeignObject {
-        kind: CLAIM_KIND.to_owned(),
-        name: name.clone(),
-        owner: holder.clone(),
-    });
-    let password = (observed.secrets.superuser == SuperuserPassword::OfDeletedCluster).then(|| {
-        ForeignObject {
+        })
+        .collect();
+    // During an adoption the claims are not foreign, because the adoption labels them.
+    if cluster.constraints.owns_objects {
+        objects.extend(observed.foreign_claims.iter().map(|(name, holder)| ForeignObject {
+            kind: CLAIM_KIND.to_owned(),
+            name: name.clone(),
+            owner: holder.clone(),
+        }));
+    }
+    if observed.secrets.superuser == SuperuserPassword::OfDeletedCluster {
+        objects.push(ForeignObject {
             kind: Kind::SuperuserSecret.resource().kind,
             name: Kind::SuperuserSecret.name(&cluster.name),
             owner: ForeignOwner::DeletedCluster,
-        }
-    });
-    objects.chain(claims).chain(password).collect()
+        });
+    }
+    objects
 }

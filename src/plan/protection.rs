@@ -15,6 +15,7 @@ pub(super) struct Levels {
     pub(super) login: ProtectionLevel,
 }
 
+/// The levels of TLS and of logins between members to write into the ConfigMap now.
 pub(super) fn levels(
     requested: &RequestedCluster,
     observed: &Observed,
@@ -48,6 +49,8 @@ pub(super) fn levels(
     Levels { tls, login }
 }
 
+/// The level to store now. It moves one step towards `wanted` once all members report `current`.
+///
 /// `current` is the level in the ConfigMap. `reported` has None for each member that does not serve.
 fn next_level(
     current: ProtectionLevel,

@@ -102,6 +102,8 @@ fn dry_runs(observed: &Observed, draft: &Plan) -> Vec<Question> {
     untried.filter(has_drifted).map(|object| Question::DryRun(Box::new(object.clone()))).collect()
 }
 
+/// Questions about the changes of running pods that have not been tried in a dry run yet.
+///
 /// All resizes are tried before the first begins, so that the status counts the restarts.
 fn patches(observed: &Observed, draft: &Plan) -> Vec<Question> {
     let mut patches: Vec<PodPatch> =
@@ -115,6 +117,8 @@ fn patches(observed: &Observed, draft: &Plan) -> Vec<Question> {
     patches.into_iter().map(Question::PodPatch).collect()
 }
 
+/// Whether the planner has to ask now for a slot for this cluster's update.
+///
 /// An update waits until nothing else is to be done, so that a failing ensemble does not occupy a slot.
 fn needs_update_slot(draft: &Plan) -> bool {
     draft.answers.has_update_slot.is_none()

@@ -79,15 +79,20 @@ impl Ensemble {
             .map(|(id, _)| id)
             .collect();
         let synced_voters: BTreeSet<ServerId> = serving.intersection(&voters).copied().collect();
+
         let agreeing = reports()
             .filter(|(id, report)| {
                 synced_voters.contains(id) && report.config_version == leader_report.config_version
             })
             .count();
         // A configuration that only the leader has may still be lost with it.
-        let membership = Membership::parse(&leader_report.config)
-            .filter(|_| agreeing >= majority(voters.len()) && !is_adopting)
-            .filter(|membership| membership.voters() == voters);
+        let membership = if agreeing >= majority(voters.len()) && !is_adopting {
+            Membership::parse(&leader_report.config)
+                .filter(|membership| membership.voters() == voters)
+        } else {
+            None
+        };
+
         let terminating = leader_report
             .learners
             .iter()
@@ -155,6 +160,7 @@ fn has_terminating_leader(observed: &Observed, voters: &BTreeSet<ServerId>) -> b
         .any(|leader| is_terminating(observed, leader))
 }
 
+/// The unreachable voters that pass their readiness probes. Empty if any voter has answered.
 fn ready_by_probe(
     cluster: &ValidCluster,
     observed: &Observed,
@@ -182,9 +188,11 @@ pub(crate) fn is_ready_but_unreachable(observed: &Observed, member: &ClusterMemb
 pub(crate) fn node_lost_since(observed: &Observed, member: &ClusterMember) -> Option<Timestamp> {
     let pod = observed.pods.get(&member.pod)?;
     let answers = matches!(observed.reports.get(&member.id), Some(Ok(_)));
-    pod.node_unready_since.filter(|_| !answers)
+    if answers { None } else { pod.node_unready_since }
 }
 
+/// Whether the member `id` serves in sync with `leader`, as a follower or as an observer.
+///
 /// Both reports have to agree. A leader reports a hanging follower as synced for a while, and a
 /// follower that serves reads may lag behind the leader.
 fn follows(

@@ -95,7 +95,7 @@ pub(crate) fn loss(
         return None;
     }
     let zxid = |report: &MemberReport| report.has_data().then_some(report.last_zxid);
-    let newest = survivors.iter().filter_map(|(_, it)| zxid(it)).max();
+    let newest = survivors.iter().filter_map(|(_, report)| zxid(report)).max();
     let unknown_observers = observed
         .reports
         .iter()
@@ -108,7 +108,7 @@ pub(crate) fn loss(
             .reports
             .iter()
             .filter(|(id, _)| !ensemble.voters.contains(id))
-            .filter(|(_, report)| report.as_ref().is_ok_and(|it| zxid(it) > newest))
+            .filter(|(_, report)| report.as_ref().is_ok_and(|report| zxid(report) > newest))
             .filter_map(|(id, _)| cluster.member_with_id(*id))
             .collect(),
         voting: emptied[..missing].iter().map(|(id, _)| *id).collect(),

@@ -76,6 +76,8 @@ pub(super) struct RestartContext<'a> {
     pub(super) replaced: &'a [String],
 }
 
+/// Returns a permit to delete the candidate's pod, or the predicates that forbid it now. The list
+/// of predicates is empty if the voters' StatefulSet does not exist.
 pub(super) fn check(
     context: RestartContext<'_>,
     candidate: Candidate<'_>,
@@ -138,10 +140,13 @@ impl<'a> RestartContext<'a> {
         let mut claims = self.observed.claims_of(&candidate.member.pod);
         candidate.pod.has_log_volume()
             && set.is_some_and(|set| !set.has_log_volume())
-            && claims.any(|(volume, _, it)| is_log_volume(volume) && !it.pending && !it.terminating)
+            && claims.any(|(volume, _, claim)| {
+                is_log_volume(volume) && !claim.pending && !claim.terminating
+            })
     }
 
-    /// The kubelet's report alone does not suffice, since another report may be newer.
+    /// Whether the candidate's container is stuck, and nothing shows that it serves. The kubelet's
+    /// report alone does not suffice, since another report may be newer.
     fn cannot_run(self, candidate: Candidate<'_>) -> bool {
         matches!(candidate.pod.container, ContainerView::Stuck { .. }) && !self.may_serve(candidate)
     }
@@ -154,6 +159,8 @@ impl<'a> RestartContext<'a> {
             || candidate.pod.container == ContainerView::Running { ready: true }
     }
 
+    /// Fails if a restart would complete the deletion of the member's volume claim, while the other
+    /// voters are not a quorum.
     pub(super) fn check_volume_is_settled(
         self,
         member: &ClusterMember,
@@ -170,6 +177,8 @@ impl<'a> RestartContext<'a> {
         }
     }
 
+    /// Fails if the restart would lose data of an ensemble without volumes.
+    ///
     /// Without a volume, a member's data ends with its pod, and only a quorum of the others gives it back.
     pub(super) fn check_data_survives(
         self,
@@ -194,18 +203,22 @@ impl<'a> RestartContext<'a> {
         Err(FailedPredicate {
             predicate: Predicate::DataSurvives,
             message: format!(
-                "{} is not restarted, because its data would end with its pod, and the others are no quorum",
+                "{} is not restarted, because its data would be lost with its pod, and the \
+                 other members are not a quorum",
                 member.pod
             ),
         })
     }
 
+    /// Fails if the restart of another pod was announced recently, and its deletion has not begun.
+    ///
     /// An announced restart of the candidate itself does not block: its operator either died before
     /// the deletion or deletes the same pod, which can be deleted only once.
     fn check_no_restart_under_way(self, candidate: Candidate<'_>) -> Result<(), FailedPredicate> {
         let observed = self.observed;
         let last = observed.objects.voter_set().and_then(|set| set.last_restart.as_ref());
-        let Some(Announcement { pod_uid, at }) = last.filter(|it| it.pod_uid != candidate.pod.uid)
+        let Some(Announcement { pod_uid, at }) =
+            last.filter(|restart| restart.pod_uid != candidate.pod.uid)
         else {
             return Ok(());
         };
@@ -223,6 +236,8 @@ impl<'a> RestartContext<'a> {
         }
     }
 
+    /// Checks the restart of a member that does not serve, though its container is not stuck.
+    /// Returns why the restart is safe, for its Event.
     fn check_idle(self, idle: Candidate<'_>) -> Result<&'static str, FailedPredicate> {
         let Self { observed, ensemble, .. } = self;
         if ensemble.leader.is_some() {
@@ -275,6 +290,8 @@ impl<'a> RestartContext<'a> {
         Ok("it has not served for a minute, and there is no leader")
     }
 
+    /// Checks the restart of a member that may serve. Returns why the restart is safe, for its
+    /// Event, or all predicates that fail.
     fn check_serving(self, candidate: Candidate<'_>) -> Result<&'static str, Vec<FailedPredicate>> {
         let (ensemble, member) = (self.ensemble, candidate.member);
         let mut blocked_by = Vec::new();
@@ -297,6 +314,9 @@ impl<'a> RestartContext<'a> {
         })
     }
 
+    /// Fails until the members that need no restart, and that the candidate waits for, serve and
+    /// are ready.
+    ///
     /// If all containers of the candidate are ready, those of the restarted pods have to be, too.
     /// Otherwise a template that breaks a sidecar would empty the client Service pod by pod.
     fn check_restarted_members_are_back(
@@ -334,6 +354,8 @@ impl<'a> RestartContext<'a> {
         membership.is_none_or(|membership| membership.roles.contains_key(&member.id))
     }
 
+    /// Fails if a pod that restarts of this role wait for is missing or being deleted. Joining
+    /// members do not count.
     pub(super) fn check_every_pod_is_there(self, role: Role) -> Result<(), FailedPredicate> {
         let absent: Vec<&str> = self
             .awaited_by(role)

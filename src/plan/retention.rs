@@ -74,7 +74,8 @@ fn members_claims<'a>(
     claims.filter_map(|(name, claim)| Some((member_of_claim(cluster, name)?, claim)))
 }
 
-/// Before the first quorum no member can be removed, so claims beyond the size are kept.
+/// Whether the member is outside the spec of an ensemble that never had a quorum. No member can be
+/// removed before the first quorum, so such a member's claims are kept.
 fn is_left_over(cluster: &ValidCluster, observed: &Observed, member: &ClusterMember) -> bool {
     observed.cluster_id.is_none() && !cluster.members.contains(member)
 }
@@ -84,7 +85,7 @@ pub(super) fn releases(cluster: &ValidCluster, observed: &Observed) -> Vec<Claim
     let release = |(member, claim): (ClusterMember, &ClaimView)| {
         let stays =
             cluster.when_deleted == Retention::Retain || is_left_over(cluster, observed, &member);
-        let others: Vec<_> = owners(claim).filter(|it| it.uid != cluster.owner.uid).collect();
+        let others: Vec<_> = owners(claim).filter(|owner| owner.uid != cluster.owner.uid).collect();
         let action = ClaimAction::SetMetadata(json!({"ownerReferences": others}));
         (stays && is_owned(cluster, claim)).then(|| ClaimChange::new(claim, action))
     };
@@ -98,6 +99,11 @@ pub(super) fn changes(
     ensemble: &Ensemble,
     roster: &Roster,
 ) -> Vec<ClaimChange> {
+    // The source of an adoption may get its claims back.
+    if !cluster.constraints.owns_objects {
+        return Vec::new();
+    }
+
     let change = |(member, claim): (ClusterMember, &ClaimView)| {
         let is_marked = claim.annotation(ANNOTATION_DELETE_WHEN_SCALED) == Some(&cluster.owner.uid);
         let is_listed = roster.server_list.iter().any(|(listed, _)| *listed == member);
@@ -113,11 +119,7 @@ pub(super) fn changes(
                 .then(|| ClaimChange::delete(claim, because))
         }
     };
-    // The source of an adoption may get its claims back.
-    members_claims(cluster, observed)
-        .filter(|_| cluster.constraints.owns_objects)
-        .filter_map(change)
-        .collect()
+    members_claims(cluster, observed).filter_map(change).collect()
 }
 
 /// The metadata that a current member's claim lacks. Null if there is none.
@@ -160,6 +162,8 @@ fn missing_metadata(
     patch
 }
 
+/// Whether the member is gone from the spec, its StatefulSet, the pods and the committed
+/// membership. A stopped ensemble has removed no member.
 fn was_removed(
     cluster: &ValidCluster,
     observed: &Observed,

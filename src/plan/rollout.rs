@@ -76,6 +76,8 @@ pub(super) fn next(
     next
 }
 
+/// The next restart among the members of `role`, or the hand-over that has to precede it. None if
+/// no member needs a restart, or if the chosen one has to wait: `blocked_by` then gets the reasons.
 fn next_of(
     role: Role,
     context: RestartContext<'_>,
@@ -92,6 +94,8 @@ fn next_of(
         Some(Candidate { member, pod, reason })
     });
     let candidates = candidates.filter(|candidate| may_restart(candidate.member));
+    // `false` sorts first. So these come last, in order of weight: members whose data would be lost,
+    // those that cost more, the leader, those that would lose a volume, synced voters, ready pods.
     let first = candidates.min_by_key(|candidate| {
         let id = candidate.member.id;
         (

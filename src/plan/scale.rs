@@ -107,8 +107,10 @@ pub(crate) fn pending_changes(
 ) -> Vec<(ClusterMember, Change)> {
     let current = committed.roles.keys().rev().filter_map(|id| cluster.member_with_id(*id));
     let changes = |role: Role| {
-        let missing =
-            cluster.members.iter().filter(|it| committed.roles.get(&it.id) != Some(&it.role));
+        let missing = cluster
+            .members
+            .iter()
+            .filter(|member| committed.roles.get(&member.id) != Some(&member.role));
         let added = missing.map(|member| (member.clone(), Change::SetRole(member.role)));
         let surplus = current.clone().filter(|member| !cluster.members.contains(member));
         let all = added.chain(surplus.map(|member| (member, Change::Remove)));
@@ -123,7 +125,7 @@ pub(crate) fn next(
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
-    rolling: bool,
+    is_rolling_out: bool,
     blocked_by: &mut Vec<FailedPredicate>,
 ) -> Option<Step> {
     let differing = pending_changes(cluster, ensemble.membership.as_ref()?);
@@ -131,8 +133,11 @@ pub(crate) fn next(
     let lost = |(member, change): &&(ClusterMember, Change)| {
         *change == Change::Remove && !ensemble.serving.contains(&member.id)
     };
-    let (member, change) =
-        if rolling { differing.iter().find(lost)? } else { first_change(&differing, ensemble)? };
+    let (member, change) = if is_rolling_out {
+        differing.iter().find(lost)?
+    } else {
+        first_change(&differing, ensemble)?
+    };
     Some(match step(cluster, observed, ensemble, roster, member, *change) {
         Ok(step) => step,
         Err(failed) => {
@@ -142,6 +147,8 @@ pub(crate) fn next(
     })
 }
 
+/// The change to make first. None if `differing` is empty.
+///
 /// Of the members that lose their votes, those out of sync come first: otherwise the remaining
 /// voters might have no majority in between. The leader comes last, since its successor might be
 /// another member that loses its vote.
@@ -161,6 +168,8 @@ fn first_change<'a>(
     })
 }
 
+/// The next step of one member's change: start its pod, wait until it is in sync, hand over
+/// leadership, or send the `reconfig`. The error is the predicate that blocks the change.
 fn step(
     cluster: &ValidCluster,
     observed: &Observed,
@@ -195,7 +204,8 @@ fn step(
     Ok(Step::Reconfig(reconfig))
 }
 
-/// A new pod would reuse a volume that is being deleted, and then lose it.
+/// Fails while a volume claim of the member is being deleted. A new pod would reuse that volume,
+/// and then lose it.
 fn check_volume_is_settled(
     observed: &Observed,
     member: &ClusterMember,
@@ -209,6 +219,8 @@ fn check_volume_is_settled(
     }
 }
 
+/// Fails unless the ensemble has a quorum now, and a majority of the voters after the change is in
+/// sync.
 fn check_new_voters_are_quorum(
     ensemble: &Ensemble,
     member: &ClusterMember,

@@ -89,7 +89,8 @@ pub(super) fn pods_with_old_keytab(observed: &Observed, plan: &Plan) -> Option<V
             BTreeSet::from_iter(keys.map(|key| (key.principal.clone(), key.version))) != *wanted
         })
     };
-    let pods =
-        Vec::from_iter(plan.roster.members.iter().filter(is_outdated).map(|it| it.pod.clone()));
+    let pods = Vec::from_iter(
+        plan.roster.members.iter().filter(is_outdated).map(|member| member.pod.clone()),
+    );
     (!pods.is_empty()).then_some(pods)
 }

@@ -99,8 +99,8 @@ impl Difference {
         }
         if !owns_root {
             self.obstacle.get_or_insert(format!(
-                "the operator did not create the node {ROOT}, so no user may add data. As the superuser, \
-                 move its data to another node, and delete it"
+                "the operator did not create the node {ROOT}, so no user may add data. As the \
+                 superuser, move its data to another node, and delete {ROOT}"
             ));
             return;
         }

@@ -53,7 +53,8 @@ fn user(resource: &ZooKeeperUser) -> ValidUser {
     login(&namespace, &resource.name_any(), resource.uid())
 }
 
-/// A namespace contains no dot, so no two resources have the same user.
+/// The user of the ZooKeeperUser `namespace/name`, whose UID is `owner` if the operator may read
+/// it. A namespace contains no dot, so no two resources have the same user.
 fn login(namespace: &str, name: &str, owner: Option<String>) -> ValidUser {
     ValidUser {
         name: Tenant { namespace, name }.to_string(),
@@ -118,8 +119,9 @@ impl SharedUsers {
         let nodes = cluster.users.iter().filter_map(|user| {
             let tenant = Tenant::of_user(&user.name)?;
             let mut resources = self.resources.get(tenant.namespace)?.iter().flatten();
-            let resource = resources.find(|it| it.metadata.name.as_deref() == Some(tenant.name));
-            let spec = resource.map(|it| it.spec.clone()).unwrap_or_default();
+            let resource =
+                resources.find(|resource| resource.metadata.name.as_deref() == Some(tenant.name));
+            let spec = resource.map(|resource| resource.spec.clone()).unwrap_or_default();
             Some(UserNodes::new(cluster, tenant, &spec).0)
         });
         nodes.collect()
@@ -259,8 +261,8 @@ pub(crate) fn check_members(
         && !may_add_login(grant.cluster, &grant.user.namespace, names)
     {
         let message = format!(
-            "an ensemble has at most {SHARED_USERS_MAX} users of other namespaces, and {} has used its \
-             share: delete a ZooKeeperUser",
+            "an ensemble has at most {SHARED_USERS_MAX} users of other namespaces, and the \
+             namespace {} has used its share of them: delete a ZooKeeperUser",
             grant.user.namespace
         );
         return Err(UserProblem::new(UserReason::TooManyUsers, message));

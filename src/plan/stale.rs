@@ -70,7 +70,8 @@ pub(super) struct OutdatedPods {
     pub in_place: Vec<PodUpdate>,
 }
 
-/// `replaced` are the pods that get new volumes.
+/// Finds the pods that need a restart, and those that can be updated while they run. `replaced` are
+/// the pods that get new volumes. Of several reasons for a restart, the first below is reported.
 pub(super) fn outdated_pods(
     cluster: &ValidCluster,
     answers: &Answers,
@@ -165,6 +166,9 @@ fn is_idle_long(observed: &Observed, pod: &PodView) -> bool {
     pod.unready_since.is_some_and(|since| observed.now.duration_since(since) >= IDLE_GRACE)
 }
 
+/// Whether a member has been without a leader for long, and started with host names that have
+/// changed since.
+///
 /// Version 0 is the server list from zoo.cfg, which a member reads only when it starts. After the
 /// first quorum the version is higher, and addresses change by `reconfig`.
 fn has_old_addresses(

@@ -138,11 +138,11 @@ pub(super) fn replaced_pods(
     ensemble: &Ensemble,
     differing: &[DifferingClaim],
 ) -> Vec<String> {
-    let replaced = differing.iter().filter(|it| {
-        it.difference != Difference::Expandable
-            && may_replace(cluster, observed, ensemble, it.member.role)
+    let replaced = differing.iter().filter(|claim| {
+        claim.difference != Difference::Expandable
+            && may_replace(cluster, observed, ensemble, claim.member.role)
     });
-    replaced.map(|it| it.member.pod.clone()).collect()
+    replaced.map(|claim| claim.member.pod.clone()).collect()
 }
 
 /// Whether a quorum keeps its data if this member loses its volumes. A voter whose claim is being
@@ -153,9 +153,9 @@ pub(super) fn can_lose_volumes(
     roster: &Roster,
     member: &ClusterMember,
 ) -> bool {
-    let is_losing = |it: &ClusterMember| observed.terminating_claim(&it.pod).is_some();
-    let keeps_data = |it: &&ClusterMember| {
-        it.id != member.id && ensemble.synced_voters.contains(&it.id) && !is_losing(it)
+    let is_losing = |voter: &ClusterMember| observed.terminating_claim(&voter.pod).is_some();
+    let keeps_data = |other: &&ClusterMember| {
+        other.id != member.id && ensemble.synced_voters.contains(&other.id) && !is_losing(other)
     };
     ensemble.has_quorum_without(member.id)
         && (is_losing(member)
@@ -171,13 +171,15 @@ pub(super) fn kept_log_volume(
     role: Role,
 ) -> Option<ValidVolume> {
     let set = observed.objects.stateful_sets.get(&role);
-    let outage = observed.false_since("QuorumAvailable").map(|it| observed.now.duration_since(it));
+    let outage =
+        observed.false_since("QuorumAvailable").map(|since| observed.now.duration_since(since));
     // The elections that belong to the restarts do not end the move.
-    let continues =
-        set.is_some_and(|set| !set.has_log_volume()) && outage.is_none_or(|it| it < IDLE_GRACE);
+    let continues = set.is_some_and(|set| !set.has_log_volume())
+        && outage.is_none_or(|duration| duration < IDLE_GRACE);
     if may_replace(cluster, observed, ensemble, role) && (continues || ensemble.has_quorum()) {
         return None;
     }
+
     // While the ensemble is stopped, the spec has no members.
     let is_needed = |member: &ClusterMember| {
         observed.stored_membership().is_none_or(|stored| stored.roles.contains_key(&member.id))
@@ -187,23 +189,23 @@ pub(super) fn kept_log_volume(
     observed.claims.iter().find_map(|(name, claim)| {
         let member = member_of_claim(cluster, name)?;
         let is_log = *name == claim_name(cluster.group(role).log_name, &member.pod);
-        (is_log
-            && member.role == role
-            && is_needed(&member)
-            && !claim.pending
-            && !claim.terminating)
-            .then(|| volume_of(claim))
+        let is_usable = !claim.pending && !claim.terminating;
+        (is_log && member.role == role && is_needed(&member) && is_usable).then(|| volume_of(claim))
     })
 }
 
 /// Expands the claims that are too small. Kubernetes does that without a restart of their pods.
 pub(super) fn expansions(differing: &[DifferingClaim], replaced: &[String]) -> Vec<ClaimChange> {
-    let expansion = |it: &DifferingClaim| {
-        let wanted = it.wanted.as_ref().filter(|_| it.difference == Difference::Expandable)?;
-        let (from, to) = (it.claim.requested.clone()?, wanted.size.clone());
+    let expansion = |DifferingClaim { member, claim, wanted, difference }: &DifferingClaim| {
+        let is_kept = !claim.terminating && !replaced.contains(&member.pod);
+        if *difference != Difference::Expandable || !is_kept {
+            return None;
+        }
+
+        let wanted = wanted.as_ref()?;
+        let (from, to) = (claim.requested.clone()?, wanted.size.clone());
         let action = ClaimAction::Expand { from, to, request: request_text(wanted) };
-        (!it.claim.terminating && !replaced.contains(&it.member.pod))
-            .then(|| ClaimChange::new(&it.claim, action))
+        Some(ClaimChange::new(claim, action))
     };
     differing.iter().filter_map(expansion).collect()
 }
@@ -224,17 +226,15 @@ pub(super) fn unbound_replacements(
             None => difference(claim, wanted).is_some(),
         };
         // Once bound, it would count as a volume that may have data.
-        let is_left = observed.cluster_id.is_none() && claim.is_older_than(cluster);
-        ((differs || is_left) && !has_outdated_templates(cluster, observed, member.role)).then(
-            || {
-                ClaimChange::delete(
-                    claim,
-                    "it was never bound, and is created again as the spec says",
-                )
-            },
-        )
+        let is_left_over = observed.cluster_id.is_none() && claim.is_older_than(cluster);
+
+        let is_due =
+            (differs || is_left_over) && !has_outdated_templates(cluster, observed, member.role);
+        let because = "it was never bound, and is created again as the spec says";
+        is_due.then(|| ClaimChange::delete(claim, because))
     };
-    let unbound = observed.claims.iter().filter(|(_, it)| it.was_never_bound() && !it.terminating);
+    let unbound =
+        observed.claims.iter().filter(|(_, claim)| claim.was_never_bound() && !claim.terminating);
     unbound.filter_map(replacement).collect()
 }
 
@@ -245,17 +245,19 @@ pub(super) fn has_outdated_templates(
     observed: &Observed,
     role: Role,
 ) -> bool {
-    observed.objects.stateful_sets.get(&role).is_some_and(|set| {
-        let current = set.claim_templates.iter();
-        let current =
-            current.map(|it| it.annotations().get(ANNOTATION_TEMPLATE_HASH).map(String::as_str));
-        let wanted = claim_templates(cluster, role);
-        let wanted = wanted.iter();
-        set.runs_apache()
-            || !current
-                .eq(wanted
-                    .map(|it| it["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH].as_str()))
-    })
+    let Some(set) = observed.objects.stateful_sets.get(&role) else {
+        return false;
+    };
+
+    let current_hashes = set
+        .claim_templates
+        .iter()
+        .map(|template| template.annotations().get(ANNOTATION_TEMPLATE_HASH).map(String::as_str));
+    let wanted = claim_templates(cluster, role);
+    let wanted_hashes = wanted
+        .iter()
+        .map(|template| template["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH].as_str());
+    set.runs_apache() || !current_hashes.eq(wanted_hashes)
 }
 
 /// A volume that is smaller than its claim requests.

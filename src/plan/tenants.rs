@@ -26,8 +26,8 @@ pub struct UserNodes {
 }
 
 impl UserNodes {
-    /// Also returns how to correct each invalid field. Such a field counts as unset, so that the
-    /// owner's limits always apply.
+    /// The limits and grants of a ZooKeeperUser, and a message for each invalid field that says how
+    /// to correct it. Such a field counts as unset, so that the owner's limits always apply.
     pub(super) fn new(
         cluster: &ValidCluster,
         tenant: Tenant<'_>,
@@ -103,7 +103,8 @@ impl UserNodes {
     }
 }
 
-/// None if the server would refuse the grant, or an access list with its user.
+/// Converts a grant of the spec. None if the server would refuse the grant, or an ACL that names
+/// its user.
 fn parse_grant(UserGrant { user, path, access }: &UserGrant) -> Option<Grant> {
     let is_valid = is_user_name(user)
         && user.matches('@').count() <= 1

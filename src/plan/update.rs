@@ -55,13 +55,12 @@ pub(super) fn choose(
         RenderedConfig::new(effective)
     };
     // Before the first quorum an update cannot interrupt clients, and may be what the quorum needs.
-    let current = observed
-        .objects
-        .config
-        .rendered
-        .clone()
-        .or_else(|| render_with_running_image(effective, observed, &newest))
-        .filter(|_| observed.cluster_id.is_some());
+    if observed.cluster_id.is_none() {
+        return (RenderedConfig::new(effective), None);
+    }
+
+    let stored = observed.objects.config.rendered.clone();
+    let current = stored.or_else(|| render_with_running_image(effective, observed, &newest));
     let Some(current) = current else {
         return (RenderedConfig::new(effective), None);
     };

@@ -85,9 +85,9 @@ pub(super) fn due(
             UserPassword::NotGenerated => None,
             UserPassword::Missing | UserPassword::Unusable(_) => return None,
         };
-        let is_due = password
-            .as_ref()
-            .is_none_or(|it| needs_certificate(cluster, secret, it, files, observed.now));
+        let is_due = password.as_ref().is_none_or(|password| {
+            needs_certificate(cluster, secret, password, files, observed.now)
+        });
         is_due.then(|| UserWithoutCredentials {
             user: user.clone(),
             password,
@@ -146,7 +146,7 @@ pub(super) fn secrets_to_write(
 pub(super) fn revoked(observed: &Observed) -> BTreeSet<&str> {
     let users = observed.secrets.users.iter();
     users
-        .filter(|(_, it)| **it == UserPassword::NotGenerated)
+        .filter(|(_, password)| **password == UserPassword::NotGenerated)
         .map(|(name, _)| name.as_str())
         .collect()
 }
@@ -178,7 +178,9 @@ impl UsersRefresh {
 /// The version of the users' file by pod, for the members that report one.
 fn reported_versions<'a>(observed: &Observed, roster: &'a Roster) -> BTreeMap<&'a String, u64> {
     let members = roster.members.iter();
-    members.filter_map(|it| Some((&it.pod, observed.report(it.id)?.users_version?))).collect()
+    members
+        .filter_map(|member| Some((&member.pod, observed.report(member.id)?.users_version?)))
+        .collect()
 }
 
 /// What to write so that the members get the newest logins.
@@ -189,17 +191,22 @@ pub(super) fn refresh(
     context: &BuildContext<'_>,
 ) -> UsersRefresh {
     let version = observed.objects.auth_secret.as_ref().and_then(users_version);
-    let Some(version) = version.filter(|_| !cluster.paused) else {
+    let Some(version) = version else {
         return UsersRefresh::default();
     };
+    if cluster.paused {
+        return UsersRefresh::default();
+    }
+
     let mut outdated = reported_versions(observed, roster);
     outdated.retain(|_, reported| *reported != version);
     let is_pending = !outdated.is_empty();
     let pods = outdated.into_iter().filter_map(|(name, reported)| {
         let pod = observed.pods.get(name)?;
         // An annotation triggers the next pass, so the last one has to take effect first.
-        let is_notified =
-            pod.users_version.is_some_and(|it| it == version || (reported < it && it < version));
+        let is_notified = pod.users_version.is_some_and(|annotated| {
+            annotated == version || (reported < annotated && annotated < version)
+        });
         (!is_notified).then(|| (name.clone(), pod.resource_version.clone()))
     });
     let (secret, changed_tenants) = tenants_update(cluster, context);

@@ -96,8 +96,11 @@ pub(crate) fn unsupported(
     if image == cluster.image {
         return None;
     }
-    let to =
-        of_image(&cluster.image).filter(|to| cluster.allowed_version != Some(to.to_string()))?;
+    let to = of_image(&cluster.image)?;
+    if cluster.allowed_version == Some(to.to_string()) {
+        return None;
+    }
+
     // The members' reports have the running version. Without them the StatefulSet's image counts.
     let mut running = observed
         .reports
@@ -107,6 +110,7 @@ pub(crate) fn unsupported(
     // During a rolling restart, both running versions have to allow the change.
     let serving = running.clone().max_by_key(|from| (!is_supported(*from, to), *from));
     let from = serving.or_else(|| of_image(image))?;
+
     // A member that does not answer may still have the old version.
     let has_silent_member =
         observed.reports.values().any(|report| matches!(report, Err(ReportError::Unreachable(_))));

@@ -94,14 +94,16 @@ impl k8s_openapi::Metadata for PravegaCluster {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error(
-        "the ZooKeeperCluster of this name was not created for this resource, and is not changed. \
-         To let it follow this resource, label it {LABEL_SERVES}={PRAVEGA}. It is then deleted \
-         with this resource's owner"
+        "the ZooKeeperCluster of this name was not created for this resource, and is not \
+         changed. To let that ZooKeeperCluster follow this resource, label it \
+         {LABEL_SERVES}={PRAVEGA}. The ZooKeeperCluster is then deleted with this resource's \
+         owner"
     )]
     NameTaken,
     #[error(
         "the deletion waits for metadata.finalizers. If pravega's operator is stopped, remove \
-         cleanUpZookeeperPVC there: Kubernetes then deletes the pods that this resource still owns"
+         the finalizer cleanUpZookeeperPVC: Kubernetes then deletes the pods that this resource \
+         still owns"
     )]
     BeingDeleted,
     #[error("the ConfigMap {0} of spec.volumes does not exist, and may have settings: create it")]
@@ -128,7 +130,7 @@ pub(crate) fn needs_adoption(stateful_set: Option<ObjectMeta>, record: Option<Ob
         || record.is_some_and(|record| record.owner_references.unwrap_or_default().is_empty())
 }
 
-/// `cluster` has the name of `resource`.
+/// The ZooKeeperCluster that `resource` asks for. `cluster` is the existing one of the same name.
 pub(crate) fn translate(
     resource: &PravegaCluster,
     cluster: Option<&ZooKeeperCluster>,
@@ -172,5 +174,7 @@ pub(crate) fn serves_pravega(cluster: &ZooKeeperCluster) -> bool {
 fn owners(resource: &PravegaCluster) -> Vec<OwnerReference> {
     let owners = resource.owner_references().iter().cloned();
     // Blocking an owner's deletion needs a permission for that owner.
-    owners.map(|it| OwnerReference { controller: None, block_owner_deletion: None, ..it }).collect()
+    owners
+        .map(|owner| OwnerReference { controller: None, block_owner_deletion: None, ..owner })
+        .collect()
 }

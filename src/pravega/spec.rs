@@ -85,12 +85,15 @@ pub(super) fn translate(
     if adopts {
         spec["adopt"] = json!({"statefulSetRef": {"name": name}});
     }
+
     for (from, to) in COPIED {
         if let Some(value) = rest.take(from) {
-            *to.split('/').fold(&mut spec, |object, key| &mut object[key]) = value;
+            let field = to.split('/').fold(&mut spec, |object, key| &mut object[key]);
+            *field = value;
         }
     }
-    let account = rest.take_if("pod/serviceAccountName", |it| !is_unset(it) && !lacks_account);
+    let account =
+        rest.take_if("pod/serviceAccountName", |account| !is_unset(account) && !lacks_account);
     if let Some(account) = account.filter(|account| account != name) {
         spec["pod"]["serviceAccountName"] = account;
     }
@@ -114,7 +117,9 @@ pub(super) fn translate(
         image["repository"].as_str().is_none_or(|name| name.ends_with("pravega/zookeeper"))
     });
     rest.take_if("kubernetesClusterDomain", |given| given == domain);
-    rest.take_if("ports", |ports| ports.as_array().is_some_and(|it| it.iter().all(is_own_port)));
+    rest.take_if("ports", |ports| {
+        ports.as_array().is_some_and(|ports| ports.iter().all(is_own_port))
+    });
     (spec, [paths(&rest.0, "spec"), ignored_settings].concat())
 }
 
@@ -157,6 +162,7 @@ fn add_pod_settings(
     ignored
 }
 
+/// Whether the members have this port anyway, under the same name.
 fn is_own_port(port: &Value) -> bool {
     let own = [
         ("client", PORT_CLIENT),
@@ -176,7 +182,7 @@ fn config(rest: &mut UnusedFields) -> Map<String, Value> {
     for (field, key) in CONFIG_KEYS.map(|key| (key, key)).into_iter().chain(RENAMED_CONFIG_KEYS) {
         config.extend(rest.take(&format!("config/{field}")).map(|value| (key.to_owned(), value)));
     }
-    // Members always do.
+    // Members always listen on all addresses, so the field is not reported as ignored.
     rest.take("config/quorumListenOnAllIPs");
     // In pravega's zoo.cfg, too, the keys above override additional ones.
     let additional = rest.take_entries("config/additionalConfig", |key, value| {
@@ -193,12 +199,14 @@ fn storage(rest: &mut UnusedFields, adopts: bool, is_ephemeral: Option<bool>) ->
         type_.as_str().is_some_and(|type_| type_.eq_ignore_ascii_case("ephemeral"));
     let is_ephemeral = is_ephemeral.unwrap_or(wants_ephemeral);
     if is_ephemeral != wants_ephemeral {
+        // Any value that remains makes the status name the field as ignored.
         rest.0["storageType"] = json!("changed");
     }
     if is_ephemeral {
         // The field is immutable, and a person's manifest for an adoption lacks it.
         return if adopts { json!({}) } else { json!({"type": "Ephemeral"}) };
     }
+
     let size = rest.take("persistence/spec/resources/requests/storage");
     // An adoption takes the size from the source.
     let size = size.or_else(|| (!adopts).then(|| "20Gi".into()));
@@ -215,6 +223,7 @@ fn storage(rest: &mut UnusedFields, adopts: bool, is_ephemeral: Option<bool>) ->
     storage
 }
 
+/// The fields of pravega's spec that are not translated yet. Taking a field removes it.
 struct UnusedFields(Value);
 
 impl UnusedFields {

@@ -73,7 +73,10 @@ pub(crate) fn status(
 /// None while all members are Apache's. pravega's operator may then run, and would undo each write.
 /// It keeps conditions that it does not know (`setClusterCondition` in its `status.go`).
 fn status_to_repeat(cluster: &ZooKeeperCluster) -> Option<&ZooKeeperClusterStatus> {
-    let status = cluster.status.as_ref().filter(|_| serves_pravega(cluster))?;
+    if !serves_pravega(cluster) {
+        return None;
+    }
+    let status = cluster.status.as_ref()?;
     let has_moved = status.adoption.as_ref().is_some_and(|adoption| adoption.moved_members > 0);
     (cluster.spec.adopt.is_none() || has_moved).then_some(status)
 }
@@ -112,7 +115,7 @@ impl PravegaStatus {
             if let ("Error", Some(refusal)) = (type_, refusal) {
                 self.set_condition(type_, "True", "NotAccepted", &refusal.to_string(), now);
             } else if let Some(own) =
-                status.conditions.iter().flatten().find(|it| it.type_ == own_type)
+                status.conditions.iter().flatten().find(|condition| condition.type_ == own_type)
             {
                 self.set_condition(type_, &own.status, &own.reason, &own.message, now);
             }

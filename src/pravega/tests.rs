@@ -98,7 +98,7 @@ fn a_cluster_without_the_label_is_neither_written_nor_reported() {
     let (resource, mut cluster) =
         (resource(&Value::Null), ZooKeeperCluster::new("demo", Default::default()));
     set_adoption(&mut cluster, "Holding", 3);
-    let outcome = translate(&resource, Some(&cluster), NEW).map(|it| it.ignored);
+    let outcome = translate(&resource, Some(&cluster), NEW).map(|translation| translation.ignored);
     let status = json!(status(&resource.status, Some(&cluster), &outcome, Timestamp::UNIX_EPOCH));
     assert_eq!(status["conditions"][0]["reason"], "NameTaken");
     assert_eq!(status["readyReplicas"], 0);

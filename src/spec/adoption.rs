@@ -35,8 +35,11 @@ impl RequestedCluster {
         Ok(cluster)
     }
 
-    /// Checks what the API server cannot while `adopt` is removed or added. The pods were created from the
-    /// spec `running`, which has the defaults that they have `inherited`.
+    /// Checks that this spec may follow the spec `running`, from which the pods were created.
+    ///
+    /// `spec.adopt` must stay until the adoption in `inherited` is finished, and the layout of the
+    /// volumes must not change. The API server cannot check this while `spec.adopt` is removed or
+    /// added.
     pub(crate) fn check_may_follow(
         &self,
         running: &ZooKeeperClusterSpec,
@@ -44,7 +47,8 @@ impl RequestedCluster {
     ) -> Result<(), InvalidSpec> {
         if self.spec.adopt.is_none() && inherited.is_some_and(|source| source.way_back.is_some()) {
             return Err(invalid(
-                "the adoption is not finished: add adopt again, and wait for the phase Finished",
+                "the adoption is not finished: add spec.adopt again, and wait for the phase \
+                 Finished",
             ));
         }
 
@@ -55,8 +59,9 @@ impl RequestedCluster {
         };
         if layout(&self.spec) != layout(running) {
             return Err(invalid(format!(
-                "the members' files need {}. These fields can change only together with adopt: add adopt \
-                 again with the goal Finish if it is missing, and then replace it by these values",
+                "the members' existing files need {}. These fields can change only together \
+                 with spec.adopt: add spec.adopt again with the goal Finish if it is missing. \
+                 Then remove spec.adopt and set these values in one change",
                 layout(running)
             )));
         }
@@ -64,6 +69,8 @@ impl RequestedCluster {
     }
 }
 
+/// Fills the unset fields of `spec` from `defaults`, which describe the adoption's source.
+/// `compatibility` always comes from `defaults`.
 fn fill_defaults(spec: &mut ZooKeeperClusterSpec, defaults: ZooKeeperClusterSpec) {
     let mut config = defaults.config.unwrap_or_default();
     config.extend(spec.config.take().unwrap_or_default());
@@ -110,7 +117,8 @@ fn fill_defaults(spec: &mut ZooKeeperClusterSpec, defaults: ZooKeeperClusterSpec
     }
 }
 
-/// A generated password would lock the source's clients out, so only a named one replaces the source's.
+/// Adds a user of the adoption's source to `users`. A user of that name in the spec stays only if
+/// it names a Secret: a generated password would lock the source's clients out.
 fn fill_user(users: &mut Vec<User>, source: User) {
     match users.iter_mut().find(|user| user.name == source.name) {
         None => users.push(source),

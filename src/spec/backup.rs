@@ -85,7 +85,8 @@ pub(super) fn parse_backup(
     }))
 }
 
-/// None for a `backupRef`: `observe` replaces it by its archive.
+/// Checks `spec.restoreFrom` and fills in its defaults. None if the field is unset, or if it has a
+/// `backupRef`: `observe` later replaces that by the backup's archive.
 pub(crate) fn parse_restore(
     spec: &ZooKeeperClusterSpec,
 ) -> Result<Option<ValidRestore>, InvalidSpec> {
@@ -115,6 +116,8 @@ pub(crate) fn parse_zxid(text: &str) -> Option<i64> {
     i64::from_str_radix(text.strip_prefix("0x")?, 16).ok()
 }
 
+/// The URL, the endpoint and the volume claim of an archive, without trailing slashes. Two
+/// locations with the same values are the same archive.
 fn identity(location: &ArchiveLocation) -> [Option<&str>; 3] {
     let claim = location.volume_claim_ref.as_ref().map(|claim| &claim.name);
     [location.url.as_ref(), location.endpoint.as_ref(), claim]
@@ -154,7 +157,8 @@ fn is_url(text: &str, schemes: &[&str], punctuation: &str) -> bool {
     })
 }
 
-/// Rejects `.` and `..`, too, which would give one archive several URLs.
+/// Whether `text` is not empty and has only ASCII letters, digits and characters of `punctuation`.
+/// `.` and `..` are rejected, because they would give one archive several URLs.
 fn is_word(text: &str, punctuation: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || punctuation.contains(c);
     !matches!(text, "" | "." | "..") && text.chars().all(is_allowed)

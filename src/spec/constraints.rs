@@ -63,7 +63,8 @@ pub struct Constraints {
 }
 
 impl Constraints {
-    /// Those of `spec.compatibility`, which last.
+    /// Checks `spec.compatibility`, and returns the constraints that remain after an adoption has
+    /// finished.
     pub(super) fn parse(spec: &ZooKeeperClusterSpec) -> Result<Self, InvalidSpec> {
         let compatibility = spec.compatibility.clone().unwrap_or_default();
         let skips_acl = compatibility.access_lists == Some(AccessLists::Ignore);
@@ -102,7 +103,9 @@ impl Constraints {
             )));
         }
         if alias.is_some_and(|alias| alias.port == Some(secure_client_port)) {
-            return Err(invalid("change services.alias.port: the Service has this port for TLS"));
+            return Err(invalid(
+                "change services.alias.port: the Service already uses this port for TLS",
+            ));
         }
 
         let volumes = compatibility.volumes.unwrap_or_default();
@@ -133,7 +136,8 @@ impl Constraints {
         })
     }
 
-    /// Adds those that let Apache's server return.
+    /// Adds the constraints that let an unfinished adoption return to Apache's server. `is_alone`
+    /// says that the ensemble has only one member.
     pub(super) fn keep_open(&mut self, way_back: &WayBack, is_alone: bool) {
         self.may_run_apache = true;
         self.member_tls.clone_from(&way_back.member_tls);

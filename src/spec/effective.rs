@@ -18,7 +18,7 @@ pub struct EffectiveCluster {
     pub image: String,
     /// How far members use TLS with each other, in the current step towards the requested level.
     pub peer_tls: ProtectionLevel,
-    /// The same for logins between members.
+    /// How far members log in to each other, in the current step towards the requested level.
     pub peer_login: ProtectionLevel,
     /// The archive that new pods get access to.
     pub restore_from: Option<ValidRestore>,

@@ -97,7 +97,8 @@ impl ValidCluster {
     /// if it can have no server id.
     pub fn member(&self, role: Role, ordinal: u8) -> Option<ClusterMember> {
         let offset = match role {
-            Role::Participant => Some(ordinal).filter(|it| *it < OBSERVER_ID_OFFSET)?,
+            Role::Participant if ordinal < OBSERVER_ID_OFFSET => ordinal,
+            Role::Participant => return None,
             Role::Observer => ordinal.checked_add(OBSERVER_ID_OFFSET)?,
         };
         let id = ServerId(self.first_server_id.0.checked_add(offset)?);
@@ -122,11 +123,15 @@ impl ValidCluster {
     /// The member whose pod has this name.
     pub fn member_of_pod(&self, pod: &str) -> Option<ClusterMember> {
         let ordinal = pod.rsplit_once('-')?.1.parse().ok()?;
-        ROLES.into_iter().filter_map(|role| self.member(role, ordinal)).find(|it| it.pod == pod)
+        ROLES
+            .into_iter()
+            .filter_map(|role| self.member(role, ordinal))
+            .find(|member| member.pod == pod)
     }
 }
 
-/// The first server id, the voters and the observers.
+/// Checks the members' numbers, pods and storage. Returns the first server id, the voters and the
+/// observers.
 pub(super) fn parse(
     spec: &ZooKeeperClusterSpec,
 ) -> Result<(ServerId, MemberGroup, MemberGroup), InvalidSpec> {

@@ -48,7 +48,8 @@ fn namespaces_of<'a>(
         .map(|team| team.namespace.as_str())
 }
 
-/// Otherwise one team could lock out the clients of another, or get their data.
+/// Checks that no principal is given to two namespaces. Otherwise one team could lock out the
+/// clients of another, or get their data.
 fn check_teams_are_disjoint(teams: &[NamespacePrincipals]) -> Result<(), InvalidSpec> {
     for NamespacePrincipals { namespace, principals } in teams {
         for principal in principals {
@@ -110,20 +111,22 @@ pub(crate) struct Keytab {
 }
 
 impl Keytab {
-    /// The error says why the file is unusable.
+    /// Reads a keytab file. The error says why the file is unusable.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
         if bytes.len() > KEYTAB_KIB_MAX << 10 {
             return Err(format!("it is larger than {KEYTAB_KIB_MAX} KiB"));
         }
         let keytab = zk_kerberos::Keytab::parse(bytes, "*").map_err(|why| format!("it {why}"))?;
-        let usable = keytab.entries.iter().filter(|it| it.cipher.is_supported());
+        let usable = keytab.entries.iter().filter(|entry| entry.cipher.is_supported());
         Ok(Self {
             bytes: bytes.to_vec(),
-            principals: usable.map(|it| it.principal.to_string().to_ascii_lowercase()).collect(),
+            principals: usable
+                .map(|entry| entry.principal.to_string().to_ascii_lowercase())
+                .collect(),
             versions: keytab
                 .entries
                 .iter()
-                .map(|it| (it.principal.to_string(), it.version))
+                .map(|entry| (entry.principal.to_string(), entry.version))
                 .collect(),
         })
     }

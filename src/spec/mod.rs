@@ -535,7 +535,8 @@ fn client_certificate(
     })
 }
 
-/// The host becomes part of connect strings, and of a certificate that other namespaces trust.
+/// Checks `services.members.host`, and returns `services` unchanged. The host becomes part of
+/// connect strings, and of a certificate that other namespaces trust.
 fn member_services(
     services: Option<MemberServices>,
     domain: &str,
@@ -566,7 +567,8 @@ fn certificate_lifetime(tls: Option<&Tls>) -> Result<SignedDuration, InvalidSpec
 /// Checks the names of the Secrets and namespaces that the operator reads.
 fn check_references(auth: &Auth, tls: &ClientTls) -> Result<(), InvalidSpec> {
     let passwords = auth.users.iter().flatten().map(|user| &user.password_secret_ref);
-    let passwords = passwords.chain(auth.superuser.iter().map(|it| &it.password_secret_ref));
+    let passwords =
+        passwords.chain(auth.superuser.iter().map(|superuser| &superuser.password_secret_ref));
     let mut names = passwords
         .flatten()
         .map(|secret| &secret.name)
@@ -582,7 +584,8 @@ fn check_references(auth: &Auth, tls: &ClientTls) -> Result<(), InvalidSpec> {
     }
 }
 
-/// Sorted by name, so that their order in the spec does not matter.
+/// Checks `auth.users`, and returns them sorted by name, so that their order in the spec does not
+/// matter.
 fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, InvalidSpec> {
     let given = auth.users.as_deref().unwrap_or_default();
     if given.len() > USERS_MAX {
@@ -614,9 +617,9 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
         let (secret, key) = named.map(|secret| (secret.name, secret.key)).unzip();
         let Some(secret) = secret.or_else(|| user_secret_name(cluster, name)) else {
             return Err(invalid(format!(
-                "set passwordSecretRef for {name} in auth.users: the Secret that the operator would \
-                 create cannot have this name in its own. Or use lower-case letters, digits, '-' and \
-                 '.' only"
+                "set passwordSecretRef for {name} in auth.users: the operator cannot create a \
+                 Secret for this user, because the user's name does not fit into a Secret's \
+                 name. Or use lower-case letters, digits, '-' and '.' only"
             )));
         };
         let valid = ValidUser {
@@ -657,6 +660,7 @@ pub(crate) fn is_object_name(name: &str) -> bool {
 /// and the 60 s of Flink and Curator.
 const SESSION_TIMEOUT_MS_MAX: i64 = 120_000;
 
+/// Checks `spec.config`, and returns those settings for zoo.cfg together with the defaults.
 fn config(spec: &ZooKeeperClusterSpec) -> Result<BTreeMap<String, String>, InvalidSpec> {
     let mut config: BTreeMap<String, String> =
         DEFAULT_CONFIG.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
@@ -702,6 +706,7 @@ fn cluster_id(namespace: &str, name: &str) -> String {
     let digest = hash.finalize();
     let mut bytes = [0_u8; 16];
     bytes.copy_from_slice(&digest[..16]);
+    // RFC 9562 reserves these bits for the version (8) and the variant.
     bytes[6] = (bytes[6] & 0x0f) | 0x80;
     bytes[8] = (bytes[8] & 0x3f) | 0x80;
     let hex = hexadecimal(&bytes);

@@ -26,7 +26,8 @@ pub(super) fn parse_common_metadata(mut metadata: Metadata) -> Result<Metadata, 
     Ok(metadata)
 }
 
-/// The overrides have to be a valid pod template, so that the merged template is one, too.
+/// Checks the `overrides` of the pod options in `field`. They must not disable a protection, and
+/// have to be a valid pod template, so that the merged template is one, too.
 pub(super) fn check_pod(field: &str, options: &PodOptions) -> Result<(), InvalidSpec> {
     let Some(overrides) = &options.overrides else {
         return Ok(());
@@ -51,6 +52,8 @@ fn check_metadata(field: &str, metadata: &Metadata) -> Result<(), InvalidSpec> {
     }
 }
 
+/// Checks that each patch in `spec.overrides` fits its object, and changes no field that the
+/// operator relies on.
 pub(super) fn check_objects(overrides: &Overrides) -> Result<(), InvalidSpec> {
     const STATEFUL_SET: [&str; 9] = [
         "replicas",

@@ -45,6 +45,7 @@ pub(crate) fn parse_quota(field: &str, quota: Option<&UserQuota>) -> (TenantSett
     (limits, mistakes)
 }
 
+/// A limit on a rate. None if `number` is unset, zero or negative.
 fn rate(number: Option<i64>) -> Option<NonZeroU64> {
     NonZeroU64::new(number?.try_into().ok()?)
 }

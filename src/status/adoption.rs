@@ -18,8 +18,8 @@ pub(super) fn problem(plan: &Plan) -> Option<Explanation> {
 pub(super) fn advice(plan: &Plan) -> Explanation {
     let (namespace, name) = (&plan.effective.namespace, &plan.effective.name);
     let status = plan.adoption.as_ref();
-    let waiting = status.filter(|it| it.phase == AdoptionPhase::AwaitingApproval);
-    problem(plan).unwrap_or_else(|| match waiting.and_then(|it| it.plan_id.as_ref()) {
+    let waiting = status.filter(|status| status.phase == AdoptionPhase::AwaitingApproval);
+    problem(plan).unwrap_or_else(|| match waiting.and_then(|status| status.plan_id.as_ref()) {
         Some(id) => Reason::AwaitingApproval.with(format!(
             "read the plan with `kubectl zk adopt {name}`, or in status.adoption.plan, and approve it: kubectl patch --namespace {namespace} \
              zookeeperclusters.{GROUP} {name} --type merge \

@@ -37,9 +37,13 @@ pub(super) fn archive_status(
         status.member_since = Some(stored_time(observed.now));
     }
     let writes_destination = report.active && observed.has_destination(cluster, pod);
-    let Some(range) = report.restorable.as_ref().filter(|_| writes_destination) else {
+    if !writes_destination {
+        return status;
+    }
+    let Some(range) = &report.restorable else {
         return status;
     };
+
     let gaps = report.gaps.iter().map(|gap| ArchiveGap {
         from: stored_time(timestamp(gap.from.time)),
         to: earliest_time(timestamp(gap.until.time)),
@@ -63,13 +67,18 @@ pub(super) fn archive_status(
 }
 
 pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
-    let error = archiver(observed, plan)?.1.expiry_error.as_ref()?;
+    let (_, report) = archiver(observed, plan)?;
+    let error = report.expiry_error.as_ref()?;
     Some(format!("the archive keeps growing, because expired data cannot be deleted: {error}"))
 }
 
 /// The last known result stays, because later pods may not report it.
 pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Option<RestoredFrom> {
-    observed.cluster_id.as_ref()?;
+    let has_formed = observed.cluster_id.is_some();
+    if !has_formed {
+        return None;
+    }
+
     let pod = observed.pods.get(&cluster.members.first()?.pod);
     match pod.and_then(|pod| pod.restore.as_ref()) {
         Some(RestoreView::Finished(_, Some(result))) => Some(RestoredFrom {
@@ -134,8 +143,9 @@ impl BackupProgress {
     /// The progress that the member in this pod reports.
     pub(crate) fn reported(cluster: &ValidCluster, pod: &str, report: &BackupReport) -> Self {
         let (range, started) = (report.range.as_ref(), timestamp(report.started));
-        let took =
-            report.duration_seconds.and_then(|it| SignedDuration::try_from_secs_f64(it).ok());
+        let took = report
+            .duration_seconds
+            .and_then(|seconds| SignedDuration::try_from_secs_f64(seconds).ok());
         let status = ZooKeeperBackupStatus {
             member: Some(pod.to_owned()),
             zxid: report.zxid.map(|zxid| zxid.to_string()),

@@ -82,7 +82,7 @@ fn inherited_key_store(cluster: &ValidCluster, usage: CertificateUse) -> Option<
 fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {
     match &cluster.client_certificate {
         _ if cluster.paused => {
-            "the operator changes nothing while spec.paused is set, so remove it".to_owned()
+            "the operator changes nothing while spec.paused is set, so remove that field".to_owned()
         }
         ClientCertificateSource::Secret(name) if is_provided => {
             format!("put a new one into the Secret {name}")

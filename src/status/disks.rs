@@ -42,11 +42,13 @@ fn list_pods(
     (!pods.is_empty()).then(|| pods.join(", "))
 }
 
+/// The earliest time that any member can undo to.
 pub(super) fn undo_from(observed: &Observed, plan: &Plan) -> Option<Time> {
     let oldest = disks(observed, plan).filter_map(|(_, disk)| disk.undo_from.as_ref());
     oldest.map(|oldest| earliest_time(timestamp(oldest.time))).min()
 }
 
+/// When the first disk will be full, if that is within a week.
 pub(super) fn full_at(observed: &Observed, plan: &Plan) -> Option<Time> {
     let first = disks(observed, plan).filter_map(|(_, disk)| disk.full_at.map(timestamp)).min()?;
     (first.duration_since(observed.now) < DAY * 7).then(|| stored_time(first))
@@ -62,16 +64,19 @@ pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
 pub(super) fn undo_warning(observed: &Observed, plan: &Plan) -> Option<String> {
     let pods = list_pods(observed, plan, |disk| disk.undo_shortened)?;
     Some(format!(
-        "undo on {pods} reaches less far than autopurge.retainHours, because logs were deleted for \
-         space: increase the size in spec.storage, or limit the writers that `kubectl zk top` shows"
+        "undo on {pods} does not reach back as far as autopurge.retainHours, because logs were \
+         deleted to free disk space: increase the size in spec.storage, or limit the writers that \
+         `kubectl zk top` shows"
     ))
 }
 
 const MEMORY_REMEDY: &str = "increase the memory limit in spec.pod.resources, or delete nodes";
 
 fn pods_with_low_memory(observed: &Observed, plan: &Plan) -> Option<String> {
-    let is_low =
-        |id| observed.report(id).and_then(|it| it.memory.as_ref()).is_some_and(|it| it.low);
+    let is_low = |id| {
+        let memory = observed.report(id).and_then(|report| report.memory.as_ref());
+        memory.is_some_and(|memory| memory.low)
+    };
     let low = plan.roster.members.iter().filter(|member| is_low(member.id));
     let pods: Vec<&str> = low.map(|member| member.pod.as_str()).collect();
     (!pods.is_empty()).then(|| pods.join(", "))
@@ -83,7 +88,8 @@ pub(super) fn memory_warning(observed: &Observed, plan: &Plan) -> Option<String>
 }
 
 pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    let mut memories = observed.reports.values().flatten().filter_map(|it| it.memory.as_ref());
+    let mut memories =
+        observed.reports.values().flatten().filter_map(|report| report.memory.as_ref());
     if memories.any(|memory| memory.refusing_writes) {
         let pods = pods_with_low_memory(observed, plan).unwrap_or_else(|| "a voter".to_owned());
         return Some(Reason::WritesRefused.with(format!(
@@ -91,6 +97,7 @@ pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {
              {MEMORY_REMEDY}"
         )));
     }
+
     let low = list_pods(observed, plan, |disk| disk.low);
     if disks(observed, plan).any(|(_, disk)| disk.refusing_writes) {
         let pods = low.as_deref().unwrap_or("too many members");
@@ -106,6 +113,7 @@ pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {
                 .with(format!("disk space is low on {pods}: {}", remedy(observed, plan))),
         );
     }
+
     disks(observed, plan).find_map(|(pod, disk)| {
         let damage = disk.last_damage.as_ref().filter(|damage| !damage.repaired)?;
         let message = format!(

@@ -26,7 +26,9 @@ pub(super) fn principals(observed: &Observed, plan: &Plan) -> Option<Vec<String>
     }
     let outside = outside_hosts(cluster, observed, &plan.client_addresses).into_iter();
     // The name of an address depends on the clients' DNS.
-    hosts.extend(outside.filter(|it| it.parse::<IpAddr>().is_err()).map(|it| it.to_lowercase()));
+    let names = outside.filter(|host| host.parse::<IpAddr>().is_err());
+    hosts.extend(names.map(|name| name.to_lowercase()));
+
     let principal = |host| format!("{}/{host}@{}", kerberos.service, kerberos.realm);
     Some(hosts.into_iter().map(principal).collect())
 }

@@ -106,6 +106,7 @@ pub(crate) fn status(
     };
     // The cluster id is never removed.
     status.cluster_id = previous.and_then(|status| status.cluster_id.clone()).or(status.cluster_id);
+
     let mut states = match outcome {
         Outcome::Planned(cluster, observed, plan) => evaluate_conditions(cluster, observed, plan),
         Outcome::Retried(cluster, observed, plan) => {
@@ -149,6 +150,7 @@ pub(crate) fn status(
             states.push(condition_state("QuorumAvailable", None, reason.with(message)));
         }
     }
+
     // A failed reconciliation has not checked this generation, so the old one stays. Otherwise
     // `kubectl wait` would accept an outdated Ready.
     status.observed_generation = match outcome {
@@ -160,6 +162,7 @@ pub(crate) fn status(
         | Outcome::Refused(_)
         | Outcome::Planned(..) => generation,
     };
+
     let is_stalled = states.iter().any(|state| state.type_ == stalled::CONDITION);
     let mut conditions = merge_conditions(previous, states, generation, now);
     // By the convention of kstatus, it exists only while it is True.
@@ -186,12 +189,13 @@ pub(crate) fn is_worth_writing(
     now: Timestamp,
 ) -> bool {
     let is_similar = |old: i32, new: i32| old < 2 * new && new < 2 * old || old == new;
-    let clients = old.and_then(|old| old.plaintext_clients);
-    let clients =
-        clients.filter(|old| new.plaintext_clients.is_some_and(|new| is_similar(*old, new)));
-    let still = |status: &ZooKeeperClusterStatus| {
+    let old_clients = old.and_then(|old| old.plaintext_clients);
+    let similar_clients =
+        old_clients.filter(|old| new.plaintext_clients.is_some_and(|new| is_similar(*old, new)));
+
+    let stable_fields = |status: &ZooKeeperClusterStatus| {
         let mut status = status.clone();
-        status.plaintext_clients = clients.or(status.plaintext_clients);
+        status.plaintext_clients = similar_clients.or(status.plaintext_clients);
         (status.undo_from, status.disk_full_at) = (None, None);
         if let Some(archive) = &mut status.backup {
             (archive.restorable_to, archive.last_zxid) = (None, None);
@@ -202,9 +206,12 @@ pub(crate) fn is_worth_writing(
         }
         status
     };
-    old.is_none_or(|old| still(old) != still(new) || has_outdated_times(old, new, now))
+    old.is_none_or(|old| {
+        stable_fields(old) != stable_fields(new) || has_outdated_times(old, new, now)
+    })
 }
 
+/// Whether a time that advances by itself has moved so far that the stored one would mislead.
 fn has_outdated_times(
     old: &ZooKeeperClusterStatus,
     new: &ZooKeeperClusterStatus,
@@ -248,9 +255,10 @@ fn observed_fields(
     let leader_report = plan.ensemble.leader.and_then(|id| observed.report(id));
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
     let members = all_members(cluster, plan);
-    let with_pod = |role: Role, holds: &dyn Fn(&ClusterMember) -> bool| {
-        let all =
-            members.iter().filter(|it| it.role == role && observed.pods.contains_key(&it.pod));
+    let count_pods = |role: Role, holds: &dyn Fn(&ClusterMember) -> bool| {
+        let all = members
+            .iter()
+            .filter(|member| member.role == role && observed.pods.contains_key(&member.pod));
         Some(count(all.filter(|member| holds(member)).count()))
     };
     let is_updated = |member: &ClusterMember| {
@@ -262,12 +270,14 @@ fn observed_fields(
         ready_replicas: Some(count(ready_voters.count())),
         replicas: match plan.ensemble.membership {
             Some(_) => Some(count(voters.len())),
-            None => with_pod(Role::Participant, &|_| true),
+            None => count_pods(Role::Participant, &|_| true),
         },
-        updated_replicas: with_pod(Role::Participant, &is_updated),
-        observers: with_pod(Role::Observer, &|_| true),
-        ready_observers: with_pod(Role::Observer, &|it| serves(cluster, observed, plan, it.id)),
-        updated_observers: with_pod(Role::Observer, &is_updated),
+        updated_replicas: count_pods(Role::Participant, &is_updated),
+        observers: count_pods(Role::Observer, &|_| true),
+        ready_observers: count_pods(Role::Observer, &|member| {
+            serves(cluster, observed, plan, member.id)
+        }),
+        updated_observers: count_pods(Role::Observer, &is_updated),
         selector: Some(format!(
             "{},{LABEL_ROLE}={}",
             cluster.selector(),
@@ -323,14 +333,16 @@ fn update_status(cluster: &RequestedCluster, plan: &Plan, update: &Update) -> Up
         Stage::Held if cluster.loses_data_in_restart() => (
             UpdateState::Held,
             format!(
-                "{what}, and a restart would lose the data. To keep it, set spec.replicas to 3. To let \
-                 the next pod run the new release, annotate the resource with {ANNOTATION_UPDATE}={RELEASE}"
+                "{what}, and a restart would lose the data. To keep the data, set spec.replicas \
+                 to 3. To let the next pod run the new release, annotate the resource with \
+                 {ANNOTATION_UPDATE}={RELEASE}"
             ),
         ),
         Stage::Held => (
             UpdateState::Held,
             format!(
-                "{what}. To allow it, annotate the resource with {ANNOTATION_UPDATE}={RELEASE}"
+                "{what}. To allow the update, annotate the resource with \
+                 {ANNOTATION_UPDATE}={RELEASE}"
             ),
         ),
         Stage::Unsupported => {
@@ -392,7 +404,8 @@ fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> Me
         Some(membership) => membership.roles.get(&member.id).copied(),
         None => Some(report.and_then(|report| report.role.known()).unwrap_or(member.role)),
     };
-    let node = observed.node_of(&member.pod).filter(|_| !plan.effective.is_stopped()).cloned();
+    let node =
+        if plan.effective.is_stopped() { None } else { observed.node_of(&member.pod).cloned() };
     MemberStatus {
         pod: member.pod.clone(),
         id: i32::from(member.id.0),
@@ -467,9 +480,10 @@ fn evaluate_conditions(
         }
         _ => progress(plan),
     };
+
     let is_progressing =
         !matches!(plan.action, Action::Nothing | Action::Paused | Action::Wait(Waiting::Person));
-    let steady = match plan.action {
+    let is_steady = match plan.action {
         Action::Nothing | Action::Wait(Waiting::Certificates(_)) => true,
         Action::Paused => {
             runs_newest_template(observed, plan)
@@ -479,7 +493,7 @@ fn evaluate_conditions(
         }
         _ => false,
     };
-    let is_ready = steady && serving == wanted && degraded.is_none();
+    let is_ready = is_steady && serving == wanted && degraded.is_none();
     let count = format!("{serving} of {wanted} members serve");
     let readiness = match &degraded {
         Some(problem) => problem.clone(),
@@ -493,6 +507,7 @@ fn evaluate_conditions(
             progress.reason.with(format!("{count}{others}: {}{causes}", progress.message))
         }
     };
+
     let stalled = stalled::cause(observed, plan, degraded.as_ref());
     let as_expected = || Reason::AsExpected.with("no action is needed");
     let mut conditions = vec![

@@ -75,7 +75,7 @@ fn object_not_owned(
 ) -> Option<Explanation> {
     let name = &cluster.name;
     let mut foreign = plan.foreign.iter();
-    if let Some(orphan) = foreign.find(|it| it.owner == ForeignOwner::Removed) {
+    if let Some(orphan) = foreign.find(|other| other.owner == ForeignOwner::Removed) {
         let message = format!(
             "the operator changes nothing, because objects such as {orphan} have this cluster's label \
              and no owner, as after a restore. They may have keys that clients need, so keep them: \
@@ -85,6 +85,7 @@ fn object_not_owned(
         );
         return Some(Reason::NameConflict.with(message));
     }
+
     // Garbage collection takes seconds. If it takes longer, a finalizer blocks it.
     let is_late = cluster
         .created
@@ -106,8 +107,9 @@ fn object_not_owned(
                  {LABEL_CLUSTER}={name} to use its data"
             ),
             ForeignOwner::Unknown | ForeignOwner::Removed => format!(
-                "{other} was not created by this cluster: delete or rename it, or annotate it with \
-                 {ANNOTATION_ADOPT}={name} to let the operator change it, and delete it with the cluster"
+                "{other} was not created by this cluster: delete or rename it, or annotate it \
+                 with {ANNOTATION_ADOPT}={name} to let the operator manage it. It is then deleted \
+                 with the cluster"
             ),
         })
         .collect();
@@ -116,6 +118,7 @@ fn object_not_owned(
     if more > 0 {
         found.push(format!("and {more} more"));
     }
+
     let advice = match observed.foreign.get(&Kind::StatefulSet(Role::Participant)) {
         Some(ForeignOwner::Controller(_) | ForeignOwner::Unknown) => {
             "If they belong to an ensemble whose data you need, delete only this resource, and create \
@@ -143,33 +146,23 @@ fn quorum_lost(
         return None;
     }
     let (voters, majority) = (ensemble.voters.len(), ensemble.majority());
-    let since = |id: &ServerId| {
-        let member = cluster.member_with_id(*id)?;
-        let pod = observed.pods.get(&member.pod);
-        // A missing pod counts as gone forever, unless the StatefulSet has just asked for it.
-        let asked = observed.objects.voter_set().and_then(|set| set.changed);
-        let missing = match observed.objects.pod_count(Role::Participant) {
-            Some(0) => SignedDuration::ZERO,
-            _ => asked.map_or(SignedDuration::MAX, |asked| observed.now.duration_since(asked)),
-        };
-        Some(pod.map_or(missing, |pod| {
-            let since = pod.unready_since.or(node_lost_since(observed, &member));
-            since.map_or(SignedDuration::ZERO, |since| observed.now.duration_since(since))
-        }))
-    };
+
     // After a stop, all pods need nodes, volumes and images.
     let timeout = if observed.was_stopped() { SERVE_TIMEOUT } else { ELECTION_TIMEOUT };
-    let long_gone =
-        ensemble.voters.iter().filter(|id| since(id).is_some_and(|gone| gone > timeout)).count();
+    let is_long_gone =
+        |id: ServerId| unavailable_for(cluster, observed, id).is_some_and(|time| time > timeout);
+    let long_gone = ensemble.voters.iter().filter(|id| is_long_gone(**id)).count();
     // The other voters may still form a quorum: elections and restarts take less time.
     if voters - long_gone.min(voters) >= majority {
         return None;
     }
+
     let found = describe_voters_not_serving(cluster, observed, plan).join("; ");
-    if let Some(recovery) = plan.recovery.as_ref().filter(|r| !r.voting.is_empty()) {
+    if let Some(recovery) = plan.recovery.as_ref().filter(|recovery| !recovery.voting.is_empty()) {
         if recovery.starts_empty() {
             let message = format!(
-                "the data has ended with the pods, and the voters restart to begin empty. {found}"
+                "all data was lost with the pods, and the voters restart with empty disks. \
+                 {found}"
             );
             return Some(Reason::QuorumLost.with(message));
         }
@@ -182,42 +175,12 @@ fn quorum_lost(
             ),
         ));
     }
+
     let message = if let Some(loss) = &plan.loss {
         describe_loss(cluster, observed, loss)
     } else {
         let serve = ensemble.synced_voters.len();
-        let reports = ensemble.voters.iter().filter_map(|id| observed.report(*id));
-        let (damaged, emptied): (Vec<_>, Vec<_>) = reports
-            .filter(|report| report.has_no_vote())
-            .partition(|report| report.fault.is_some());
-        let remedy = match emptied.len() {
-            all if !damaged.is_empty() && all + damaged.len() == voters => {
-                "No voter has a complete history. Keep the volumes: damaged disks still have most of it. Each \
-                 member reports above what would be lost, and the command that accepts the loss"
-            }
-            0 => {
-                "Bring back as many voters as a majority lacks. Nothing is lost, and nothing is written until then"
-            }
-            all if all == voters && cluster.is_ephemeral() => {
-                if has_archive(cluster) {
-                    "The data has ended with the pods, but an archive may have it. Delete the resource, and create it \
-                     again with spec.backup.restorePolicy IfPresent, or with spec.restoreFrom"
-                } else {
-                    "The data has ended with the voters' pods. The ensemble starts empty once all other pods answer \
-                     without data, too: copy what you need from them, and delete them"
-                }
-            }
-            _ if cluster.is_ephemeral() => {
-                "The voters that do not answer may still have the data. Bring them back, or delete their pods to \
-                 give it up"
-            }
-            all if all == voters => {
-                "No voter has data, and an ensemble that had data does not start empty by itself. Bring back \
-                 the volumes, or delete the resource and its volume claims, and restore a backup into a new \
-                 cluster"
-            }
-            _ => "Bring back as many voters as a majority lacks, with their volumes",
-        };
+        let remedy = quorum_remedy(cluster, observed, plan);
         let names = members_domain(cluster, observed).map_or(String::new(), |old| {
             let new = &cluster.settings.cluster_domain;
             format!(
@@ -231,16 +194,79 @@ fn quorum_lost(
         )
     };
     let held = restart_held_by_data(plan).map(|why| {
-        format!(". {why}. To give it the newest spec at the cost of that data, delete the pod")
+        format!(". {why}. To apply the newest spec at the cost of that data, delete the pod")
     });
     Some(Reason::QuorumLost.with(message + &held.unwrap_or_default()))
+}
+
+/// How long a member's pod has been missing, unready, or on a lost node. None for an unknown id.
+fn unavailable_for(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    id: ServerId,
+) -> Option<SignedDuration> {
+    let member = cluster.member_with_id(id)?;
+    if let Some(pod) = observed.pods.get(&member.pod) {
+        let since = pod.unready_since.or(node_lost_since(observed, &member));
+        return Some(
+            since.map_or(SignedDuration::ZERO, |since| observed.now.duration_since(since)),
+        );
+    }
+
+    // A missing pod counts as gone forever, unless the StatefulSet has just asked for it.
+    let asked = observed.objects.voter_set().and_then(|set| set.changed);
+    Some(match observed.objects.pod_count(Role::Participant) {
+        Some(0) => SignedDuration::ZERO,
+        _ => asked.map_or(SignedDuration::MAX, |asked| observed.now.duration_since(asked)),
+    })
+}
+
+/// What to do about a lost quorum that the annotation for a recovery cannot bring back.
+fn quorum_remedy(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> &'static str {
+    let ensemble = &plan.ensemble;
+    let voters = ensemble.voters.len();
+    let reports = ensemble.voters.iter().filter_map(|id| observed.report(*id));
+    let (damaged, emptied): (Vec<_>, Vec<_>) =
+        reports.filter(|report| report.has_no_vote()).partition(|report| report.fault.is_some());
+
+    match emptied.len() {
+        empty if !damaged.is_empty() && empty + damaged.len() == voters => {
+            "No voter has a complete history. Keep the volumes: damaged disks still have most of it. Each \
+             member reports above what would be lost, and the command that accepts the loss"
+        }
+        0 => {
+            "Bring back enough voters to form a majority. Until then, the ensemble accepts \
+             no writes, but no data is lost"
+        }
+        empty if empty == voters && cluster.is_ephemeral() => {
+            if has_archive(cluster) {
+                "The data was lost with the pods, but an archive may have a copy. Delete the \
+                 resource, and create it again with spec.backup.restorePolicy IfPresent, or \
+                 with spec.restoreFrom"
+            } else {
+                "The voters' data was lost with their pods. The ensemble starts empty once \
+                 all other pods report empty disks, too: copy the data that you need from \
+                 those pods, and delete them"
+            }
+        }
+        _ if cluster.is_ephemeral() => {
+            "The voters that do not answer may still have the data. Bring them back, or \
+             delete their pods to give up that data"
+        }
+        empty if empty == voters => {
+            "No voter has data, and an ensemble that had data does not start empty by itself. Bring back \
+             the volumes, or delete the resource and its volume claims, and restore a backup into a new \
+             cluster"
+        }
+        _ => "Bring back enough voters to form a majority, with their volumes",
+    }
 }
 
 /// Describes what would be lost, which members could prevent that, and how to consent to the loss.
 fn describe_loss(cluster: &RequestedCluster, observed: &Observed, loss: &Loss) -> String {
     let emptied = loss.emptied.iter().map(|member| {
-        let report = observed.reports.get(&member.id);
-        let is_damaged = report.is_some_and(|it| it.as_ref().is_ok_and(|it| it.fault.is_some()));
+        let is_damaged =
+            matches!(observed.reports.get(&member.id), Some(Ok(report)) if report.fault.is_some());
         let disk = if is_damaged { "a damaged" } else { "an empty" };
         format!("{} has {disk} disk", member.pod)
     });
@@ -261,7 +287,7 @@ fn describe_loss(cluster: &RequestedCluster, observed: &Observed, loss: &Loss) -
     let found: Vec<String> = emptied.chain(absent).chain(observers).collect();
     let remedy = match loss.absent.as_slice() {
         [] if cluster.is_ephemeral() => {
-            "Their data has ended with their pods. To continue,".to_owned()
+            "Their data was lost with their pods. To continue,".to_owned()
         }
         [] => "Bring back their volumes, and nothing is lost. If that is impossible,".to_owned(),
         absent => {
@@ -301,7 +327,9 @@ fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Exp
     let view = observed.pods.get(pod).filter(|view| !view.terminating)?;
     let error = match view.restore.as_ref()? {
         RestoreView::Failed(error) => error,
-        RestoreView::OutOfMemory => "it ran out of memory. Increase its memory limit",
+        RestoreView::OutOfMemory => {
+            "the restore ran out of memory. Increase the pod's memory limit"
+        }
         _ => return None,
     };
     Some(Reason::RestoreFailed.with(format!("{pod} cannot start with the archive: {error}")))
@@ -314,8 +342,9 @@ fn pod_refused(observed: &Observed, plan: &Plan) -> Option<Explanation> {
         admissions.find_map(|(pod, answer)| Some((pod, answer.as_ref().err()?)))?;
     Some(Reason::PodRefused.with(if observed.pods.contains_key(pod) {
         format!(
-            "{pod} is not restarted, because Kubernetes would not create it again: {refusal}. Correct \
-             the spec or the namespace soon: no pod that is lost meanwhile returns"
+            "{pod} is not restarted, because Kubernetes would not create it again: {refusal}. \
+             Correct the spec or the namespace soon: until then, Kubernetes does not replace a \
+             lost pod"
         )
     } else if observed.cluster_id.is_none() {
         format!(
@@ -348,7 +377,7 @@ pub(super) fn describe_cause(
             for (_, claim, view) in observed.claims_of(name).filter(|(.., view)| view.pending) {
                 let class = view.storage_class.as_ref();
                 let class =
-                    class.map_or("no storage class".to_owned(), |it| format!("the class {it}"));
+                    class.map_or("no storage class".to_owned(), |name| format!("the class {name}"));
                 text += &format!(". Its claim {claim} has {class}, and is not bound");
             }
             Some(text)
@@ -440,7 +469,10 @@ fn node_unresponsive(
     let message = plan.roster.members.iter().find_map(|member| {
         describe_unconfirmed_deletion(cluster, observed, &member.pod).or_else(|| {
             let is_late = node_lost_since(observed, member).is_some_and(is_long_ago);
-            let found = describe_lost_node(observed, member).filter(|_| is_late)?;
+            if !is_late {
+                return None;
+            }
+            let found = describe_lost_node(observed, member)?;
             Some(format!("{found}. Check the machine and its network"))
         })
     })?;
@@ -525,6 +557,7 @@ fn restart_held_by_data(plan: &Plan) -> Option<&String> {
     Some(&failed.message)
 }
 
+/// A new cluster gets no first quorum, because volumes of an earlier cluster exist.
 fn older_volumes(
     cluster: &RequestedCluster,
     observed: &Observed,
@@ -543,19 +576,26 @@ fn older_volumes(
     });
     waited.then(|| {
         if let Some(loss) = &plan.loss {
-            return Reason::PreexistingVolumes.with(format!("volumes of an earlier cluster exist, but {}", describe_loss(cluster, observed, loss)));
+            return Reason::PreexistingVolumes.with(format!(
+                "volumes of an earlier cluster exist, but {}",
+                describe_loss(cluster, observed, loss)
+            ));
         }
         let if_empty = if may_restore(cluster) {
-            "Do so, too, if the volumes are empty: an archive is restored only into new ones".to_owned()
+            "If the volumes are empty, delete the resource and its claims, too: an archive is \
+             restored only into new volumes"
+                .to_owned()
         } else {
-            format!("If the volumes are empty, annotate the resource with {ANNOTATION_BOOTSTRAP}=true")
+            format!(
+                "If the volumes are empty, annotate the resource with {ANNOTATION_BOOTSTRAP}=true"
+            )
         };
         Reason::PreexistingVolumes.with(format!(
-                "volumes of an earlier cluster exist ({claims}). So members with empty disks may not vote, \
-                 and those with data are no majority. Bring back the missing volumes. If nobody needs the \
-                 data, delete the resource and all its claims, and create it again. {if_empty}"
-            ),
-        )
+            "volumes of an earlier cluster exist ({claims}). So members with empty disks may \
+             not vote, and the members with data are not a majority. Bring back the missing \
+             volumes. If nobody needs the data, delete the resource and all its claims, and \
+             create it again. {if_empty}"
+        ))
     })
 }
 
@@ -626,25 +666,25 @@ fn member_does_not_serve(
             .false_since("Ready")
             .zip(pod.partly_unready_since)
             .map_or(since, |(cluster, pod)| since.min(cluster.max(pod)));
-        // A large archive takes long.
-        let since = match pod.restore.as_ref().filter(|_| is_restoring(cluster, observed)) {
-            Some(RestoreView::Running) => observed.now,
-            Some(RestoreView::Finished(Some(end), _)) => *end,
+        // A large archive takes long to restore, so that time does not count.
+        let since = match &pod.restore {
+            Some(RestoreView::Running) if is_restoring(cluster, observed) => observed.now,
+            Some(RestoreView::Finished(Some(end), _)) if is_restoring(cluster, observed) => *end,
             _ => since,
         };
         if observed.now.duration_since(since) <= SERVE_TIMEOUT {
             return None;
         }
-        let said = match observed.reports.get(&member.id) {
+        let cause = match observed.reports.get(&member.id) {
             Some(Ok(report)) => format!("its state is {}", report.state),
             Some(Err(error)) => {
                 describe_cause(observed, plan, member).unwrap_or_else(|| error.to_string())
             }
-            None => "it was not queried".to_owned(),
+            None => "the operator has not queried the member".to_owned(),
         };
         Some(
             Reason::MemberNotServing.with(format!(
-                "{} does not serve: {said}. Check its log and its Events",
+                "{} does not serve: {cause}. Check its log and its Events",
                 member.pod
             )),
         )
@@ -694,8 +734,8 @@ fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     plan.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
         let since = observed.pods.get(pod)?.partly_unready_since?;
         let message = format!(
-            "the server of {pod} is ready, but its pod is not, so the client Service does not route to \
-             it. Check its other containers, its readiness gates and its node"
+            "the server of {pod} is ready, but its pod is not, so the client Service does not \
+             route to the pod. Check the pod's other containers, readiness gates and node"
         );
         (is_ready(observed, pod) && observed.now.duration_since(since) > SERVE_TIMEOUT)
             .then_some(Reason::MemberNotServing.with(message))
@@ -713,8 +753,11 @@ fn members_domain(cluster: &RequestedCluster, observed: &Observed) -> Option<Str
 /// The members' names in the operator's cluster domain do not resolve.
 fn wrong_cluster_domain(cluster: &RequestedCluster, observed: &Observed) -> Option<Explanation> {
     // An operator outside of Kubernetes cannot resolve names of either domain.
-    cluster.settings.operator_namespace.as_ref()?;
-    let old = members_domain(cluster, observed).filter(|_| observed.resolved.is_empty())?;
+    if cluster.settings.operator_namespace.is_none() || !observed.resolved.is_empty() {
+        return None;
+    }
+
+    let old = members_domain(cluster, observed)?;
     let new = &cluster.settings.cluster_domain;
     Some(Reason::WrongClusterDomain.with(format!(
             "the members' names end in {old}, but the operator's clusterDomain is {new}, and their names \
@@ -728,7 +771,9 @@ fn wrong_cluster_domain(cluster: &RequestedCluster, observed: &Observed) -> Opti
 fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
     let is_update = plan.update.as_ref().is_some_and(|update| update.stage == Stage::Unsupported);
     // An unsupported version of the operator's release is no problem until the cluster is updated.
-    if let Some(unsupported) = plan.unsupported.as_ref().filter(|u| u.by_spec || is_update) {
+    if let Some(unsupported) =
+        plan.unsupported.as_ref().filter(|version| version.by_spec || is_update)
+    {
         return Some(Reason::UnsupportedVersionChange.with(unsupported.to_string()));
     }
     if let Some(kept) = plan.kept_claims().next()
@@ -737,8 +782,9 @@ fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
         && plan.ensemble.has_quorum()
     {
         return Some(Reason::TooFewVoters.with(format!(
-            "{kept}. It is not replaced with fewer than {VOTERS_TO_REPLACE_MIN} voters, because it may have \
-             the only copy of a write: set replicas to {VOTERS_TO_REPLACE_MIN}, or set the spec back"
+            "{kept}. The operator replaces no volume with fewer than {VOTERS_TO_REPLACE_MIN} \
+             voters, because the volume may have the only copy of a write: set replicas to \
+             {VOTERS_TO_REPLACE_MIN}, or set the spec back"
         )));
     }
     if let Some(problem) = &plan.low_memory_limit {
@@ -770,16 +816,16 @@ fn secret_missing(plan: &Plan) -> Option<Explanation> {
                  or remove spec.auth.superuser"
             ),
             (None, Some(why)) => format!(
-                "{lacking} has no valid password, because {why}: members serve, but the membership cannot \
-                 be changed. Correct it"
+                "{lacking} has no valid password, because {why}: members serve, but the \
+                 membership cannot be changed. Correct the password"
             ),
             (Some(user), None) => format!(
                 "{lacking} is missing: {user} can only log in with the last known password, if any. \
                  Create it, or remove {user} from spec.auth.users"
             ),
             (Some(user), Some(why)) => format!(
-                "{lacking} has no valid password, because {why}: {user} can only log in with the last \
-                 valid one, if any. Correct it"
+                "{lacking} has no valid password, because {why}: {user} can only log in with the \
+                 last valid one, if any. Correct the password"
             ),
         })
         .collect();

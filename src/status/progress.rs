@@ -29,11 +29,13 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
         Action::Nothing => Reason::UpToDate.with("every member is up to date"),
         Action::Paused => Reason::Paused.with("spec.paused is set"),
         Action::Apply(objects) => {
-            let names = objects.iter().map(|it| format!("{} {}", it.kind.resource().kind, it.name));
+            let names = objects
+                .iter()
+                .map(|object| format!("{} {}", object.kind.resource().kind, object.name));
             Reason::ApplyingObjects.with(format!("writing {}", list(names)))
         }
         Action::PatchSource(patches) => Reason::ApplyingObjects
-            .with(format!("changing {}", list(patches.iter().map(|it| &it.object)))),
+            .with(format!("changing {}", list(patches.iter().map(|patch| &patch.object)))),
         Action::PadHistory(_) => Reason::RollingRestart
             .with("committing empty transactions, so that Apache's next pod gets a whole snapshot"),
         Action::GenerateSuperuserPassword => {
@@ -73,7 +75,7 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
 }
 
 fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
-    let blocked: Vec<&str> = plan.blocked_by.iter().map(|it| it.message.as_str()).collect();
+    let blocked: Vec<&str> = plan.blocked_by.iter().map(|failed| failed.message.as_str()).collect();
     let blocked = blocked.join("; ");
     match waiting {
         Waiting::ForeignObjects => {

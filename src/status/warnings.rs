@@ -27,31 +27,29 @@ pub(super) fn warnings(
     observed: &Observed,
     plan: &Plan,
 ) -> Vec<Warning> {
-    let mut all = Vec::new();
-    let mut add = |reason, messages: &mut dyn Iterator<Item = String>| {
-        all.extend(messages.map(|message| warning(reason, message, None)));
-    };
+    let mut lasting = Vec::new();
     let domain = failure_domain(cluster, observed, plan);
-    add(WarningReason::SingleFailureDomain, &mut domain.into_iter());
-    add(
-        WarningReason::CertificateProblem,
-        &mut certificates::warnings(cluster, observed, plan).into_iter(),
-    );
-    add(WarningReason::PrincipalsMissing, &mut kerberos::warning(observed, plan).into_iter());
-    add(WarningReason::ReplayPossible, &mut kerberos::replay_warning(plan).into_iter());
-    add(WarningReason::DiskFillingUp, &mut disks::warning(observed, plan).into_iter());
-    add(WarningReason::UndoShortened, &mut disks::undo_warning(observed, plan).into_iter());
-    add(WarningReason::MemoryLow, &mut disks::memory_warning(observed, plan).into_iter());
-    add(
-        WarningReason::ExpansionStalled,
-        &mut stalled_expansion(observed, &plan.roster).into_iter(),
-    );
-    add(WarningReason::VolumesDiffer, &mut kept_volumes(cluster, plan).into_iter());
-    add(WarningReason::ArchiveGrowing, &mut archive::warning(observed, plan).into_iter());
-    add(WarningReason::RestoreSkipped, &mut restore_skipped(cluster, observed).into_iter());
-    for (reason, message) in setting_warnings(cluster, observed, plan) {
-        all.push(warning(reason, message, None));
+    lasting.extend(domain.map(|message| (WarningReason::SingleFailureDomain, message)));
+    for message in certificates::warnings(cluster, observed, plan) {
+        lasting.push((WarningReason::CertificateProblem, message));
     }
+    for (reason, message) in [
+        (WarningReason::PrincipalsMissing, kerberos::warning(observed, plan)),
+        (WarningReason::ReplayPossible, kerberos::replay_warning(plan)),
+        (WarningReason::DiskFillingUp, disks::warning(observed, plan)),
+        (WarningReason::UndoShortened, disks::undo_warning(observed, plan)),
+        (WarningReason::MemoryLow, disks::memory_warning(observed, plan)),
+        (WarningReason::ExpansionStalled, stalled_expansion(observed, &plan.roster)),
+        (WarningReason::VolumesDiffer, kept_volumes(cluster, plan)),
+        (WarningReason::ArchiveGrowing, archive::warning(observed, plan)),
+        (WarningReason::RestoreSkipped, restore_skipped(cluster, observed)),
+    ] {
+        lasting.extend(message.map(|message| (reason, message)));
+    }
+    lasting.extend(setting_warnings(cluster, observed, plan));
+
+    let mut all: Vec<Warning> =
+        lasting.into_iter().map(|(reason, message)| warning(reason, message, None)).collect();
     all.extend(plan.roster.members.iter().filter_map(|member| recent_failure(observed, member)));
     all.extend(empty_start(plan));
     all.extend(replaced_credentials(cluster, observed, plan));
@@ -61,32 +59,46 @@ pub(super) fn warnings(
 
 /// A node, or one of several zones, whose loss would end the quorum.
 fn failure_domain(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<String> {
+    if cluster.is_stopped() {
+        return None;
+    }
+
     let ensemble = &plan.ensemble;
     let voters = ensemble.voters.iter().filter_map(|id| cluster.member_with_id(*id));
     let voters: Vec<String> = voters.map(|member| member.pod).collect();
-    let node = |pod: &str| observed.node_of(pod).filter(|_| !cluster.is_stopped());
-    let zone = |pod: &str| observed.zones.get(node(pod)?)?.as_ref();
-    let fatal = |kind: &str, domains: Vec<Option<&String>>| {
+    let nodes: Vec<Option<&String>> = voters.iter().map(|pod| observed.node_of(pod)).collect();
+    let zones: Vec<Option<&String>> =
+        nodes.iter().map(|node| observed.zones.get((*node)?)?.as_ref()).collect();
+
+    // `domains` has the node or the zone of each voter.
+    let describe_fatal = |kind: &str, domains: Vec<Option<&String>>| {
         let mut pods: BTreeMap<&String, Vec<&str>> = BTreeMap::new();
         for (pod, domain) in voters.iter().zip(domains) {
-            domain.into_iter().for_each(|domain| pods.entry(domain).or_default().push(pod));
+            if let Some(domain) = domain {
+                pods.entry(domain).or_default().push(pod);
+            }
         }
         let is_fatal = |pods: &Vec<&str>| voters.len() - pods.len() < ensemble.majority();
         let (domain, pods) = pods.into_iter().find(|(_, pods)| is_fatal(pods))?;
         let remedy = if ensemble.tolerates_no_failure() {
             "Set replicas to 3".to_owned()
         } else {
-            format!("Provide other {kind}s, and restart a voter there; spec.pod can require it")
+            format!(
+                "Provide other {kind}s, and restart a voter there. To enforce the spread, use \
+                 spec.pod"
+            )
         };
         Some(format!(
-            "the loss of the {kind} {domain} would end the quorum: it has {}. {remedy}",
+            "the loss of the {kind} {domain} would end the quorum: that {kind} runs {}. {remedy}",
             pods.join(", ")
         ))
     };
-    let zones: BTreeSet<&String> = observed.zones.values().flatten().collect();
-    fatal("node", voters.iter().map(|pod| node(pod)).collect()).or_else(|| {
-        fatal("zone", voters.iter().map(|pod| zone(pod)).collect()).filter(|_| zones.len() > 1)
-    })
+
+    if let Some(message) = describe_fatal("node", nodes) {
+        return Some(message);
+    }
+    let known_zones: BTreeSet<&String> = observed.zones.values().flatten().collect();
+    if known_zones.len() > 1 { describe_fatal("zone", zones) } else { None }
 }
 
 /// The ensemble has other data than `spec.restoreFrom` names.
@@ -117,8 +129,9 @@ fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<St
 fn empty_start(plan: &Plan) -> Option<Warning> {
     let since = plan.recovery.as_ref().filter(|recovery| recovery.starts_empty())?.since;
     let message = format!(
-        "all data had ended with the pods at {since:.0}, so the ensemble starts empty: restart its clients, \
-         and let them write their data again. To prevent this, create a cluster with volumes"
+        "all data had been lost with the pods at {since:.0}, so the ensemble starts empty: \
+         restart its clients, and let them write their data again. To prevent this, create a \
+         cluster with volumes"
     );
     Some(warning(
         WarningReason::StartedEmpty,
@@ -128,10 +141,11 @@ fn empty_start(plan: &Plan) -> Option<Warning> {
 }
 
 fn kept_volumes(cluster: &RequestedCluster, plan: &Plan) -> Option<String> {
-    let kept = plan
-        .kept_claims()
-        .next()
-        .filter(|_| cluster.volume_mismatch == VolumeMismatchPolicy::Keep)?;
+    if cluster.volume_mismatch != VolumeMismatchPolicy::Keep {
+        return None;
+    }
+
+    let kept = plan.kept_claims().next()?;
     Some(format!(
         "{kept}: set the spec back, or set storage.mismatchPolicy to Replace to give one member at a \
          time new volumes"
@@ -156,8 +170,8 @@ fn setting_warnings(
     }
     if cluster.is_ephemeral() {
         let mut message =
-            "storage.type Ephemeral keeps data in the pods: the loss of a majority of \
-                           them loses all data"
+            "storage.type Ephemeral keeps data in the pods: the loss of a majority of them stops \
+             the ensemble and can lose writes, and the loss of all pods loses all data"
                 .to_owned();
         if cluster.members.len() == 1 && cluster.restore_from.is_some() {
             message += ". Each new pod of a single member restores the archive again: keep the archive \
@@ -176,7 +190,7 @@ fn setting_warnings(
         );
         all.push((WarningReason::NamespaceUnreadable, message));
     }
-    let missing = observed.reports.values().flatten().flat_map(|it| &it.settings.missing);
+    let missing = observed.reports.values().flatten().flat_map(|report| &report.settings.missing);
     for setting in BTreeSet::from_iter(missing) {
         let message =
             format!("the data needs {setting}. Set it in spec.config, spec.auth or spec.tls");
@@ -239,14 +253,16 @@ fn replaced_credentials(
         Action::IssueCredentials(change) => {
             let known = observed.objects.auth_secret.as_ref().map(known_users).unwrap_or_default();
             let users = change.users.iter();
-            let lost = users.filter(|it| it.password.is_none() && known.contains(&it.user.name));
-            lost.map(|it| it.user.secret.clone()).collect()
+            let lost = users.filter(|due| due.password.is_none() && known.contains(&due.user.name));
+            lost.map(|due| due.user.secret.clone()).collect()
         }
         _ => Vec::new(),
     };
+
     let reason = WarningReason::CredentialsReplaced;
     let earlier = observed.status.iter().flat_map(|status| status.warnings.iter().flatten());
-    let mut all: Vec<Warning> = earlier.filter(|it| it.reason == reason.name()).cloned().collect();
+    let mut all: Vec<Warning> =
+        earlier.filter(|warning| warning.reason == reason.name()).cloned().collect();
     for secret in lost {
         let message = format!(
             "the Secret {secret} was missing and has new credentials: clients with a copy of the old \

@@ -43,7 +43,7 @@ async fn planned_with(
         object["metadata"]["generation"] = json!(1);
         let [version, kind, name] =
             [&object["apiVersion"], &object["kind"], &object["metadata"]["name"]]
-                .map(|it| it.as_str().expect("a text").to_lowercase());
+                .map(|field| field.as_str().expect("a text").to_lowercase());
         let root = if version == "v1" { "api" } else { "apis" };
         let plural = format!("{kind}s").replace("ys", "ies");
         cluster
@@ -169,7 +169,7 @@ impl TestCluster {
         let written = |(path, object): (&String, &Value)| {
             let metadata = ["labels", "annotations", "finalizers", "ownerReferences"].map(|key| {
                 let is_generated = key == "ownerReferences" && path.contains("/pods/");
-                object["metadata"].get(key).filter(|it| **it != json!({}) && !is_generated)
+                object["metadata"].get(key).filter(|value| **value != json!({}) && !is_generated)
             });
             (path.clone(), json!([metadata, object["spec"], object["data"]]))
         };
@@ -205,7 +205,11 @@ async fn each_source_moves_in_on_its_own_volumes_and_finishes_as_an_ordinary_clu
     {
         let mut cluster = planned(source).await;
         let claims = |cluster: &TestCluster| {
-            cluster.manifests().into_keys().filter(|it| it.contains("claims/")).collect::<Vec<_>>()
+            cluster
+                .manifests()
+                .into_keys()
+                .filter(|path| path.contains("claims/"))
+                .collect::<Vec<_>>()
         };
         let before = claims(&cluster);
         cluster.approve();
@@ -275,7 +279,7 @@ async fn a_finished_adoption_leaves_a_plain_spec_for_the_same_ensemble_here_and_
         {
             wrong.set_spec(spec);
             wrong.run(1).await;
-            assert!(wrong.assert_degraded("InvalidSpec").contains("add adopt again"));
+            assert!(wrong.assert_degraded("InvalidSpec").contains("add spec.adopt again"));
         }
 
         let writes = cluster.state().writes.len();
@@ -597,7 +601,7 @@ async fn the_adoption_waits_for_pravegas_operator_and_then_protects_the_volumes_
         state
             .objects
             .values()
-            .any(|it| it["metadata"]["ownerReferences"][0]["uid"] == resource["uid"])
+            .any(|object| object["metadata"]["ownerReferences"][0]["uid"] == resource["uid"])
     };
     assert!(!is_owner(&cluster));
 

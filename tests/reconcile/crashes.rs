@@ -98,8 +98,9 @@ impl Phase {
         cluster.assert_ready();
         assert!(!cluster.is_true("Degraded"), "{self:?}");
         let spec = cluster.resource().spec;
-        let pods = u64::try_from(spec.replicas + spec.observers.map_or(0, |it| it.replicas))
-            .expect("a size");
+        let pods =
+            u64::try_from(spec.replicas + spec.observers.map_or(0, |observers| observers.replicas))
+                .expect("a size");
         assert_eq!(cluster.pod_count(), pods);
         assert_eq!(cluster.state().ensemble.roles.len() as u64, pods);
         assert_eq!(cluster.empty_disk_voters(), "false");

@@ -73,7 +73,7 @@ async fn a_problem_that_returns_on_another_member_gets_an_event_that_names_it() 
         cluster.settle_ready().await;
     }
     let events = cluster.events("MemberFault");
-    let pods: Vec<_> = events.iter().filter_map(|it| it.get(..6)).collect();
+    let pods: Vec<_> = events.iter().filter_map(|event| event.get(..6)).collect();
     assert_eq!(pods, ["demo-0", "demo-1"]);
 }
 

@@ -290,7 +290,10 @@ async fn each_kind_can_be_patched_except_in_what_the_operator_relies_on() {
             "memberService": marked, "volumeClaim": marked, "serviceAccount": marked, "podDisruptionBudget": marked}}))
     .await;
     let objects = cluster.state().objects.clone().into_values();
-    assert_eq!(objects.filter(|it| it["metadata"]["labels"]["patched"] == "yes").count(), 6);
+    assert_eq!(
+        objects.filter(|object| object["metadata"]["labels"]["patched"] == "yes").count(),
+        6
+    );
     let service = cluster.object(&path("services", "demo-client"))["spec"].take();
     assert_eq!(
         [&service["ports"][0]["name"], &service["ports"][0]["appProtocol"]],

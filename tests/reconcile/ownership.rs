@@ -188,7 +188,8 @@ async fn an_object_without_a_controller_is_adopted_once_its_annotation_names_the
 async fn objects_that_have_lost_their_owner_are_to_be_adopted_and_not_deleted() {
     let mut cluster = TestCluster::ready(with_every_object()).await;
     let mut owned = cluster.state().objects.clone();
-    owned.retain(|_, it| it["metadata"]["ownerReferences"][0]["kind"] == "ZooKeeperCluster");
+    owned
+        .retain(|_, object| object["metadata"]["ownerReferences"][0]["kind"] == "ZooKeeperCluster");
     let set_metadata = |key: &str, value: Value| {
         for path in owned.keys() {
             cluster.edit_object(path, |object| object["metadata"][key] = value.clone());

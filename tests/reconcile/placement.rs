@@ -107,8 +107,8 @@ async fn a_node_or_one_of_several_zones_that_can_end_the_quorum_causes_a_warning
     for (nodes, zones, expected) in [
         ("abca", "xyzx", None),
         ("abca", "xxxx", None),
-        ("abac", "xyzx", Some("node a would end the quorum: it has demo-0, demo-2")),
-        ("abcd", "xyyz", Some("zone y would end the quorum: it has demo-1, demo-2")),
+        ("abac", "xyzx", Some("node a would end the quorum: that node runs demo-0, demo-2")),
+        ("abcd", "xyyz", Some("zone y would end the quorum: that zone runs demo-1, demo-2")),
         ("abcd", "xxxy", Some("zone x")),
     ] {
         let cluster = ready.fork();

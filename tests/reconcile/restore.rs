@@ -269,6 +269,6 @@ async fn old_volumes_under_new_claims_get_their_members_instead_of_a_restore() {
 async fn a_rebuild_beside_older_claims_asks_for_their_deletion_despite_the_annotation() {
     let cluster = TestCluster::new(archived("IfPresent"));
     add_older_claim(&cluster).await;
-    assert!(cluster.assert_degraded("PreexistingVolumes").contains("only into new ones"));
+    assert!(cluster.assert_degraded("PreexistingVolumes").contains("only into new volumes"));
     assert_eq!(cluster.empty_disk_voters(), "false");
 }

@@ -225,7 +225,7 @@ async fn a_user_that_keeps_changing_its_password_delays_neither_the_cluster_nor_
         // No member ever has the newest file.
         let version = file_version(cluster.secret("demo-auth", "users").as_bytes());
         cluster.state().old_users_versions =
-            (1..=5).map(|id| (id, version.map(|it| it - 1))).collect();
+            (1..=5).map(|id| (id, version.map(|version| version - 1))).collect();
         cluster.run(1).await;
         assert!(has_login(&cluster));
     }

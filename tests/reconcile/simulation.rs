@@ -176,7 +176,8 @@ fn is_as_specified(cluster: &TestCluster) -> bool {
     let observers = 101..101 + count(spec.observers.map_or(0, |observers| observers.replicas));
     let roles: BTreeMap<u8, Role> =
         voters.chain(observers.map(|id| (id, Role::Observer))).collect();
-    let size = spec.storage.and_then(|storage| storage.data?.size).filter(|_| spec.replicas >= 3);
+    let size =
+        if spec.replicas >= 3 { spec.storage.and_then(|storage| storage.data?.size) } else { None };
     let has_size = |id: &u8| {
         let claim = cluster.object(&claim_path(u64::from(*id) - 1));
         size.iter().all(|size| claim["spec"]["resources"]["requests"]["storage"] == size.0)

@@ -119,7 +119,7 @@ async fn a_cluster_that_is_created_again_has_its_old_credentials_unless_they_wer
     failed.set_spec(with_user("Delete"));
     failed.set("image", json!("crashes"));
     let earlier = json!("2025-01-01T00:00:00Z");
-    failed.edit_object(&claim_path(0), |it| it["metadata"]["creationTimestamp"] = earlier);
+    failed.edit_object(&claim_path(0), |claim| claim["metadata"]["creationTimestamp"] = earlier);
     failed.run(8).await;
     recreate(&failed);
     assert_eq!(failed.secret("demo-superuser", "password"), before[0]);

@@ -193,7 +193,8 @@ async fn a_recovery_gives_up_a_deleted_claim_only_if_its_disk_is_empty() {
         cluster.annotate("recover-quorum", &consent);
         cluster.run(3).await;
         let restarts = cluster.restarts();
-        let pods: Vec<_> = restarts.iter().filter_map(|it| it.split(' ').next()).collect();
+        let pods: Vec<_> =
+            restarts.iter().filter_map(|restart| restart.split(' ').next()).collect();
         assert_eq!(pods, restarted.as_slice());
     }
 }
@@ -242,8 +243,9 @@ async fn claims_that_were_never_bound_are_replaced_once_the_spec_is_corrected() 
     recreated.state().objects.retain(|path, _| path == CLUSTER || path.contains("claims/"));
     for index in 0..3 {
         let earlier = json!("2025-01-01T00:00:00Z");
-        recreated
-            .edit_object(&claim_path(index), |it| it["metadata"]["creationTimestamp"] = earlier);
+        recreated.edit_object(&claim_path(index), |claim| {
+            claim["metadata"]["creationTimestamp"] = earlier
+        });
     }
     recreated.set("storage", of_class("fast", "Keep"));
     recreated.run(4).await;

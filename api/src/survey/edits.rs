@@ -27,7 +27,9 @@ pub struct Edit {
 /// The current values of the fields that `patch` sets.
 pub fn inverse(live: &Value, patch: &Value) -> Value {
     match patch.as_object() {
-        Some(fields) => fields.iter().map(|(key, it)| (key, inverse(&live[key], it))).collect(),
+        Some(fields) => {
+            fields.iter().map(|(key, value)| (key, inverse(&live[key], value))).collect()
+        }
         None => live.clone(),
     }
 }
@@ -43,29 +45,31 @@ pub fn freeze(now: Timestamp) -> Value {
 /// The edits for the source of the cluster `name`, whose server runs in `container`.
 pub(super) fn edits(name: &str, objects: &SourceObjects, container: &Container) -> Vec<Edit> {
     let pravega = objects.get(&SourceRef(SourceKind::ZookeeperCluster, name.to_owned()));
-    let pravega = pravega.and_then(|resource| resource.metadata.uid.as_deref());
+    let pravega_uid = pravega.and_then(|resource| resource.metadata.uid.as_deref());
+
     let mut edits = Vec::new();
     for (object, LiveObject { json: live, .. }) in objects {
         let mut prepare = json!({});
         // A patch replaces a whole list, and the API server omits an empty one.
         let mut remove_from = |list: &str, is_removed: &dyn Fn(&Value) -> bool| {
             let all = live["metadata"][list].as_array().into_iter().flatten();
-            let (removed, kept): (Vec<_>, Vec<_>) = all.partition(|it| is_removed(it));
+            let (removed, kept): (Vec<_>, Vec<_>) = all.partition(|entry| is_removed(entry));
             if !removed.is_empty() {
                 prepare["metadata"][list] = json!((!kept.is_empty()).then_some(kept));
             }
         };
-        remove_from("ownerReferences", &|owner| owner["uid"].as_str() == pravega);
+        remove_from("ownerReferences", &|owner| owner["uid"].as_str() == pravega_uid);
         remove_from("finalizers", &|finalizer| finalizer == PRAVEGA_FINALIZER);
-        if pravega.is_none() {
+        if pravega_uid.is_none() {
             prepare["metadata"]["annotations"] = KEEP_ANNOTATIONS.into_iter().collect();
         }
+
         match object.0 {
             SourceKind::Pod => continue,
             SourceKind::PersistentVolumeClaim => {
                 prepare["metadata"]["labels"][LABEL_CLUSTER] = json!(name);
                 // pravega's operator adds its finalizer again if somebody starts it.
-                if pravega.is_some() {
+                if pravega_uid.is_some() {
                     prepare["metadata"]["labels"]["uid"] = Value::Null;
                 }
             }
@@ -99,9 +103,12 @@ fn with_known_targets(service_ports: &Value, container: &Container) -> Value {
     let own_names = ports(PORT_SECURE_CLIENT, PORT_METRICS).map(|(name, _)| name);
     let mut ports = service_ports.clone();
     for port in ports.as_array_mut().into_iter().flatten() {
-        let name = port["targetPort"].as_str().filter(|name| !own_names.contains(name));
-        let mut named = container.ports.iter().flatten();
-        if let Some(target) = named.find(|it| name.is_some() && it.name.as_deref() == name) {
+        let Some(name) = port["targetPort"].as_str().filter(|name| !own_names.contains(name))
+        else {
+            continue;
+        };
+        let mut declared = container.ports.iter().flatten();
+        if let Some(target) = declared.find(|target| target.name.as_deref() == Some(name)) {
             port["targetPort"] = json!(target.container_port);
         }
     }

@@ -40,7 +40,7 @@ const UNSUPPORTED: [(&str, &str); 12] = [
     ("ssl.quorum.crl", "a check of revoked certificates"),
     ("ssl.quorum.ocsp", "a check of revoked certificates"),
     ("ssl.clientHostnameVerification", "a check of the clients' host names"),
-    ("ssl.authProvider", "a class of its own for clients' certificates"),
+    ("ssl.authProvider", "a custom class for clients' certificates"),
     ("java.security.auth.login.config", "Kerberos or other logins in a JAAS file"),
     ("DigestAuthenticationProvider.digestAlg", "another hash for passwords"),
     ("group.", "groups of voters"),
@@ -56,6 +56,15 @@ const OUTDATED_METADATA: [&str; 5] = [
     "helm.sh/",
     "kubectl.kubernetes.io/",
 ];
+
+/// A directory of the server that is on a claim template.
+struct ClaimedDirectory<'a> {
+    /// The name of the claim template.
+    template: &'a str,
+    /// The directory's path on the volume. Empty for the volume's root.
+    sub_path: String,
+    volume: Volume,
+}
 
 /// The plan in the making.
 struct Survey<'a> {
@@ -79,43 +88,31 @@ struct Survey<'a> {
 pub fn survey(cluster: Adopter<'_>, objects: &SourceObjects) -> (Record, Vec<String>) {
     let name = cluster.name;
     let live = objects.get(&SourceRef(SourceKind::StatefulSet, name.to_owned()));
-    let Some((live, set)) =
-        live.and_then(|it| Some((it, StatefulSet::deserialize(&it.json).ok()?)))
-    else {
+    let parsed = live.and_then(|live| Some((live, StatefulSet::deserialize(&live.json).ok()?)));
+    let Some((live, set)) = parsed else {
         return Record::refused(format!(
-            "there is no StatefulSet {name} in the namespace {}: delete this resource. It belongs \
-             beside the StatefulSet, and has its name. To create an ensemble that was adopted earlier, apply the \
-             manifest that `kubectl zk adopt --manifest` has printed at the end",
+            "there is no StatefulSet {name} in the namespace {}: delete this resource. A \
+             resource with spec.adopt needs the namespace and the name of the StatefulSet to \
+             adopt. To create an ensemble that was adopted earlier, apply the manifest that \
+             `kubectl zk adopt --manifest` has printed at the end",
             cluster.namespace
         ));
     };
     let spec = set.spec.clone().unwrap_or_default();
     let server = spec.template.spec.as_ref().and_then(|pod| {
-        let container = pod.containers.iter().find(|it| it.name == SERVER_CONTAINER)?;
+        let container =
+            pod.containers.iter().find(|container| container.name == SERVER_CONTAINER)?;
         Some(Server { pod, container, objects })
     });
-    let Some((server, vendor)) = server.and_then(|it| Some((it, it.vendor()?))) else {
+    let Some((server, vendor)) = server.and_then(|server| Some((server, server.vendor()?))) else {
         return Record::refused(format!(
             "the StatefulSet {name} has no container {SERVER_CONTAINER} as Bitnami's chart, pravega's \
              operator or Pinot's chart lays it out, so the operator cannot find its data and \
              settings: move the data by a backup"
         ));
     };
-    let (inheritance, way_back, layout, pod_labels, found, obstacles) = Default::default();
-    let mut survey = Survey {
-        cluster,
-        set: &spec,
-        server,
-        vendor,
-        inheritance,
-        way_back,
-        layout,
-        pod_labels,
-        metrics_port: None,
-        client_tls: None,
-        found,
-        obstacles,
-    };
+
+    let mut survey = Survey::new(cluster, &spec, server, vendor);
     let mut settings = server.settings(vendor, &cluster.pods());
     survey.check_stateful_set(&set);
     survey.check_members(&mut settings);
@@ -129,6 +126,7 @@ pub fn survey(cluster: Adopter<'_>, objects: &SourceObjects) -> (Record, Vec<Str
     survey.inherit_users(&settings.users);
     survey.check_logins(&mut settings);
     survey.inherit_settings(settings);
+
     let (monitoring, metrics_port) = (survey.monitoring(), survey.metrics_port);
     let Survey {
         mut inheritance,
@@ -152,10 +150,13 @@ pub fn survey(cluster: Adopter<'_>, objects: &SourceObjects) -> (Record, Vec<Str
     let shared =
         objects.keys().filter(|object| ![SourceKind::Pod, SourceKind::Secret].contains(&object.0));
     inheritance.objects = shared.map(SourceRef::to_string).collect();
+
+    // The id changes with the StatefulSet's spec and with what the cluster keeps.
     let facts = json!([set.uid(), live.json["spec"], inheritance, way_back]).to_string();
     let hash: String =
         Sha256::digest(facts)[..4].iter().map(|byte| format!("{byte:02x}")).collect();
     way_back.plan_id = format!("p-{hash}");
+
     let (active, passive) = managers(&set, objects);
     let plan = [
         section(&format!("StatefulSet {name}, laid out as by {vendor}"), &found),
@@ -179,34 +180,69 @@ pub fn section(title: &str, lines: &[String]) -> String {
     if lines.is_empty() { items } else { format!("{title}:\n{items}") }
 }
 
-impl Survey<'_> {
-    fn require(&mut self, holds: bool, obstacle: impl Into<String>) {
-        self.obstacles.extend((!holds).then(|| obstacle.into()));
+impl<'a> Survey<'a> {
+    fn new(
+        cluster: Adopter<'a>,
+        set: &'a StatefulSetSpec,
+        server: Server<'a>,
+        vendor: Vendor,
+    ) -> Self {
+        Self {
+            cluster,
+            set,
+            server,
+            vendor,
+            inheritance: Inheritance::default(),
+            way_back: WayBack::default(),
+            layout: VolumeLayout::default(),
+            pod_labels: BTreeMap::new(),
+            metrics_port: None,
+            client_tls: None,
+            found: Vec::new(),
+            obstacles: Vec::new(),
+        }
     }
 
+    /// Records the obstacle unless the requirement holds.
+    fn require(&mut self, holds: bool, obstacle: impl Into<String>) {
+        if !holds {
+            self.obstacles.push(obstacle.into());
+        }
+    }
+
+    /// Adds a line with these items to the plan, if there are any.
     fn list(&mut self, title: &str, items: impl IntoIterator<Item = String>) {
         let items: Vec<String> = items.into_iter().collect();
-        self.found.extend((!items.is_empty()).then(|| format!("{title}: {}", items.join("; "))));
+        if !items.is_empty() {
+            self.found.push(format!("{title}: {}", items.join("; ")));
+        }
     }
 
     fn check_stateful_set(&mut self, set: &StatefulSet) {
         let service = format!("{}-headless", self.cluster.name);
         self.require(
             self.set.service_name.as_ref() == Some(&service),
-            format!("its serviceName is not {service}, so the members' host names would change"),
+            format!(
+                "the StatefulSet's serviceName is not {service}, so the members' host names \
+                 would change"
+            ),
         );
         self.require(
-            self.set.ordinals.iter().all(|it| it.start.unwrap_or(0) == 0)
+            self.set.ordinals.iter().all(|ordinals| ordinals.start.unwrap_or(0) == 0)
                 && self.set.selector.match_expressions.is_none()
                 && self.server.pod.host_network != Some(true),
-            "it has ordinals.start, matchExpressions or hostNetwork, which the operator's pods lack",
+            "the StatefulSet has ordinals.start, matchExpressions or hostNetwork, which the \
+             operator cannot take over",
         );
-        self.require(set.metadata.deletion_timestamp.is_none(), "it is being deleted");
+        self.require(set.metadata.deletion_timestamp.is_none(), "the StatefulSet is being deleted");
         for owner in set.owner_references() {
             let (kind, name) = (&owner.kind, &owner.name);
             self.require(
                 owner.api_version.starts_with(PRAVEGA_GROUP),
-                format!("it belongs to {kind} {name}: stop that controller, and remove the owner"),
+                format!(
+                    "the StatefulSet belongs to {kind} {name}: stop that controller, and remove \
+                     the owner reference"
+                ),
             );
         }
     }
@@ -215,11 +251,14 @@ impl Survey<'_> {
     fn check_members(&mut self, settings: &mut Settings) {
         let (cluster, replicas) = (self.cluster, self.set.replicas.unwrap_or(1));
         self.inheritance.defaults.replicas = replicas;
-        self.require(replicas > 0, "it has no replicas: start the ensemble");
+        self.require(replicas > 0, "the StatefulSet has no replicas: start the ensemble");
         let port = settings.values.remove("clientPort").unwrap_or_else(|| PORT_CLIENT.to_string());
         self.require(
             port == PORT_CLIENT.to_string(),
-            format!("its clients use the port {port}, and the operator's members {PORT_CLIENT}"),
+            format!(
+                "the ensemble's clients use the port {port}, but the operator's members listen \
+                 on {PORT_CLIENT}"
+            ),
         );
         let listed: BTreeMap<String, String> =
             settings.values.extract_if(.., |key, _| key.starts_with("server.")).collect();
@@ -236,10 +275,10 @@ impl Survey<'_> {
                 format!("{pod}.{name}-headless.{namespace}.svc.{}", cluster_domain.unwrap_or(""));
             let (key, ports) = (format!("server.{id}"), format!(":{PORT_QUORUM}:{PORT_ELECTION}"));
             let is_same = listed.get(&key).and_then(|line| line.split_once(&ports)).is_some_and(
-                |(listed, rest)| {
+                |(listed_host, rest)| {
                     // The pods' search domains complete a shorter name.
-                    let is_host = format!("{host}.").starts_with(&format!("{listed}."))
-                        || (cluster_domain.is_none() && listed.starts_with(&host));
+                    let is_host = format!("{host}.").starts_with(&format!("{listed_host}."))
+                        || (cluster_domain.is_none() && listed_host.starts_with(&host));
                     is_host && !rest.contains("observer")
                 },
             );
@@ -247,13 +286,15 @@ impl Survey<'_> {
         });
         if let Some(line) = differing {
             self.obstacles.push(format!(
-                "its server list lacks the voter {line}. For other ids, create the resource \
-                 with spec.firstServerId. For another domain, set the operator's clusterDomain"
+                "the ensemble's server list lacks the voter {line}. For other ids, create the \
+                 resource with spec.firstServerId. For another domain, set the operator's \
+                 clusterDomain"
             ));
         }
         self.require(
             listed.len() <= cluster.pods().len(),
-            "its server list has members outside of the StatefulSet: remove them first",
+            "the ensemble's server list has members outside of the StatefulSet: remove them \
+             first",
         );
     }
 
@@ -261,40 +302,20 @@ impl Survey<'_> {
         let (server, set) = (self.server, self.set);
         let data_dir = settings.values.remove("dataDir").unwrap_or_default();
         let log_dir = settings.values.remove("dataLogDir");
-        let log_dir = log_dir.filter(|it| !it.is_empty() && *it != data_dir);
-        let claimed = |directory: &str| {
-            let (mount, inner) = server.mount_of(directory)?;
-            let mut templates = set.volume_claim_templates.iter().flatten();
-            let template = templates.find(|it| it.name_any() == mount.name)?;
-            let volume = Volume {
-                size: Some(Quantity(requested_size(template)?.to_owned())),
-                storage_class_name: template.spec.as_ref()?.storage_class_name.clone(),
-            };
-            mount.sub_path_expr.is_none().then_some((mount.name.as_str(), inner, volume))
-        };
+        let log_dir = log_dir.filter(|log_dir| !log_dir.is_empty() && *log_dir != data_dir);
         let is_in_pod = server.mount_of(&data_dir).is_none_or(|(mount, _)| {
             let mut volumes = server.pod.volumes.iter().flatten();
-            volumes.any(|it| it.name == mount.name && it.empty_dir.is_some())
+            volumes.any(|volume| volume.name == mount.name && volume.empty_dir.is_some())
         });
+
         let mut storage = Storage::default();
-        let templates = set.volume_claim_templates.iter().flatten();
-        if let Some((DATA_VOLUME, inner, volume)) = claimed(&data_dir) {
-            storage.data = Some(volume);
-            self.layout.data_sub_path = Some(inner).filter(|it| !it.is_empty());
-            match log_dir.as_deref().map(claimed) {
-                None => {}
-                Some(Some((name, inner, log))) if is_log_volume(name) && inner.is_empty() => {
-                    self.layout.log_claim_prefix = (name == OFFICIAL_LOG_VOLUME).then(|| name.to_owned());
-                    storage.log = Some(log);
-                }
-                Some(_) => self.obstacles.push(
-                    match log_dir.as_deref().and_then(|directory| self.existing_claim(directory)) {
-                        Some(claim) => self.needs_claim_template(LOG_VOLUME, claim),
-                        None => "its dataLogDir is not the top of a claim template data-log or datalog, so a new \
-                                 pod would lack the newest writes"
-                            .to_owned(),
-                    },
-                ),
+        if let Some(data) = self.claimed_directory(&data_dir)
+            && data.template == DATA_VOLUME
+        {
+            storage.data = Some(data.volume);
+            self.layout.data_sub_path = Some(data.sub_path).filter(|path| !path.is_empty());
+            if let Some(log_dir) = &log_dir {
+                storage.log = self.inherit_log_volume(log_dir);
             }
         } else if let Some(claim) = self.existing_claim(&data_dir) {
             self.obstacles.push(self.needs_claim_template(DATA_VOLUME, claim));
@@ -303,19 +324,62 @@ impl Survey<'_> {
             self.found.push("no volumes: each new pod copies the leader's data".to_owned());
             self.require(
                 set.replicas >= Some(3),
-                "it has no volumes and fewer than three members, so replacing a pod would lose the \
-                 data or the quorum: scale it to three members first",
+                "the ensemble has no volumes and fewer than three members, so replacing a pod \
+                 would lose the data or the quorum: scale it to three members first",
             );
         } else {
-            self.obstacles.push(format!("its dataDir {data_dir} is not on a claim template data"));
+            self.obstacles
+                .push(format!("dataDir {data_dir} is not on a volume claim template named data"));
         }
+        self.inheritance.defaults.storage = Some(storage);
+
+        let templates = set.volume_claim_templates.iter().flatten();
         self.require(
             templates.clone().count() <= 1 + usize::from(log_dir.is_some()),
-            "it has claim templates besides those for data and log",
+            "the StatefulSet has volume claim templates besides those for data and log",
         );
-        let size = |claim| requested_size(claim).unwrap_or_default();
-        self.list("volumes", templates.map(|it| format!("{} of {}", it.name_any(), size(it))));
-        self.inheritance.defaults.storage = Some(storage);
+        let described = templates.map(|template| {
+            let size = requested_size(template).unwrap_or_default();
+            format!("{} of {size}", template.name_any())
+        });
+        self.list("volumes", described);
+    }
+
+    /// The volume for a separate `dataLogDir`. Records an obstacle if the members cannot keep it.
+    fn inherit_log_volume(&mut self, log_dir: &str) -> Option<Volume> {
+        if let Some(log) = self.claimed_directory(log_dir)
+            && is_log_volume(log.template)
+            && log.sub_path.is_empty()
+        {
+            self.layout.log_claim_prefix =
+                (log.template == OFFICIAL_LOG_VOLUME).then(|| log.template.to_owned());
+            return Some(log.volume);
+        }
+
+        let obstacle = match self.existing_claim(log_dir) {
+            Some(claim) => self.needs_claim_template(LOG_VOLUME, claim),
+            None => "dataLogDir is not the top directory of a volume claim template named \
+                     data-log or datalog, so a new pod would lack the newest writes"
+                .to_owned(),
+        };
+        self.obstacles.push(obstacle);
+        None
+    }
+
+    /// The claim template with a directory. None if there is none, or the mount has a `subPathExpr`.
+    fn claimed_directory(&self, directory: &str) -> Option<ClaimedDirectory<'a>> {
+        let (mount, sub_path) = self.server.mount_of(directory)?;
+        if mount.sub_path_expr.is_some() {
+            return None;
+        }
+
+        let mut templates = self.set.volume_claim_templates.iter().flatten();
+        let template = templates.find(|template| template.name_any() == mount.name)?;
+        let volume = Volume {
+            size: Some(Quantity(requested_size(template)?.to_owned())),
+            storage_class_name: template.spec.as_ref()?.storage_class_name.clone(),
+        };
+        Some(ClaimedDirectory { template: mount.name.as_str(), sub_path, volume })
     }
 
     /// The PVC with a directory, if the pod names it. Bitnami's `persistence.existingClaim` has that effect.
@@ -328,9 +392,9 @@ impl Survey<'_> {
 
     fn needs_claim_template(&self, volume: &str, claim: &str) -> String {
         format!(
-            "it mounts the PVC {claim} by name (existingClaim), and each of the operator's members has a PVC \
-             of its own: give the volume to a PVC {volume}-{}-0, as the section \"An existing claim\" of the \
-             book's page for Bitnami's chart shows",
+            "the StatefulSet mounts the PVC {claim} by name (existingClaim), but each of the \
+             operator's members has a PVC of its own: give the volume to a PVC {volume}-{}-0, as \
+             the section \"An existing claim\" of the book's page for Bitnami's chart shows",
             self.cluster.name
         )
     }
@@ -346,7 +410,10 @@ impl Survey<'_> {
         let port = self.secure_client_port();
         self.found.extend(tls.key_store.iter().map(|store| {
             let secret = &store.secret_ref.name;
-            format!("TLS for clients stays on port {port}, with the certificate in the Secret {secret}. You keep renewing it")
+            format!(
+                "TLS for clients stays on port {port}, with the certificate in the Secret \
+                 {secret}. You still have to renew that certificate"
+            )
         }));
         self.found.extend(tls.trust_store.iter().map(|store| {
             let verb = if tls.client_certificates == Some(ClientCertificates::Required) {
@@ -372,7 +439,10 @@ impl Survey<'_> {
         self.way_back.member_tls = self.unless_obstacle(tls);
         self.found.extend(self.way_back.member_tls.iter().map(|tls| {
             let secret = &tls.key_store.secret_ref.name;
-            format!("TLS between members stays, until Finish with the certificate in the Secret {secret}. Until then, its CA also controls access to the AdminServer")
+            format!(
+                "TLS between members stays. Until Finish, the members use the certificate in the \
+                 Secret {secret}, whose CA also controls access to the AdminServer"
+            )
         }));
         self.inheritance.member_logins = self.unless_obstacle(logins);
         self.found.extend(self.inheritance.member_logins.iter().map(|logins| {
@@ -381,6 +451,7 @@ impl Survey<'_> {
         }));
     }
 
+    /// Returns what was found, or records the error as an obstacle.
     fn unless_obstacle<T>(&mut self, found: Result<Option<T>, String>) -> Option<T> {
         found.unwrap_or_else(|obstacle| {
             self.obstacles.push(obstacle);
@@ -422,7 +493,7 @@ impl Survey<'_> {
         let metadata = self.set.template.metadata.clone().unwrap_or_default();
         let current = |all: Option<BTreeMap<String, String>>| {
             let mut all = all.unwrap_or_default();
-            all.retain(|key, _| !OUTDATED_METADATA.iter().any(|it| key.starts_with(it)));
+            all.retain(|key, _| !OUTDATED_METADATA.iter().any(|prefix| key.starts_with(prefix)));
             all
         };
         self.way_back.selector = self.set.selector.match_labels.clone().unwrap_or_default();
@@ -435,6 +506,7 @@ impl Survey<'_> {
             let dropped = annotations.extract_if(.., |key, _| key.starts_with("prometheus.io/"));
             self.list("annotations that are dropped", dropped.map(|(key, _)| key));
         }
+
         let defaults = &mut self.inheritance.defaults;
         defaults.image_pull_secrets = pod.image_pull_secrets;
         defaults.pod = Some(PodOptions {
@@ -452,7 +524,7 @@ impl Survey<'_> {
         let others = pod.containers.into_iter().chain(pod.init_containers.into_iter().flatten());
         self.list(
             "containers that are dropped, unless spec.pod.overrides has them",
-            others.map(|it| it.name).filter(|name| name != SERVER_CONTAINER),
+            others.map(|container| container.name).filter(|name| name != SERVER_CONTAINER),
         );
     }
 
@@ -475,7 +547,10 @@ impl Survey<'_> {
                 inherited.get_or_insert_default().client = Some(options_of(service));
                 self.require(
                     keeps_tls_port,
-                    format!("its Service {name} has TLS on another port than the pods, which have {secure}: make them equal"),
+                    format!(
+                        "the Service {name} has TLS on another port than the pods, which use \
+                         {secure}: make the two ports equal"
+                    ),
                 );
             } else if name == self.cluster.name
                 && port.is_some()
@@ -513,7 +588,7 @@ impl Survey<'_> {
         self.metrics_port = port.parse().ok();
         self.require(
             self.metrics_port.is_some(),
-            format!("its port for metrics, {port}, is no number"),
+            format!("the port for metrics, {port}, is not a number"),
         );
     }
 
@@ -559,7 +634,8 @@ impl Survey<'_> {
         };
         if let Some((_, name)) = names.iter().enumerate().find(is_unfit) {
             return self.obstacles.push(format!(
-                "it has the user {name} twice, or no user here can have that name: rename it"
+                "the ensemble has the user {name} twice, or spec.auth.users does not allow that \
+                 name: rename the user"
             ));
         }
 
@@ -602,7 +678,8 @@ impl Survey<'_> {
         let mut has = |key: &str| settings.values.remove(key).is_some_and(|value| is_on(&value));
         self.require(
             !has("DigestAuthenticationProvider.superDigest") || superuser.is_some(),
-            "it has a superuser: name a Secret with its password in spec.auth.superuser",
+            "the ensemble has a superuser: name a Secret with that user's password in \
+             spec.auth.superuser",
         );
         let (requires_sasl, enforces_schemes) =
             (has("sessionRequireClientSASLAuth"), has("enforce.auth.enabled"));
@@ -610,19 +687,24 @@ impl Survey<'_> {
         self.require(
             requires_sasl || !enforces_schemes || schemes == "sasl",
             format!(
-                "it admits only clients with a login of {schemes} (enforce.auth.schemes), and the operator's \
-                 members can demand only SASL of them: turn enforce.auth.enabled off first"
+                "the ensemble admits only clients with a login of {schemes} \
+                 (enforce.auth.schemes), but the operator's members can require only SASL: turn \
+                 enforce.auth.enabled off first"
             ),
         );
+
         let requires_login = requires_sasl || enforces_schemes;
         match &mut self.inheritance.defaults.auth {
             Some(inherited) => inherited.require_authentication = requires_login.then_some(true),
             None => self.require(
                 !requires_login || auth.require_authentication == Some(true),
-                "its clients have to log in: set spec.auth.requireAuthentication, and list their users",
+                "the ensemble's clients have to log in: set spec.auth.requireAuthentication, and \
+                 list their users",
             ),
         }
-        self.found.extend(requires_login.then(|| "clients have to log in".to_owned()));
+        if requires_login {
+            self.found.push("clients have to log in".to_owned());
+        }
     }
 
     fn inherit_settings(&mut self, Settings { mut values, mut unreadable, .. }: Settings) {
@@ -637,18 +719,20 @@ impl Survey<'_> {
             let mut found = values.extract_if(.., |key, _| key.starts_with(prefix));
             if let Some((key, _)) = found.find(|(_, value)| is_on(value)) {
                 self.obstacles.push(format!(
-                    "it has {feature} ({key}), which the operator cannot take over: turn that off \
-                     first, or move the data by a backup"
+                    "the ensemble has {feature} ({key}), which the operator cannot take over: \
+                     turn that off first, or move the data by a backup"
                 ));
             }
         }
+
         // Source: `ZooKeeperServer.java`, which compares with exactly this word.
-        self.way_back.skips_acl = values.remove("skipACL").is_some_and(|it| it == "yes");
+        self.way_back.skips_acl = values.remove("skipACL").is_some_and(|value| value == "yes");
         self.way_back.reconfig_enabled =
-            values.remove("reconfigEnabled").is_some_and(|it| is_on(&it));
+            values.remove("reconfigEnabled").is_some_and(|value| is_on(&value));
         // Source of the default: `BinaryInputArchive.java`.
         self.way_back.max_buffer =
             values.get(MAX_BUFFER).map_or("1048575", String::as_str).to_owned();
+
         let (kept, dropped): (Vec<_>, Vec<_>) =
             values.into_iter().partition(|(key, value)| accepts_setting(key, value));
         let lines = kept.iter().map(|(key, value)| format!("{key}={value}"));
@@ -688,7 +772,8 @@ pub fn accepts_setting(key: &str, value: &str) -> bool {
     (is_number || !NUMERIC_KEYS.contains(&key)) && check_setting(key, &value.into()).is_ok()
 }
 
-/// With its annotations and ranges, so that an internal load balancer is not created again as a public one.
+/// The options that the cluster keeps of a Service. They include its annotations and source ranges,
+/// so that an internal load balancer is not created again as a public one.
 fn options_of(service: Service) -> ClientService {
     let spec = service.spec.unwrap_or_default();
     let mut annotations = service.metadata.annotations.unwrap_or_default();
@@ -706,7 +791,7 @@ fn options_of(service: Service) -> ClientService {
 /// How to stop the source's managers: those that write by themselves, and those that a person runs.
 fn managers(set: &StatefulSet, objects: &SourceObjects) -> (Vec<String>, Vec<String>) {
     let mut active = Vec::new();
-    if objects.keys().any(|it| it.0 == SourceKind::ZookeeperCluster) {
+    if objects.keys().any(|object| object.0 == SourceKind::ZookeeperCluster) {
         active.push(
             "pravega's operator: scale its Deployment to 0 replicas. Do not uninstall its chart, \
              which deletes its resources and their volumes"
@@ -732,7 +817,7 @@ fn managers(set: &StatefulSet, objects: &SourceObjects) -> (Vec<String>, Vec<Str
     });
     // Before version 3, Argo CD marks its objects only with a label that charts set, too.
     let is_from_chart =
-        set.labels().get("app.kubernetes.io/managed-by").is_some_and(|it| it == "Helm");
+        set.labels().get("app.kubernetes.io/managed-by").is_some_and(|manager| manager == "Helm");
     if is_from_chart && helm.is_none() && active.is_empty() {
         active.push("the tool that applies the chart, such as Argo CD: suspend it".to_owned());
     }
@@ -747,7 +832,7 @@ fn changes(
     objects: &SourceObjects,
 ) -> String {
     let names = |kind| {
-        let all = objects.keys().filter(|it| it.0 == kind).map(|it| it.1.as_str());
+        let all = objects.keys().filter(|object| object.0 == kind).map(|object| object.1.as_str());
         all.collect::<Vec<_>>().join(", ")
     };
     let services = names(SourceKind::Service);
@@ -764,13 +849,15 @@ fn changes(
         ),
         (
             is_alone,
-            "the only pod is replaced under its own name. That is one outage, until the new pod is ready. For new connections, it begins 10 s earlier",
+            "the only pod is replaced under its own name. That is one outage, until the new pod \
+             is ready. For new connections, the outage begins 10 s earlier",
         ),
         (inheritance.defaults.replicas == 2, "with two members, each replacement is an outage"),
         (true, &format!("these Services keep their addresses: {services}")),
         (
             true,
-            "meanwhile, those with a cluster IP select by one more label, so that a pod can leave them before it stops",
+            "meanwhile, the Services with a cluster IP select by one more label, so that a pod \
+             gets no new clients before it stops",
         ),
         (true, &format!("the server runs as user {user}, with the same resources and placement")),
         (way_back.runs_as_root, "an init container runs as root, and gives the files to that user"),

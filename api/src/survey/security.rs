@@ -39,7 +39,7 @@ pub(super) fn client_tls(server: Server<'_>, settings: &mut Settings) -> Found<I
     let Some(port) = settings.values.remove("secureClientPort") else {
         return Ok(None);
     };
-    let port = port.parse().map_err(|_| format!("its secureClientPort {port} is no number"))?;
+    let port = port.parse().map_err(|_| format!("secureClientPort {port} is not a number"))?;
 
     let client_auth = settings.values.remove("ssl.clientAuth").unwrap_or_default();
     let client_certificates = match client_auth.to_ascii_lowercase().as_str() {
@@ -89,7 +89,8 @@ pub(super) fn member_logins(server: Server<'_>, settings: &mut Settings) -> Foun
     let mut users_in = |variable: &str| {
         let missing = || {
             format!(
-                "its members log in to each other, but not by Bitnami's variable {variable}: turn those logins off first"
+                "the members log in to each other, but not by Bitnami's variable {variable}: \
+                 turn those logins off first"
             )
         };
         server.variable(variable, settings).ok_or_else(missing)
@@ -103,7 +104,10 @@ pub(super) fn member_logins(server: Server<'_>, settings: &mut Settings) -> Foun
             read_entry(server.objects, entry).is_some_and(|list| list_items(&list).count() == count)
         });
         entry.ok_or_else(|| {
-            format!("its members log in to each other, but no Secret has one password for each user in {variable}: set auth.quorum.existingSecret of the chart")
+            format!(
+                "the members log in to each other, but no Secret has one password for each user \
+                 in {variable}: set auth.quorum.existingSecret of the chart"
+            )
         })
     };
     Ok(Some(MemberLogins {
@@ -127,10 +131,13 @@ fn find_store(
         ["location", "password", "passwordPath", "type"]
             .map(|key| settings.values.remove(&format!("{keys}.{key}")));
 
-    let location =
-        location.ok_or_else(|| format!("it uses TLS without {keys}.location: set that key"))?;
+    let location = location
+        .ok_or_else(|| format!("the ensemble uses TLS without {keys}.location: set that key"))?;
     let secret_ref = server.entry_of_store(&location).ok_or_else(|| {
-        format!("its {keys}.location {location} comes from no Secret of the pod: mount it from one")
+        format!(
+            "{keys}.location {location} comes from no Secret of the pod: mount that file from a \
+             Secret"
+        )
     })?;
     if secret_ref.key.is_none() {
         // The password only protects the copy that the init container makes.

@@ -97,15 +97,17 @@ pub struct Server<'a> {
     pub objects: &'a SourceObjects,
 }
 
+/// Whether a value turns a setting on. Every value does, except the usual words for "off".
 pub(super) fn is_on(value: &str) -> bool {
     !["", "no", "false", "0"].contains(&value.to_ascii_lowercase().as_str())
 }
 
 impl<'a> Server<'a> {
-    /// Names of images would not do, because people mirror and extend images.
+    /// Recognises the vendor by the container's command and mounts. The image's name is no evidence,
+    /// because people mirror and extend images.
     pub(super) fn vendor(self) -> Option<Vendor> {
         let Container { command, args, .. } = self.container;
-        let runs = |script| command.iter().chain(args).flatten().any(|it| it.contains(script));
+        let runs = |script| command.iter().chain(args).flatten().any(|word| word.contains(script));
         if runs("zookeeperStart.sh") {
             Some(Vendor::Pravega)
         } else if self.mount_of("/bitnami/zookeeper").is_some() {
@@ -119,7 +121,9 @@ impl<'a> Server<'a> {
     pub(super) fn mount_of(self, path: &str) -> Option<(&'a VolumeMount, String)> {
         let mounts = self.container.volume_mounts.iter().flatten();
         let (mount, rest) = mounts
-            .filter_map(|it| Some((it, Path::new(path).strip_prefix(&it.mount_path).ok()?)))
+            .filter_map(|mount| {
+                Some((mount, Path::new(path).strip_prefix(&mount.mount_path).ok()?))
+            })
             .max_by_key(|(mount, _)| mount.mount_path.len())?;
         let inner = Path::new(mount.sub_path.as_deref().unwrap_or_default()).join(rest);
         Some((mount, inner.to_str()?.trim_end_matches('/').to_owned()))
@@ -139,6 +143,7 @@ impl<'a> Server<'a> {
             text += &self.pravega_servers(pods, &mut settings);
         }
         self.read_options_and_file(&text, &mut settings);
+
         let has_users = self.is_enabled("ZOO_ENABLE_AUTH", &mut settings);
         if has_users {
             let users = self.variable("ZOO_SERVER_USERS", &mut settings).unwrap_or_default();
@@ -151,7 +156,8 @@ impl<'a> Server<'a> {
                 settings.values.insert("java.security.auth.login.config".to_owned(), jaas);
             }
         }
-        for script in ["java.env", "zookeeper-env.sh"].map(|it| format!("{directory}/{it}")) {
+
+        for script in ["java.env", "zookeeper-env.sh"].map(|file| format!("{directory}/{file}")) {
             if self.file(&script, &mut settings).is_some_and(|text| text.contains("-D")) {
                 settings.unreadable.push(script);
             }
@@ -174,13 +180,14 @@ impl<'a> Server<'a> {
 
     /// Adds the JVM's options, and the `text` of zoo.cfg.
     fn read_options_and_file(self, text: &str, settings: &mut Settings) {
-        let is_plain = |key: &str| PLAIN_PROPERTIES.iter().any(|it| key.starts_with(it));
-        let lines = properties::parse(text.as_bytes()).into_iter().filter(|it| !is_plain(&it.key));
-        let lines: Vec<_> = lines.map(|it| (it.key, it.value.trim().to_owned())).collect();
+        let is_plain = |key: &str| PLAIN_PROPERTIES.iter().any(|prefix| key.starts_with(prefix));
+        let lines =
+            properties::parse(text.as_bytes()).into_iter().filter(|line| !is_plain(&line.key));
+        let lines: Vec<_> = lines.map(|line| (line.key, line.value.trim().to_owned())).collect();
         // Later ones win. zoo.cfg overwrites system properties (`QuorumPeerConfig.parseProperties`).
         for name in ["SERVER_JVMFLAGS", "JVMFLAGS"] {
             let flags = self.variable(name, settings).unwrap_or_default().split_whitespace();
-            for (key, value) in flags.filter_map(|it| it.strip_prefix("-D")?.split_once('=')) {
+            for (key, value) in flags.filter_map(|flag| flag.strip_prefix("-D")?.split_once('=')) {
                 let key = key.strip_prefix("zookeeper.").or(is_plain(key).then_some(key));
                 settings.values.extend(key.map(|key| (key.to_owned(), value.to_owned())));
             }
@@ -188,7 +195,7 @@ impl<'a> Server<'a> {
         settings.values.extend(lines);
     }
 
-    /// Adobe's fork has them for ensembles across Kubernetes clusters.
+    /// Records as unreadable the variables that Adobe's fork has for ensembles across Kubernetes clusters.
     fn check_pravega_variables(self, settings: &mut Settings) {
         for name in ["OFFSET", "SEED_NODE", "FQDN_TEMPLATE"] {
             if self.variable(name, settings).is_some() {
@@ -197,9 +204,11 @@ impl<'a> Server<'a> {
         }
     }
 
-    /// The value of a variable that is set and not empty.
+    /// The value of a variable that is set and not empty. A value that refers to another object or
+    /// variable is recorded as unreadable.
     pub(super) fn variable(self, name: &str, settings: &mut Settings) -> Option<&'a str> {
-        let variable = self.container.env.iter().flatten().rfind(|it| it.name == name)?;
+        let variable =
+            self.container.env.iter().flatten().rfind(|variable| variable.name == name)?;
         let value = variable.value.as_deref().unwrap_or_default().trim();
         if variable.value_from.is_some() || value.contains("$(") {
             settings.unreadable.push(format!("the variable {name}"));
@@ -214,9 +223,9 @@ impl<'a> Server<'a> {
     /// The content of a file that a ConfigMap provides.
     pub(super) fn file(self, path: &str, settings: &mut Settings) -> Option<&'a str> {
         let (mount, inner) = self.mount_of(path)?;
-        let volume = self.pod.volumes.iter().flatten().find(|it| it.name == mount.name);
-        let Some(source) = volume.and_then(|it| it.config_map.as_ref()) else {
-            if volume.is_none_or(|it| it.empty_dir.is_none()) {
+        let volume = self.pod.volumes.iter().flatten().find(|volume| volume.name == mount.name);
+        let Some(source) = volume.and_then(|volume| volume.config_map.as_ref()) else {
+            if volume.is_none_or(|volume| volume.empty_dir.is_none()) {
                 settings.unreadable.push(path.to_owned());
             }
             return None;
@@ -235,6 +244,7 @@ impl<'a> Server<'a> {
             Vendor::Bitnami => "dataDir=/bitnami/zookeeper/data".to_owned(),
             Vendor::Pravega | Vendor::Official => "dataDir=/data\ndataLogDir=/datalog".to_owned(),
         }];
+
         let mut variables = VARIABLES.to_vec();
         if self.is_enabled("ZOO_TLS_CLIENT_ENABLE", settings) {
             // The default. A later line replaces it.
@@ -251,6 +261,7 @@ impl<'a> Server<'a> {
         for (name, key) in variables {
             lines.extend(self.variable(name, settings).map(|value| format!("{key}={value}")));
         }
+
         let servers = self.variable("ZOO_SERVERS", settings).unwrap_or_default();
         if vendor == Vendor::Bitnami {
             lines.extend(list_items(servers).zip(1..).map(|(server, id)| {
@@ -259,13 +270,13 @@ impl<'a> Server<'a> {
                     None => format!("server.{id}={server}"),
                 }
             }));
-            let names = self.container.env.iter().flatten().map(|it| &it.name);
+            let names = self.container.env.iter().flatten().map(|variable| &variable.name);
             let more = names.filter(|name| name.starts_with("ZOO_CFG_"));
             settings.unreadable.extend(more.map(|name| format!("the variable {name}")));
         } else {
             let extra = self.variable("ZOO_CFG_EXTRA", settings).unwrap_or_default();
             lines.extend(
-                [servers, extra].iter().flat_map(|it| it.split_whitespace()).map(Into::into),
+                [servers, extra].iter().flat_map(|list| list.split_whitespace()).map(Into::into),
             );
         }
         lines.join("\n")
@@ -275,10 +286,14 @@ impl<'a> Server<'a> {
     fn pravega_servers(self, pods: &[String], settings: &mut Settings) -> String {
         self.check_pravega_variables(settings);
         let script = self.file("/conf/env.sh", settings).unwrap_or_default();
-        let [domain, quorum, election, client] =
-            ["DOMAIN=", "QUORUM_PORT=", "LEADER_PORT=", "CLIENT_PORT="].map(|name| {
-                script.lines().find_map(|it| it.strip_prefix(name)).unwrap_or_default()
-            });
+        let value_after = |prefix: &str| {
+            script.lines().find_map(|line| line.strip_prefix(prefix)).unwrap_or_default()
+        };
+        let domain = value_after("DOMAIN=");
+        let quorum = value_after("QUORUM_PORT=");
+        let election = value_after("LEADER_PORT=");
+        let client = value_after("CLIENT_PORT=");
+
         let line = |(pod, id)| format!("\nserver.{id}={pod}.{domain}:{quorum}:{election};{client}");
         pods.iter().zip(1..).map(line).collect()
     }

@@ -3167,8 +3167,8 @@ spec:
                   type:
                     description: |-
                       Where the members keep their data. Persistent: in volumes. Ephemeral: in the pods, for tests. A
-                      deleted pod then loses its data, and the loss of a majority loses all data. Immutable. Defaults
-                      to Persistent.
+                      deleted pod then loses its data. The loss of a majority of the pods stops the ensemble and can
+                      lose writes. The loss of all pods loses all data. Immutable. Defaults to Persistent.
                     enum:
                     - Persistent
                     - Ephemeral

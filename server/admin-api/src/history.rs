@@ -93,6 +93,7 @@ pub struct JournalEntry {
     pub person: Option<String>,
 }
 
+/// The error for a `tag` that this build does not know. `what` names the field.
 fn unknown<T>(what: &'static str, tag: u8) -> Result<T, JuteError> {
     let value = tag.into();
     Err(JuteError::BadValue { what, value })

@@ -100,8 +100,8 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
-    /// Whether other members ignore its votes, since its disk may lack acknowledged writes: it is
-    /// damaged, or empty and not initialised.
+    /// Whether other members ignore this member's votes, which it reports as the zxid -1. Its disk
+    /// may then lack acknowledged writes: the disk is damaged, or empty and not initialised.
     pub fn has_no_vote(&self) -> bool {
         self.last_zxid == Zxid(-1)
     }
@@ -220,7 +220,8 @@ impl ProtectionLevel {
         LOGIN_KEYS.into_iter().filter(move |(level, _)| *level <= self).map(|(_, key)| key)
     }
 
-    /// The next level on the way to another one.
+    /// The neighbouring level in the direction of `wanted`, or this level if it is the wanted one.
+    /// The order is `Off`, `Accepted`, `Used`, `Required`.
     #[must_use]
     pub fn next(self, wanted: Self) -> Self {
         use ProtectionLevel::{Accepted, Off, Required, Used};

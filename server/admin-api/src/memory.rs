@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 /// The default of `commitLogMaxBytes` is an eighth of the memory, but at least this.
 pub const COMMIT_LOG_BYTES_MIN: usize = 4 << 20;
-/// The same for `connectionMemoryMaxBytes`.
+/// The lowest default of `connectionMemoryMaxBytes`.
 pub const CONNECTION_BYTES_MIN: usize = 32 << 20;
-/// The same for `watchMaxBytes`.
+/// The lowest default of `watchMaxBytes`.
 pub const WATCH_BYTES_MIN: usize = 16 << 20;
 
 /// The memory of a member.

@@ -160,7 +160,8 @@ impl Archiver {
     pub fn set_active(&self, is_active: bool) -> std::result::Result<(), StorageError> {
         let _alone = self.activation.lock();
         let path = self.data_dir.join(ACTIVE_FILE);
-        if is_active == self.config.standby {
+        let overrides_config = is_active == self.config.standby;
+        if overrides_config {
             files::replace(&path, is_active.to_string().as_bytes())?;
         } else {
             files::remove(&path)?;
@@ -203,11 +204,13 @@ impl Archiver {
         let started = now();
         self.member.sync().map(|()| started).ok_or_else(|| {
             ArchiveError::local(
-                "this member is behind its leader; it continues when it has caught up",
+                "this member is behind its leader; archiving continues when the member has caught up",
             )
         })
     }
 
+    /// Waits until the tree has all acknowledged writes, and writes it as a snapshot on this
+    /// member's disk, for a later upload.
     pub(crate) fn take_snapshot(&self) -> Result<LocalSnapshot> {
         let started = Instant::now();
         self.sync()?;
@@ -223,7 +226,7 @@ impl Archiver {
     /// Shows the result in the status, and logs a new error.
     pub(crate) fn set_task_result(&self, task: Task, result: &Result<()>) {
         let has_changed = self.status.lock().set_error(task, result.as_ref().err());
-        if let (true, Err(error)) = (has_changed, result) {
+        if has_changed && let Err(error) = result {
             tracing::warn!(?task, %error, "archiving failed, and will be retried");
         }
     }
@@ -240,5 +243,7 @@ impl Archiver {
 }
 
 fn not_serving() -> ArchiveError {
-    ArchiveError::local("this member does not serve; it continues when it is in sync with a leader")
+    ArchiveError::local(
+        "this member does not serve; archiving continues when the member is in sync with a leader",
+    )
 }

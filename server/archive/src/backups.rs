@@ -33,7 +33,8 @@ impl BackupRecord {
 }
 
 impl Objects {
-    /// A backup's name can be too long for a file's.
+    /// The file of a backup's record. It is named by a hash, because a backup's name can be too
+    /// long for a file name.
     fn backup_file(&self, name: &str) -> String {
         format!("{DIRECTORY}/{}.json", self.hash(name))
     }

@@ -34,7 +34,8 @@ pub struct Object {
 }
 
 impl Object {
-    /// The last zxid comes first, so that a listing can start at a known position.
+    /// The object's name within its history. The last zxid comes first, so that a listing can start
+    /// at a known position.
     pub(crate) fn name(&self) -> String {
         let (last, after) = (self.last.0, self.after.0);
         let rest = format!("{}-{:016x}", self.time.0.max(0), self.checksum);
@@ -46,6 +47,8 @@ impl Object {
         }
     }
 
+    /// The object that `name` describes, with the size `bytes`. `None` unless [`Object::name`]
+    /// returns exactly this name.
     pub(crate) fn parse(name: &str, bytes: u64) -> Option<Self> {
         let fields: Vec<&str> = name.split(['/', '-', '.']).collect();
         let (kind, last, after, time, sum) = match fields[..] {
@@ -160,8 +163,8 @@ impl Catalog {
     /// The time for a snapshot's name. The leader's clock can be ahead of this member's, and a
     /// snapshot must not look older than its transactions.
     pub(crate) fn snapshot_time(&self, taken: Position) -> WallMs {
-        let segment = self.segments.iter().find(|it| it.last >= taken.zxid);
-        segment.map_or(taken.time, |it| it.time.max(taken.time))
+        let segment = self.segments.iter().find(|segment| segment.last >= taken.zxid);
+        segment.map_or(taken.time, |segment| segment.time.max(taken.time))
     }
 
     /// What can be restored, oldest first.
@@ -187,11 +190,17 @@ impl Catalog {
     #[must_use]
     pub fn gaps(&self) -> Vec<Range> {
         let ranges = self.ranges();
-        let ends = ranges.iter().skip(1).map(|next| next.from).chain(self.end());
-        let gaps = ranges.iter().zip(ends).map(|(range, to)| Range { from: range.to, to });
-        let start = self.damaged.iter().find(|it| it.is_snapshot()).zip(ranges.first());
-        let start = start.map(|(lost, first)| Range { from: lost.end(), to: first.from });
-        start.into_iter().chain(gaps).filter(|gap| gap.from.zxid < gap.to.zxid).collect()
+        let first_lost = self.damaged.iter().find(|object| object.is_snapshot());
+        let before_first = first_lost
+            .zip(ranges.first())
+            .map(|(lost, first)| Range { from: lost.end(), to: first.from });
+
+        let gap_ends = ranges.iter().skip(1).map(|next| next.from).chain(self.end());
+        let after_each =
+            ranges.iter().zip(gap_ends).map(|(range, to)| Range { from: range.to, to });
+
+        let gaps = before_first.into_iter().chain(after_each);
+        gaps.filter(|gap| gap.from.zxid < gap.to.zxid).collect()
     }
 
     /// What can't be restored after the last range.
@@ -208,6 +217,7 @@ impl Catalog {
         let log = || self.chain(newest.last);
         let log_bytes_max = newest.bytes.saturating_mul(4).max(LOG_BYTES_PER_SNAPSHOT_MIN);
         let is_newer = |object: &Object| (object.last, object.time) > (newest.last, newest.time);
+
         now.0.saturating_sub(newest.time.0) >= DAY_MS
             || total_bytes(log()) > log_bytes_max
             || log().last().unwrap_or(newest).last < self.highest_zxid()
@@ -218,12 +228,14 @@ impl Catalog {
     /// newest `count` snapshots or from the `verified` one. Snapshots come first: an interrupted
     /// deletion then leaves no gap.
     pub(crate) fn expired(&self, verified: &Object, oldest: WallMs, count: usize) -> Vec<Object> {
-        let spare = self.snapshots.len().saturating_sub(count.saturating_sub(1));
+        // The new base is the oldest snapshot that stays, so it is one of the `count`.
+        let candidates = self.snapshots.len().saturating_sub(count.saturating_sub(1));
         // All earlier snapshots must be old too: one member's clock can be wrong.
         let is_old = |base: &&Object| *base <= verified && base.time <= oldest;
-        let Some(base) = self.snapshots.iter().take(spare).take_while(is_old).last() else {
+        let Some(base) = self.snapshots.iter().take(candidates).take_while(is_old).last() else {
             return Vec::new();
         };
+
         let others = self.segments.iter().chain(&self.damaged);
         let others = others.filter(|object| object.precedes(base));
         self.snapshots.range(..base).chain(others).copied().collect()

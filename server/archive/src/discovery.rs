@@ -14,7 +14,7 @@ impl Connection {
         let is_history = |name: &String| name.len() == 16 && u64::from_str_radix(name, 16).is_ok();
         for history in self.store.list_directories()?.into_iter().filter(is_history) {
             let objects = self.objects(history);
-            let exists = |name| self.store.get(&objects.path(name)).map(|it| it.is_some());
+            let exists = |name| self.store.get(&objects.path(name)).map(|body| body.is_some());
             // An unfinished import has neither.
             if exists(INVENTORY)? || exists(HEARTBEAT)? {
                 let newest = objects.list_since(now())?;
@@ -29,9 +29,10 @@ impl Connection {
     /// The history `own`, or else the only one, if the key fits its objects.
     pub(crate) fn discover(&self, own: Option<&str>) -> Result<Option<Objects>> {
         let (mut found, url) = (self.find_histories()?, self.store.url.clone());
-        if let Some(index) = found.iter().position(|(it, _)| Some(&*it.history) == own) {
+        if let Some(index) = found.iter().position(|(objects, _)| Some(&*objects.history) == own) {
             found = vec![found.swap_remove(index)];
         }
+
         let (objects, newest) = match &found[..] {
             [] => return Ok(None),
             [only] => only,
@@ -47,6 +48,7 @@ impl Connection {
                 return Err(ArchiveError::Changed { url, problem });
             }
         };
+
         if can_read(objects, newest)? {
             return Ok(Some(objects.clone()));
         }
@@ -55,14 +57,17 @@ impl Connection {
     }
 }
 
-/// Tries several objects, because damage of one looks like a wrong key.
+/// Whether the key of `objects` fits. Tries several objects, because damage of one looks like a wrong key.
 fn can_read(objects: &Objects, newest: &Catalog) -> Result<bool> {
     if objects.get_heartbeat()?.is_some() || objects.get_inventory()?.is_some() {
         return Ok(true);
     }
-    let segment = newest.segments.last().into_iter().map(|it| objects.read_segment(it).map(drop));
-    let snapshots = newest.snapshots.iter().map(|it| objects.check_snapshot(it).map(drop));
+
+    let segment =
+        newest.segments.last().into_iter().map(|segment| objects.read_segment(segment).map(drop));
+    let snapshots =
+        newest.snapshots.iter().map(|snapshot| objects.check_snapshot(snapshot).map(drop));
     let mut results = segment.chain(snapshots);
-    let decisive = results.find(|it| !matches!(it, Err(ArchiveError::Damaged { .. })));
+    let decisive = results.find(|result| !matches!(result, Err(ArchiveError::Damaged { .. })));
     Ok(decisive.transpose()?.is_some())
 }

@@ -21,12 +21,15 @@ pub fn import(
         None if connection.find_histories()?.is_empty() => Ok(()),
         _ => Err(ArchiveError::Foreign {
             url: location.url.clone(),
-            problem: "it has an archive already",
+            problem: "the URL has an archive already",
         }),
     };
     check_unused()?;
     let objects = connection.create()?;
-    let (mut end, mut bytes, mut snapshots) = (None::<Position>, 0, Vec::new());
+
+    let mut end: Option<Position> = None;
+    let mut bytes = 0;
+    let mut snapshots = Vec::new();
     for snapshot in source.snapshots()? {
         let open = || Ok(source.open_snapshot(&snapshot)?);
         // Apache's server leaves a partial snapshot when it is killed.
@@ -34,11 +37,14 @@ pub fn import(
             tracing::warn!(snapshot.name, %problem, "skipping a damaged snapshot");
             continue;
         }
+
         let at = snapshot.position();
         let uploaded = objects.put_snapshot(at, open)?;
         snapshots.push(uploaded);
         bytes += uploaded.bytes;
         progress(bytes);
+
+        // The log that was uploaded after an earlier snapshot may reach this one already.
         if end.is_some_and(|end| end.zxid >= at.zxid) {
             continue;
         }
@@ -54,10 +60,12 @@ pub fn import(
             progress(bytes);
         }
     }
+
     let Position { zxid, time } =
         end.ok_or_else(|| ArchiveError::local("there is no intact snapshot to archive"))?;
     // A loss at the end must not look like the end of the history.
     source.transactions(zxid)?.next().transpose()?;
+
     check_unused()?;
     let origin = Origin { url: location.url.clone(), ..Origin::default() };
     objects.publish(

@@ -28,7 +28,7 @@ pub(crate) struct Journal {
 
 impl Inventory {
     pub(crate) fn of<'a>(origin: Origin, objects: impl IntoIterator<Item = &'a Object>) -> Self {
-        let snapshots = objects.into_iter().filter(|it| it.is_snapshot());
+        let snapshots = objects.into_iter().filter(|object| object.is_snapshot());
         Inventory {
             origin,
             snapshots: snapshots.map(Object::name).collect(),
@@ -36,11 +36,12 @@ impl Inventory {
         }
     }
 
-    /// Their sizes are 0.
+    /// The snapshots that must exist. The inventory has no sizes, so `bytes` is 0.
     pub(crate) fn snapshots(&self) -> impl Iterator<Item = Object> {
         self.snapshots.iter().filter_map(|name| Object::parse(name, 0))
     }
 
+    /// Whether `object` is older than the oldest snapshot of the inventory, and so may be deleted.
     pub(crate) fn has_expired(&self, object: &Object) -> bool {
         self.snapshots().min().is_some_and(|base| object.precedes(&base))
     }

@@ -21,8 +21,9 @@ pub(crate) struct Overlap {
     pub(crate) epoch_ends: Vec<Zxid>,
 }
 
-/// Reads the whole log from `head` to `committed`. A leader's snapshot leaves a hole in the log,
-/// and the records before the hole may never have been committed.
+/// Compares the member's log with `head`, the archive's last transaction, and checks that the log
+/// continues from there to `committed`. This reads all of that log: a leader's snapshot leaves a
+/// hole, and the records before the hole may never have been committed.
 pub(crate) fn find_overlap(
     snapshots: &Path,
     logs: &Path,
@@ -38,6 +39,7 @@ pub(crate) fn find_overlap(
         // Damage is a hole, too.
         next => Ok(next.unwrap_or_default()),
     };
+
     let mut reader = read_log(logs, head)?;
     let (mut overlap, mut last) = (Overlap::default(), head);
     match read(&mut reader)? {
@@ -54,6 +56,7 @@ pub(crate) fn find_overlap(
         }
         _ => {}
     }
+
     while last < committed
         && let Some((zxid, _)) = read(&mut reader)?
         && reader.is_next(last, &known)
@@ -82,6 +85,8 @@ impl Tail {
         Tail { last, reader: None, epoch_ends: epoch_ends.to_vec() }
     }
 
+    /// Returns the transactions after `self.last` up to `until`, which must be durable. The
+    /// iterator yields an error if one is missing.
     pub(crate) fn read_until(
         &mut self,
         logs: &Path,

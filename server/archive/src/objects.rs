@@ -79,16 +79,22 @@ impl Connection {
         };
         let json: serde_json::Value =
             serde_json::from_slice(&download.into_vec()?).unwrap_or_default();
-        if let Some(format) = json["format"].as_u64().filter(|it| *it > u64::from(FORMAT)) {
+        if let Some(format) = json["format"].as_u64().filter(|format| *format > u64::from(FORMAT)) {
             let problem = format!("has the format {format}; use a later release");
             return Err(ArchiveError::Changed { url: self.store.url.clone(), problem });
         }
+
         let manifest = Manifest::deserialize(json).ok().filter(|manifest| {
             manifest.format == FORMAT && u64::from_str_radix(&manifest.history, 16).is_ok()
         });
-        let invalid =
-            || ArchiveError::damaged(MANIFEST, "delete it, and the archiver writes it again");
+        let invalid = || {
+            ArchiveError::damaged(
+                MANIFEST,
+                "the content is invalid; delete this object, and the archiver writes it again",
+            )
+        };
         let Manifest { history, key_check, takeover, .. } = manifest.ok_or_else(invalid)?;
+
         let objects = Objects { takeover, ..self.objects(history) };
         if key_check != objects.key_check() {
             return Err(objects.key_error(key_check.is_some()));
@@ -153,6 +159,8 @@ impl Objects {
         self.key.is_some().then(|| self.hash(&self.history))
     }
 
+    /// The error for a key that does not fit the archive. `is_encrypted` says whether the archive
+    /// is encrypted.
     pub(crate) fn key_error(&self, is_encrypted: bool) -> ArchiveError {
         let problem = match (is_encrypted, &self.key) {
             (false, _) => "is not encrypted; remove the key, or use another URL",
@@ -203,6 +211,7 @@ impl Objects {
         Ok(())
     }
 
+    /// Uploads an object, encrypted if there is a key. Returns its size in the storage.
     pub(crate) fn put(&self, name: &str, mut content: impl Read) -> Result<u64> {
         let name = self.path(name);
         let mut cipher = None;
@@ -228,7 +237,8 @@ impl Objects {
         self.put(HEARTBEAT, &text[..]).map(drop)
     }
 
-    /// Reads the file twice, because its checksum is part of its name.
+    /// Uploads the snapshot of position `at`. Calls `open` twice and reads the file each time,
+    /// because the checksum is part of the object's name.
     pub(crate) fn put_snapshot<R: Read>(
         &self,
         at: Position,
@@ -236,6 +246,7 @@ impl Objects {
     ) -> Result<Object> {
         let (mut file, mut hasher) = (open()?, self.hasher());
         let mut chunk = read_chunk(&mut file)?;
+        // The first byte of a file tells its compression.
         let kind = match chunk.first() {
             Some(0x1f) => Kind::GzipSnapshot,
             Some(0x82) => Kind::SnappySnapshot,
@@ -292,7 +303,7 @@ impl Objects {
         self.store.delete(names.into_iter().map(|name| self.path(&name)))
     }
 
-    /// `None` if it is missing.
+    /// Downloads and decrypts a small object into memory. `None` if the object is missing.
     pub(crate) fn get_small(&self, name: &str) -> Result<Option<Vec<u8>>> {
         let download = Download::start(&self.store, self.path(name), self.key.as_deref())?;
         download.map(Download::into_vec).transpose()
@@ -309,6 +320,7 @@ impl Objects {
         }
     }
 
+    /// Starts the download of a snapshot or segment, which fails unless the checksum matches.
     pub(crate) fn get(&self, object: &Object) -> Result<Download> {
         let name = self.path(&object.name());
         let missing = self.store.error(
@@ -333,7 +345,7 @@ impl Objects {
         // The listing of a directory has no order: it can miss a new segment and have a newer one.
         if let Some(gap) = catalog.lost_end() {
             let again = self.list_from(Some(gap.from.zxid), Catalog::default())?;
-            let missed = again.segments.into_iter().filter(|it| it.after < gap.to.zxid);
+            let missed = again.segments.into_iter().filter(|segment| segment.after < gap.to.zxid);
             catalog.segments.extend(missed);
         }
         Ok(catalog)
@@ -344,8 +356,13 @@ impl Objects {
         let mut base = None;
         self.store.list(&self.path("snapshots"), None, |file, _| {
             let snapshot = Object::parse(&format!("snapshots/{file}"), 0);
-            base = base.max(snapshot.filter(|it| it.time < time).map(|it| it.last));
+            if let Some(snapshot) = snapshot
+                && snapshot.time < time
+            {
+                base = base.max(Some(snapshot.last));
+            }
         })?;
+
         let recent = self.list_from(base, Catalog::default())?;
         if recent.snapshots.is_empty() {
             // The base is marked as damaged.
@@ -354,6 +371,7 @@ impl Objects {
         Ok(recent)
     }
 
+    /// Adds the objects that end at `first` or later to `catalog`, and reads the heartbeat again.
     fn list_from(&self, first: Option<Zxid>, mut catalog: Catalog) -> Result<Catalog> {
         // In the opposite order of uploads, so that a concurrent upload does not look like a gap.
         catalog.heartbeat = self.get_heartbeat()?;
@@ -369,6 +387,7 @@ impl Objects {
                 }
             })?;
         }
+
         let is_marked = |object: &Object| markers.contains(&Object { bytes: 0, ..*object });
         for object in catalog.objects().copied().filter(is_marked).collect::<Vec<_>>() {
             catalog.mark_damaged(object);
@@ -448,6 +467,8 @@ impl Download {
         Ok(self.received.split_to(len.min(self.received.len())))
     }
 
+    /// Downloads and decrypts the next chunk into `self.chunk`. At the last chunk, also checks the
+    /// object's checksum, if one is expected.
     fn next_chunk(&mut self) -> Result<()> {
         let tag_bytes = self.cipher.as_ref().map_or(0, |_| TAG_BYTES);
         let mut chunk = self.receive(CHUNK_BYTES + tag_bytes)?;

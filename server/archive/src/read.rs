@@ -45,7 +45,9 @@ impl Archive {
     pub fn open(location: &Location) -> Result<Self> {
         let connection = Connection::new(location, None)?;
         let not_found = || ArchiveError::NotFound(location.url.clone());
-        let named = connection.open().and_then(|it| Self::list(it.ok_or_else(not_found)?));
+        let named =
+            connection.open().and_then(|objects| Self::list(objects.ok_or_else(not_found)?));
+
         // A damaged manifest can be valid JSON that names another history or key.
         let discovered = match &named {
             Ok(archive) if archive.catalog.end().is_none() => connection.discover(None)?,
@@ -55,7 +57,10 @@ impl Archive {
             Err(ArchiveError::WrongKey { .. }) => connection.discover(None).unwrap_or_default(),
             _ => None,
         };
-        discovered.map_or(named, |it| Ok(Archive { has_manifest: false, ..Self::list(it)? }))
+        match discovered {
+            Some(objects) => Ok(Archive { has_manifest: false, ..Self::list(objects)? }),
+            None => named,
+        }
     }
 
     /// Whether there is an archive with transactions.
@@ -67,9 +72,12 @@ impl Archive {
         }
     }
 
+    /// Lists the objects of a history. A snapshot that the inventory names and the storage lacks
+    /// counts as damaged.
     pub(crate) fn list(objects: Objects) -> Result<Self> {
         let inventory = objects.get_inventory()?;
         let mut catalog = objects.list_all()?;
+
         let mut missing = BTreeSet::from_iter(inventory.iter().flat_map(Inventory::snapshots));
         for listed in catalog.snapshots.iter().chain(&catalog.damaged) {
             missing.remove(&Object { bytes: 0, ..*listed });
@@ -78,7 +86,7 @@ impl Archive {
         if !missing.is_empty()
             && let Some(current) = objects.get_inventory()?
         {
-            missing.retain(|it| !current.has_expired(it));
+            missing.retain(|snapshot| !current.has_expired(snapshot));
         }
         catalog.damaged.extend(&missing);
         Ok(Archive { objects, catalog, has_manifest: true, inventory, missing })
@@ -122,7 +130,8 @@ impl Archive {
         let entry_age_max_ms = JOURNAL_RENEWAL_INTERVAL.as_millis() as i64 + CLOCK_MARGIN_MS;
         let mut journals = self.objects.list_journals()?;
         journals.retain(|name, journal| {
-            let start = name.split(['/', '-']).nth(1).and_then(|it| it.parse().ok());
+            // The name is `sessions/START-SERVER.jsonl`.
+            let start = name.split(['/', '-']).nth(1).and_then(|millis| millis.parse().ok());
             start <= Some(until.0.saturating_add(CLOCK_MARGIN_MS))
                 && journal.uploaded.0 >= since.0.saturating_sub(entry_age_max_ms)
         });
@@ -132,7 +141,8 @@ impl Archive {
 }
 
 impl Objects {
-    /// Returns the digest of the tree, if the snapshot has one for its zxid, and its secret.
+    /// Downloads a snapshot and checks its structure and checksums. Returns the tree's digest, if
+    /// the snapshot has one for its zxid, and the tree's secret.
     pub(crate) fn check_snapshot(&self, snapshot: &Object) -> Result<(Option<i64>, Secret)> {
         let mut download = self.get(snapshot)?;
         let mut secret = None;
@@ -148,13 +158,17 @@ impl Objects {
         Ok((digest, secret))
     }
 
+    /// Downloads a segment and returns its transactions. The segment counts as damaged unless they
+    /// cover the range in its name without a gap.
     pub(crate) fn read_segment(&self, segment: &Object) -> Result<Vec<Transaction>> {
         let file: Bytes = self.get(segment)?.into_vec()?.into();
         let damaged =
             |problem: &dyn Display| ArchiveError::damaged(&self.path(&segment.name()), problem);
         check_file_header(&file).map_err(|problem| damaged(&problem))?;
-        let (mut rest, mut last, mut transactions) =
-            (&file[FILE_HEADER_LEN..], segment.after, Vec::new());
+
+        let mut rest = &file[FILE_HEADER_LEN..];
+        let mut last = segment.after;
+        let mut transactions = Vec::new();
         loop {
             match parse_record(rest) {
                 Parsed::Record { zxid, payload, len, .. } if follows(last, zxid) => {
@@ -216,8 +230,8 @@ impl Source for Archive {
 
     fn transactions(&self, mut after: Zxid) -> HistoryResult<Transactions<'_>> {
         let mut segments = self.objects.prefetch(self.catalog.chain(after));
-        let (mut current, mut end) =
-            (Vec::<Transaction>::new().into_iter(), self.catalog.highest_zxid());
+        let mut current = Vec::<Transaction>::new().into_iter();
+        let mut end = self.catalog.highest_zxid();
         Ok(Box::new(iter::from_fn(move || {
             while after < end {
                 if let Some(next) = current.find(|next| next.zxid > after) {
@@ -228,6 +242,7 @@ impl Source for Archive {
                 match next.and_then(|(_, transactions)| Ok(transactions?)) {
                     Ok(transactions) => current = transactions.into_iter(),
                     Err(error) => {
+                        // Nothing follows an error.
                         end = after;
                         return Some(Err(error));
                     }

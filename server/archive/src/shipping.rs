@@ -11,6 +11,7 @@ use crate::status::Task;
 use crate::{ArchiveError, Result};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_os::now;
@@ -26,6 +27,7 @@ const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Filling a gap uploads all later transactions again, which delays the new ones.
 const FILLABLE_GAP_AGE_MS_MAX: i64 = 600_000;
 
+/// The loop of the thread that ships the log: one round in each interval, until the process ends.
 pub(crate) fn run(archiver: &Archiver) {
     let mut shipper = Shipper {
         archiver,
@@ -46,11 +48,13 @@ pub(crate) fn run(archiver: &Archiver) {
         let result =
             committed.clone().and_then(|committed| shipper.run_round(committed, is_active));
         if let Err(error) = &result {
-            (shipper.tail, *archiver.shipped.lock()) = (None, None);
+            shipper.tail = None;
+            *archiver.shipped.lock() = None;
             if !matches!(error, ArchiveError::Storage { .. }) {
                 shipper.proved = None;
             }
         }
+
         let interval = match (&committed, &result) {
             (Err(_), _) => SERVING_POLL_INTERVAL,
             (_, Err(ArchiveError::Foreign { .. })) => archiver.backoff(),
@@ -61,6 +65,7 @@ pub(crate) fn run(archiver: &Archiver) {
             Ok(_) => archiver.set_task_result(Task::Log, &result),
             Err(error) => _ = archiver.status.lock().set_error(Task::Log, Some(&error)),
         }
+
         let spent = result.map_or(Duration::ZERO, |()| started.elapsed());
         archiver.wait(interval.saturating_sub(spent));
     }
@@ -83,7 +88,16 @@ struct Shipper<'a> {
     journal_sizes: BTreeMap<String, u64>,
 }
 
+/// A file of this member's session journal.
+struct LocalJournal {
+    /// Its name in the archive.
+    name: String,
+    path: PathBuf,
+    size: u64,
+}
+
 impl Shipper<'_> {
+    /// Ships the log, or stands by. Uploads the journals too, if the archive has this member's history.
     fn run_round(&mut self, mut committed: Committed, is_active: bool) -> Result<()> {
         let archiver = self.archiver;
         if let Some(synced_at) = self.synced_at {
@@ -92,6 +106,7 @@ impl Shipper<'_> {
                 archiver.status.lock().current_at = committed.position.time;
             }
         }
+
         let connection = Connection::new(archiver.location(), self.connection.take())?;
         let found = self.connection.insert(connection.clone()).open()?;
         let own = if is_active {
@@ -99,6 +114,7 @@ impl Shipper<'_> {
         } else {
             self.stand_by(self.or_discover(&connection, found)?)?
         };
+
         archiver.status.lock().can_continue = own.is_some();
         if let Some(objects) = own {
             archiver.set_task_result(Task::Journals, &self.upload_journals(&objects));
@@ -106,9 +122,12 @@ impl Shipper<'_> {
         Ok(())
     }
 
-    /// Proves the history early, while the log still reaches back to the archive's head.
+    /// Proves the history early, while the log still reaches back to the archive's head. Returns the
+    /// history if this member could continue it.
     fn stand_by(&mut self, found: Option<Objects>) -> Result<Option<Objects>> {
-        (self.tail, self.snapshot, *self.archiver.shipped.lock()) = (None, None, None);
+        self.tail = None;
+        self.snapshot = None;
+        *self.archiver.shipped.lock() = None;
         self.proved = None;
         let Some(objects) = found else {
             return Ok(None);
@@ -123,6 +142,8 @@ impl Shipper<'_> {
         Ok(Some(objects))
     }
 
+    /// Uploads the durable transactions that the archive lacks. `found` is the history that the manifest
+    /// names. Returns the history that was continued; `None` to try again later.
     fn ship(
         &mut self,
         connection: &Connection,
@@ -131,8 +152,8 @@ impl Shipper<'_> {
     ) -> Result<Option<Objects>> {
         let archiver = self.archiver;
         let serving_since = committed.serving_since;
-        let previous = self.proved.take().filter(|it| it.serving_since == serving_since);
-        self.snapshot.take_if(|it| it.serving_since != serving_since);
+        let previous = self.proved.take().filter(|proved| proved.serving_since == serving_since);
+        self.snapshot.take_if(|snapshot| snapshot.serving_since != serving_since);
         let (objects, mut tail) = match (found, previous, self.tail.take()) {
             (Some(objects), Some(previous), tail) if objects.id() == previous.objects.id() => {
                 (objects, tail.unwrap_or_else(|| Tail::after(previous.last, &self.epoch_ends)))
@@ -146,6 +167,7 @@ impl Shipper<'_> {
                 (objects, Tail::after(last, &self.epoch_ends))
             }
         };
+
         let mut is_first = archiver.shipped.lock().is_none();
         loop {
             let after = tail.last;
@@ -162,11 +184,14 @@ impl Shipper<'_> {
                 archiver.status.lock().current_at = segment.time;
             } else if tail.last == committed.position.zxid && self.synced_at.is_some() {
                 let result = objects.put_heartbeat(committed.position).map(|()| {
-                    archiver.update_catalog(&objects, |it| it.heartbeat = Some(committed.position));
+                    archiver.update_catalog(&objects, |catalog| {
+                        catalog.heartbeat = Some(committed.position)
+                    });
                 });
                 archiver.set_task_result(Task::Heartbeat, &result);
                 archiver.status.lock().current_at = committed.position.time;
             }
+
             proved.last = tail.last;
             *archiver.shipped.lock() = Some(proved.clone());
             archiver.wake.notify_all();
@@ -181,7 +206,9 @@ impl Shipper<'_> {
         }
     }
 
-    /// Returns the transaction after which the log is shipped; `None` to try again later.
+    /// Finds or creates the history that this member continues. Returns that history and the
+    /// transaction after which to ship the log, or `None` to try again later. Uploads a snapshot if
+    /// the log does not reach back to the archive's end.
     fn resume(
         &mut self,
         connection: &Connection,
@@ -195,6 +222,7 @@ impl Shipper<'_> {
         let Some(objects) = self.or_discover(connection, found)? else {
             return self.create_history(connection);
         };
+
         let head = self.find_head(&objects)?;
         if head.is_none_or(|head| head.last == Zxid::ZERO) && !self.is_proved(&objects)? {
             // An empty tree proves nothing. The first member with a transaction gets the URL.
@@ -204,6 +232,7 @@ impl Shipper<'_> {
             self.archiver.status.lock().archived = Some(Zxid::ZERO);
             return Ok(None);
         }
+
         if let Some(head) = head {
             let continues = self.prove(&objects, &head)?;
             if !has_manifest {
@@ -219,8 +248,9 @@ impl Shipper<'_> {
                 return Ok(Some((objects, start)));
             }
         }
+
         let snapshot = self.upload_snapshot(&objects)?;
-        warn!(until = %snapshot.last, "the archive has a gap: this member's log does not reach back to its end");
+        warn!(until = %snapshot.last, "the archive has a gap: this member's log does not reach back to the last archived transaction; archiving continues from a new snapshot");
         self.archiver.update_catalog(&objects, |catalog| catalog.insert(snapshot));
         Ok(Some((objects, snapshot.last)))
     }
@@ -231,7 +261,7 @@ impl Shipper<'_> {
         let gap = {
             let (_, catalog) = &*self.archiver.catalog.lock();
             // The same segment would get the same name, which is marked.
-            let is_damage = |start| catalog.damaged.iter().any(|it| it.after == start);
+            let is_damage = |start| catalog.damaged.iter().any(|object| object.after == start);
             catalog.gaps().pop().filter(|gap| !is_damage(gap.from.zxid))
         };
         let Some(gap) = gap.filter(|gap| gap.to.time.0 > now().0 - FILLABLE_GAP_AGE_MS_MAX) else {
@@ -241,6 +271,7 @@ impl Shipper<'_> {
         Ok(self.read_backlog(start, durable)?.continues.then_some(start))
     }
 
+    /// Compares the log with `head`, and remembers the ends of its epochs if it continues from there.
     fn read_backlog(&mut self, head: Zxid, durable: Zxid) -> Result<Overlap> {
         let overlap = find_overlap(&self.archiver.snapshots, &self.archiver.logs, head, durable)?;
         if overlap.continues {
@@ -271,7 +302,8 @@ impl Shipper<'_> {
         Ok(Some(objects))
     }
 
-    /// Falls back to a history without a manifest, which a new history would hide.
+    /// Returns `found`, the history that the manifest names. Without a manifest, searches the
+    /// storage for a history, because a new history would hide the existing one.
     fn or_discover(
         &self,
         connection: &Connection,
@@ -282,13 +314,14 @@ impl Shipper<'_> {
         }
         let own = self.read_proof()?.map(|id| connection.objects_with_id(&id).history);
         connection.discover(own.as_deref()).map_err(|error| match error {
-            ArchiveError::Changed { .. } => {
-                self.foreign("it has several histories and no manifest")
-            }
+            ArchiveError::Changed { .. } => self.foreign(
+                "the archive has several histories, and no manifest that names the current one",
+            ),
             error => error,
         })
     }
 
+    /// Starts a new history with a snapshot, and returns the history and the snapshot's zxid.
     fn create_history(&mut self, connection: &Connection) -> Result<Option<(Objects, Zxid)>> {
         let objects = connection.create()?;
         let snapshot = self.upload_snapshot(&objects)?;
@@ -296,8 +329,11 @@ impl Shipper<'_> {
             && other.list(Catalog::default())?.highest_zxid() > Zxid::ZERO
         {
             objects.delete([snapshot.name()])?;
-            return Err(self.foreign("another archiver has started to use it"));
+            return Err(
+                self.foreign("another archiver has meanwhile created an archive at this URL")
+            );
         }
+
         self.store_proof(&objects)?;
         objects.publish(self.archiver.origin.clone(), &[snapshot], snapshot.end())?;
         *self.archiver.catalog.lock() = (objects.history.clone(), Catalog::default());
@@ -306,21 +342,28 @@ impl Shipper<'_> {
     }
 
     fn upload_snapshot(&mut self, objects: &Objects) -> Result<Object> {
-        let local = self.snapshot.take().map_or_else(|| self.archiver.take_snapshot(), Ok)?;
+        let local = match self.snapshot.take() {
+            Some(local) => local,
+            None => self.archiver.take_snapshot()?,
+        };
         let snapshot = self.snapshot.insert(local).upload(objects)?;
         self.snapshot = None;
         Ok(snapshot)
     }
 
-    /// Lists what was added since the last listing. The verification lists older objects.
+    /// Updates the catalog with the objects that were added since the last listing, and returns the
+    /// object that reaches furthest. Only the verification lists older objects.
     fn find_head(&self, objects: &Objects) -> Result<Option<Object>> {
         let (history, catalog) = &mut *self.archiver.catalog.lock();
         if *history != objects.history {
             (*history, *catalog) = (objects.history.clone(), Catalog::default());
         }
+
         let (mut known, head) = (catalog.clone(), catalog.head());
         // The head must be listed again, because it may have been deleted.
-        head.inspect(|head| known.remove(head));
+        if let Some(head) = &head {
+            known.remove(head);
+        }
         *catalog = match head {
             Some(_) => objects.list(known)?,
             None => objects.list_since(WallMs(now().0 - FILLABLE_GAP_AGE_MS_MAX))?,
@@ -333,7 +376,9 @@ impl Shipper<'_> {
         let (archiver, zxid) = (self.archiver, head.last);
         let mut committed = archiver.committed()?;
         if objects.takeover.is_some_and(|takeover| committed.position.zxid < takeover.start) {
-            return Err(self.foreign("an ensemble that was rebuilt from it continues it"));
+            return Err(self.foreign(
+                "another ensemble was rebuilt from this archive and has taken the archive over",
+            ));
         }
         // Another archiver can be ahead of this member for a moment.
         if committed.durable < zxid {
@@ -341,14 +386,16 @@ impl Shipper<'_> {
             committed = archiver.committed()?;
         }
         if committed.durable < zxid {
-            return Err(self.foreign("it has later transactions than this member"));
+            return Err(self.foreign("the archive has later transactions than this member"));
         }
+
         let overlap = self.read_backlog(zxid, committed.durable)?;
         let is_same = match compare(archiver, objects, head, &overlap, &committed) {
             // The verification marks it and uploads a snapshot.
             Err(ArchiveError::Damaged { .. }) if self.is_proved(objects)? => None,
             is_same => is_same?,
         };
+
         // A leader's snapshot hides a fork, but skipped epochs show that the quorum was recovered.
         // They count from the leader's epoch, which can be lower than the head's.
         let may_have_lost_head = !overlap.continues
@@ -356,31 +403,40 @@ impl Shipper<'_> {
         match is_same {
             Some(false) => {
                 files::remove(&archiver.snapshots.join(ARCHIVE_ID_FILE))?;
-                return Err(self.foreign("its last transaction is not in this ensemble's history"));
+                return Err(
+                    self.foreign("the last archived transaction is not in this ensemble's history")
+                );
             }
             _ if may_have_lost_head => {
                 return Err(self.foreign(
-                    "an empty disk has voted since its last transaction, which may be lost",
+                    "the ensemble may have lost the last archived transaction, because a member with \
+                     an empty disk has voted since then",
                 ));
             }
             _ if self.is_proved(objects)? => {}
             Some(true) => self.store_proof(objects)?,
             None => {
                 return Err(self.foreign(
-                    "this member has never had its last transaction, but an older member may",
+                    "this member can't prove that the last archived transaction is from its ensemble \
+                     (if only this member's disk is new, let another member archive)",
                 ));
             }
         }
         Ok(overlap.continues)
     }
 
+    /// Clears the status of the archive, and returns the error that refuses to write to it.
     fn foreign(&self, problem: &'static str) -> ArchiveError {
         let mut status = self.archiver.status.lock();
-        (status.can_continue, status.archived, status.summary) = (false, None, None);
+        status.can_continue = false;
+        status.archived = None;
+        status.summary = None;
+
         let url = self.archiver.location().url.clone();
         ArchiveError::Foreign { url, problem }
     }
 
+    /// The [`Objects::id`] of the history that this member has proved to be its own.
     fn read_proof(&self) -> Result<Option<String>> {
         Ok(files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?)
     }
@@ -401,16 +457,20 @@ impl Shipper<'_> {
         // The directory may not exist yet, and old files are deleted at any time.
         let entries = fs::read_dir(self.archiver.data_dir.join("sessions"));
         for entry in entries.into_iter().flatten().flatten() {
-            if let Some(start) = entry.file_name().to_str().and_then(|it| it.strip_suffix(".jsonl"))
+            if let Some(file_name) = entry.file_name().to_str()
+                && let Some(start) = file_name.strip_suffix(".jsonl")
                 && let Ok(meta) = entry.metadata()
             {
                 let name = format!("sessions/{start}-{}.jsonl", self.archiver.server_id);
-                journals.insert(objects.path(&name), (name, entry.path(), meta.len()));
+                let key = objects.path(&name);
+                journals.insert(key, LocalJournal { name, path: entry.path(), size: meta.len() });
             }
         }
+
         self.journal_sizes.retain(|key, _| journals.contains_key(key));
-        journals.retain(|key, (.., size)| self.journal_sizes.get(key) != Some(size));
-        for (key, (name, path, size)) in journals.into_iter().rev().take(UPLOADS_MAX) {
+        journals.retain(|key, journal| self.journal_sizes.get(key) != Some(&journal.size));
+        for (key, LocalJournal { name, path, size }) in journals.into_iter().rev().take(UPLOADS_MAX)
+        {
             if let Ok(file) = File::open(path) {
                 objects.put(&name, file)?;
                 self.journal_sizes.insert(key, size);
@@ -429,8 +489,9 @@ fn rewrite_manifest(objects: &Objects) -> Result<()> {
     Ok(())
 }
 
-/// Whether the member has the same record or tree at the archive's head; `None` if it has neither,
-/// or if another ensemble could have the same tree.
+/// Whether this member has the same record or tree as the archive at `head`. `Some(true)` proves a
+/// common history, and `Some(false)` disproves it. `None` if there is nothing to compare, or if
+/// another ensemble could have the same tree.
 fn compare(
     archiver: &Archiver,
     objects: &Objects,
@@ -441,19 +502,23 @@ fn compare(
     if overlap.has_forked {
         return Ok(Some(false));
     }
+
     let digest_of = |record: &[u8]| Some(TxnEntry::from_slice(record).ok()?.digest?.tree_digest);
     let tree_digest = (committed.position.zxid == head.last).then_some(committed.digest);
-    let own = overlap.record.as_deref().and_then(digest_of).or(tree_digest);
-    let mut is_unique = own != Some(Database::new().digest());
-    let archived = if head.kind == Kind::Segment {
+    let own_digest = overlap.record.as_deref().and_then(digest_of).or(tree_digest);
+    // Equal digests prove nothing if any ensemble could have this tree, such as the empty one.
+    let mut is_unique = own_digest != Some(Database::new().digest());
+
+    let archived_digest = if head.kind == Kind::Segment {
         let record = objects.read_segment(head)?.pop().map(|last| last.payload);
         if overlap.record.is_some() {
             return Ok(Some(overlap.record == record));
         }
         record.as_deref().and_then(digest_of)
-    } else if own.is_some() {
+    } else if own_digest.is_some() {
         let (digest, secret) = objects.check_snapshot(head)?;
-        // The digest omits the secret. Restores have the same one until their first leader changes it.
+        // A snapshot also has the key of the session passwords, which the digest omits. That key
+        // identifies an ensemble, but only once a leader has set it: all restores start with the same one.
         if let Some((_, changed)) = secret {
             is_unique = changed > WallMs(0) && secret == archiver.secret()?;
         }
@@ -461,6 +526,10 @@ fn compare(
     } else {
         None
     };
-    let is_same = own.zip(archived).map(|(own, archived)| own == archived);
-    Ok(is_same.filter(|is_same| !is_same || is_unique))
+
+    Ok(match own_digest.zip(archived_digest) {
+        Some((own, archived)) if own != archived => Some(false),
+        Some(_) if is_unique => Some(true),
+        _ => None,
+    })
 }

@@ -88,23 +88,31 @@ impl Status {
         }
     }
 
-    /// Returns whether the task's result has changed.
+    /// Records a task's error, or clears it with `None`. Returns whether the task's result has
+    /// changed. An error can also fail running backups: see [`BACKUP_RETRY_TIME`].
     pub(crate) fn set_error(&mut self, task: Task, error: Option<&ArchiveError>) -> bool {
         let (old, since) = self.errors[task as usize].take().unzip();
         let has_lasted =
-            since.is_some_and(|it| seconds_since(it) > BACKUP_RETRY_TIME.as_secs_f64());
-        if let ((Task::Log, true) | (Task::Snapshots, _), Some(error)) = ((task, has_lasted), error)
-        {
+            since.is_some_and(|since| seconds_since(since) > BACKUP_RETRY_TIME.as_secs_f64());
+        let fails_old_backups = match task {
+            Task::Log => has_lasted,
+            Task::Snapshots => true,
+            Task::Journals | Task::Heartbeat => false,
+        };
+        if fails_old_backups && let Some(error) = error {
             for backup in &mut self.backups {
                 if backup.requested.elapsed() > BACKUP_RETRY_TIME {
                     backup.outcome.get_or_insert_with(|| Err(error.clone()));
                 }
             }
         }
+
         self.errors[task as usize] = error.map(|error| (error.clone(), since.unwrap_or_else(now)));
         old.as_ref() != error
     }
 
+    /// Adds a running backup, unless one of this name is running or completed. If the list is full,
+    /// the oldest finished backup is removed.
     pub(crate) fn add_backup(&mut self, name: &str) -> std::result::Result<(), BackupRefused> {
         if !self.is_active {
             return Err(BackupRefused::Standby);
@@ -115,6 +123,7 @@ impl Status {
         if self.backups.iter().any(|backup| backup.name == name) {
             return Ok(());
         }
+
         if self.backups.len() == BACKUPS_MAX {
             let oldest = self.backups.iter().position(|backup| backup.outcome.is_some());
             self.backups.remove(oldest.ok_or(BackupRefused::TooMany)?);
@@ -167,11 +176,12 @@ impl Status {
     pub fn page(&self, applied: Zxid) -> ArchiveReport {
         let period = |range: &Range| Period { from: range.from, until: range.to };
         let summary = self.summary.as_ref();
-        let gaps =
-            summary.map_or(&[][..], |it| &it.gaps[it.gaps.len().saturating_sub(GAPS_SHOWN)..]);
-        let restorable = summary.and_then(|it| {
-            Some(Period { from: it.ranges.first()?.from, until: it.ranges.last()?.to })
+        let all_gaps = summary.map_or(&[][..], |summary| &summary.gaps[..]);
+        let gaps = &all_gaps[all_gaps.len().saturating_sub(GAPS_SHOWN)..];
+        let restorable = summary.and_then(|summary| {
+            Some(Period { from: summary.ranges.first()?.from, until: summary.ranges.last()?.to })
         });
+
         let backups = self.backups.iter().map(|backup| {
             let (state, done, error) = match &backup.outcome {
                 None => (BackupState::Running, None, None),
@@ -189,6 +199,7 @@ impl Status {
                 range: done.map(|done| period(&done.range)),
             }
         });
+
         ArchiveReport {
             active: self.is_active,
             can_continue: self.can_continue,
@@ -201,8 +212,8 @@ impl Status {
             expiry_error: self.expiry_error.as_ref().map(ToString::to_string),
             restorable,
             gaps: gaps.iter().map(period).collect(),
-            newest_snapshot: summary.and_then(|it| it.newest_snapshot),
-            size_bytes: summary.map_or(0, |it| it.bytes),
+            newest_snapshot: summary.and_then(|summary| summary.newest_snapshot),
+            size_bytes: summary.map_or(0, |summary| summary.bytes),
             verification: self.verification.as_ref().map(|(time, result)| VerificationReport {
                 time: *time,
                 error: result.as_ref().err().map(ToString::to_string),

@@ -82,7 +82,9 @@ impl Location {
                 }
             }
             if files.is_empty() {
-                return Err(io::Error::other("it has no file such as AWS_ACCESS_KEY_ID"));
+                return Err(io::Error::other(
+                    "the directory has no file such as AWS_ACCESS_KEY_ID",
+                ));
             }
             Ok(files)
         };
@@ -159,6 +161,8 @@ impl Store {
         ArchiveError::Storage { doing, url, problem, fault }
     }
 
+    /// Blocks until a request to the storage has ended, and converts its error. `doing` is the verb
+    /// for the error's message.
     fn wait<T>(
         &self,
         doing: &'static str,
@@ -194,7 +198,9 @@ impl Store {
         name: &str,
         mut append: impl FnMut(&mut Vec<u8>) -> Result<bool>,
     ) -> Result<u64> {
-        let (mut rest, mut has_more, mut bytes) = (Vec::new(), true, 0);
+        let mut rest = Vec::new();
+        let mut has_more = true;
+        let mut bytes = 0;
         let mut next_part = || -> Result<Vec<u8>> {
             let mut part = std::mem::take(&mut rest);
             while has_more && part.len() < PART_BYTES {
@@ -204,11 +210,13 @@ impl Store {
             bytes += part.len() as u64;
             Ok(part)
         };
+
         let (path, mut part) = (self.path(name), next_part()?);
         if part.len() < PART_BYTES {
             self.wait("write to", self.client.put(&path, part.into()))?;
             return Ok(bytes);
         }
+
         let mut upload = self.wait("write to", self.patient_client.put_multipart(&path))?;
         let send = || {
             while !part.is_empty() {
@@ -252,7 +260,8 @@ impl Store {
         Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
     }
 
-    /// Another archiver may have deleted some of the objects already.
+    /// Deletes objects. A missing one is no error, because another archiver may have deleted it
+    /// already.
     pub(crate) fn delete(&self, names: impl Iterator<Item = String>) -> Result<()> {
         let paths: Vec<_> = names.map(|name| self.path(&name)).collect();
         self.wait("delete from", async {
@@ -272,6 +281,8 @@ fn unless_missing<T>(result: object_store::Result<T>) -> object_store::Result<Op
     }
 }
 
+/// Builds the client for the URL's provider, and returns it with the archive's path. The location's
+/// settings override the credential files, and those override environment variables.
 fn build_client(
     location: &Location,
     credentials: &Credentials,
@@ -294,6 +305,7 @@ fn build_client(
     if !names.all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter)) {
         return Err("bucket and region may have only letters, digits and ._-".into());
     }
+
     let variables = std::env::vars_os().filter_map(|(name, value)| {
         Some((name.to_str()?.to_ascii_lowercase(), value.into_string().ok()?))
     });
@@ -308,6 +320,7 @@ fn build_client(
             settings.push((name.into(), endpoint.as_str().trim_end_matches('/').into()));
         }
     }
+
     // The three builders have the same methods, but no common trait.
     macro_rules! build {
         ($Builder:ident) => {{
@@ -345,7 +358,8 @@ fn client_options(credentials: &Credentials) -> object_store::Result<ClientOptio
     Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
 }
 
-/// By the text, because `object_store` has no public type for the status of a listing or a login.
+/// Returns a summary of the error and its kind. The kind is read from the text,
+/// because `object_store` has no public type for the status of a listing or a login.
 fn classify(error: &dyn Error) -> (String, StorageFault) {
     const DENIALS: [&str; 5] =
         ["code: 401", "code: 403", "ExpiredToken", "InvalidToken", "Permission denied"];

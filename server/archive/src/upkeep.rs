@@ -6,7 +6,7 @@ use crate::inventory::Inventory;
 use crate::objects::{Connection, Objects};
 use crate::status::{Completed, Task};
 use crate::{Archive, ArchiveError, Result, Scope};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 use tracing::{info, warn};
@@ -19,6 +19,7 @@ const VERIFICATION_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 /// Journals are kept longer than transactions, because a session starts before its writes.
 const JOURNAL_MARGIN_MS: i64 = 2 * DAY_MS;
 
+/// The loop of the thread that takes and uploads snapshots. It runs until the process ends.
 pub(crate) fn run_snapshots(archiver: &Archiver) {
     let mut pending = None;
     loop {
@@ -31,6 +32,8 @@ pub(crate) fn run_snapshots(archiver: &Archiver) {
     }
 }
 
+/// Takes a snapshot if a backup or the catalog needs one. The snapshot stays in `pending` until the log
+/// is archived up to it and its upload has succeeded.
 fn upload_snapshot_if_due(archiver: &Archiver, pending: &mut Option<LocalSnapshot>) -> Result<()> {
     let Some(shipped) = archiver.shipped.lock().clone() else {
         *pending = None;
@@ -89,6 +92,8 @@ fn finish_recorded_backups(archiver: &Archiver, objects: &Objects) -> Result<boo
     Ok(needs_snapshot)
 }
 
+/// The loop of the thread that verifies the archive and then deletes expired objects. It does so
+/// after each new snapshot, and every [`VERIFICATION_INTERVAL`].
 pub(crate) fn run_verification(archiver: &Archiver) {
     let (mut verified, mut due) = (None, Instant::now());
     loop {
@@ -103,16 +108,18 @@ pub(crate) fn run_verification(archiver: &Archiver) {
         {
             continue;
         }
+
         let result = verify(archiver, shipped.objects, verified).map(|found| {
             let Verified { archive, expired, deletion } = found;
-            let expiry = expire(archiver, &archive, expired.as_deref().unwrap_or_default())
-                .and(expired)
-                .inspect_err(
-                    |error| warn!(%error, "expired objects stay until the next verification"),
-                );
-            archiver.status.lock().expiry_error = expiry.err();
-            (verified, due) =
-                (archive.catalog.snapshots.last().copied(), Instant::now() + VERIFICATION_INTERVAL);
+            let deleted = expire(archiver, &archive, expired.as_deref().unwrap_or_default());
+            let expiry_error = deleted.and(expired).err();
+            if let Some(error) = &expiry_error {
+                warn!(%error, "expired objects stay until the next verification");
+            }
+            archiver.status.lock().expiry_error = expiry_error;
+
+            verified = archive.catalog.snapshots.last().copied();
+            due = Instant::now() + VERIFICATION_INTERVAL;
             deletion
         });
         archiver.status.lock().verification = Some((now(), result.clone().flatten()));
@@ -132,8 +139,9 @@ struct Verified {
     deletion: Result<()>,
 }
 
-/// Removes lost and damaged objects from the catalog, which then needs a snapshot. `verified` is
-/// the snapshot of the previous verification.
+/// Lists the archive, and checks the newest snapshot and the recent segments. Marks damaged
+/// objects, and finds the expired ones. Lost and damaged objects leave the catalog, which may then
+/// need a new snapshot. `verified` is the snapshot of the previous verification.
 fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Result<Verified> {
     let before = archiver.catalog.lock().1.clone();
     let mut archive = Archive::list(objects)?;
@@ -147,15 +155,17 @@ fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Re
         listed.objects().for_each(|object| catalog.insert(*object));
         catalog.damaged.clone_from(&listed.damaged);
     });
+
     let previous = verified.or(listed.snapshots.iter().nth_back(1).copied());
     let start = previous.min(listed.snapshots.last().copied());
     let scope = start.map_or(Scope::Newest, |start| Scope::After(start.last));
-    let known = listed.damaged.clone();
+    let known_damaged = listed.damaged.clone();
     let errors = archive.verify(scope, &mut |_, _| {});
-    let mut damaged = &archive.catalog.damaged - &known;
-    errors
-        .iter()
-        .for_each(|error| warn!(%error, "an object of the archive failed its verification"));
+    let mut newly_damaged = &archive.catalog.damaged - &known_damaged;
+    for error in &errors {
+        warn!(%error, "an object of the archive failed its verification");
+    }
+
     let result = match errors.into_iter().next() {
         Some(first) => Err(first),
         None => match find_expired(archiver, &archive) {
@@ -164,17 +174,20 @@ fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Re
             expired => expired.map(Ok),
         },
     };
+
     if let Err(ArchiveError::Damaged { name, .. }) = &result {
-        damaged.extend(archive.catalog.snapshots.iter().find(|base| name.ends_with(&base.name())));
+        newly_damaged
+            .extend(archive.catalog.snapshots.iter().find(|base| name.ends_with(&base.name())));
     }
-    for object in damaged {
+    for object in newly_damaged {
         archive.objects.put(&(object.name() + DAMAGED_SUFFIX), io::empty())?;
         archiver.update_catalog(&archive.objects, |catalog| catalog.mark_damaged(object));
     }
     Ok(Verified { expired: result?, archive, deletion })
 }
 
-/// A copy of the ensemble's disks passes the proof of the history, and continues in a later epoch.
+/// Fails if the archive has a later transaction than this ensemble. A copy of the ensemble's disks
+/// can cause that: the copy passes the proof of the history, and continues in a later epoch.
 fn check_no_other_ensemble(archiver: &Archiver, listed: &Catalog) -> Result<()> {
     let last = listed.highest_zxid();
     if archiver.archived() >= Some(last) {
@@ -203,6 +216,7 @@ fn check_no_early_deletion(archiver: &Archiver, before: &Catalog, archive: &Arch
     let lost = gone.chain(archive.missing.difference(&before.damaged));
     let mut names = BTreeSet::from_iter(lost.map(Object::name));
     names.retain(|name| archive.inventory.as_ref().is_none_or(|known| !known.lost.contains(name)));
+
     let Some(first) = names.first() else {
         return Ok(());
     };
@@ -221,7 +235,8 @@ fn retention_start(archiver: &Archiver) -> WallMs {
     WallMs(now().0 - i64::from(days) * DAY_MS)
 }
 
-/// Requires that the newest snapshot was verified. Verifies the one that will be the oldest.
+/// Returns the objects that the retention settings no longer need. First verifies the snapshot that
+/// will then be the oldest. The caller must have verified the newest snapshot.
 fn find_expired(
     archiver: &Archiver,
     Archive { objects, catalog, .. }: &Archive,
@@ -240,8 +255,10 @@ fn find_expired(
 
 /// The oldest snapshot that stays; `None` if nothing has expired.
 fn new_base<'a>(catalog: &'a Catalog, expired: &[Object]) -> Option<&'a Object> {
-    let base = catalog.snapshots.iter().find(|snapshot| !expired.contains(snapshot));
-    base.filter(|_| !expired.is_empty())
+    if expired.is_empty() {
+        return None;
+    }
+    catalog.snapshots.iter().find(|snapshot| !expired.contains(snapshot))
 }
 
 /// Records what stays in the inventory, and then deletes the rest.
@@ -254,7 +271,10 @@ fn expire(
     let current = Connection::new(archiver.location(), None)?.open()?;
     if current.is_some_and(|current| current.id() != objects.id()) {
         let url = archiver.location().url.clone();
-        return Err(ArchiveError::Foreign { url, problem: "another ensemble has taken it over" });
+        return Err(ArchiveError::Foreign {
+            url,
+            problem: "another ensemble has taken the archive over",
+        });
     }
 
     let base = new_base(catalog, expired);
@@ -263,19 +283,23 @@ fn expire(
         let journal = journals.entry(name.clone()).or_insert(*known);
         journal.bytes = journal.bytes.max(known.bytes);
     }
+
     let snapshots = catalog.snapshots.iter().chain(&catalog.damaged);
     let mut kept = Inventory::of(
         archiver.origin.clone(),
         snapshots.filter(|snapshot| !expired.contains(snapshot)),
     );
     kept.lost = missing.iter().map(Object::name).collect();
-    (journals, kept.journals) = journals.into_iter().partition(|(_, journal)| {
-        base.is_some_and(|base| journal.uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS)
-    });
+    let (expired_journals, kept_journals): (BTreeMap<_, _>, _) =
+        journals.into_iter().partition(|(_, journal)| {
+            base.is_some_and(|base| journal.uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS)
+        });
+    kept.journals = kept_journals;
     objects.put_inventory(&kept)?;
     if base.is_none() {
         return Ok(());
     }
+
     // Otherwise, a bucket's rule for old objects would delete the manifest or move it to cold storage.
     objects.put_manifest()?;
     // One call deletes concurrently, in any order.
@@ -288,5 +312,5 @@ fn expire(
         expired.iter().for_each(|object| catalog.remove(object))
     });
     info!(objects = expired.len(), "deleted expired objects from the archive");
-    objects.delete(journals.into_keys())
+    objects.delete(expired_journals.into_keys())
 }

@@ -74,6 +74,8 @@ impl Archive {
         errors
     }
 
+    /// Checks the snapshots and segments in `scope`, and adds the error of each bad one to
+    /// `errors`. Fails only if the inventory can't be downloaded either.
     fn verify_history(
         &mut self,
         scope: Scope,
@@ -87,21 +89,28 @@ impl Archive {
         };
         let segments = catalog.segments.iter().copied();
         let segments: Vec<Object> = match scope {
-            Scope::Newest => {
-                snapshots.iter().flat_map(|it| catalog.chain(it.last)).copied().collect()
-            }
-            Scope::After(zxid) => segments.filter(|it| it.last > zxid).collect(),
+            Scope::Newest => snapshots
+                .iter()
+                .flat_map(|snapshot| catalog.chain(snapshot.last))
+                .copied()
+                .collect(),
+            Scope::After(zxid) => segments.filter(|segment| segment.last > zxid).collect(),
             Scope::All => segments.collect(),
         };
+
         let (mut done, total) = (0_u64, total_bytes(snapshots.iter().chain(&segments)));
-        let snapshots = snapshots.iter().map(|it| (it, objects.check_snapshot(it).map(drop)));
+        let snapshots =
+            snapshots.iter().map(|snapshot| (snapshot, objects.check_snapshot(snapshot).map(drop)));
         let segments = objects.prefetch(segments.iter()).map(|(segment, transactions)| {
             let damaged = |error| ArchiveError::damaged(&objects.path(&segment.name()), error);
             let decoded = transactions.and_then(|all| {
-                all.iter().try_for_each(|it| it.decode().map(drop)).map_err(damaged)
+                all.iter()
+                    .try_for_each(|transaction| transaction.decode().map(drop))
+                    .map_err(damaged)
             });
             (segment, decoded)
         });
+
         for (object, result) in snapshots.chain(segments) {
             match result {
                 Ok(()) => {}
@@ -109,9 +118,10 @@ impl Archive {
                     catalog.mark_damaged(*object);
                     errors.push(error);
                 }
+                // An archiver may have deleted the object since the listing, because it has expired.
                 Err(error) => match objects.get_inventory()? {
                     Some(current) if current.has_expired(object) => {
-                        catalog.snapshots.retain(|it| !current.has_expired(it));
+                        catalog.snapshots.retain(|snapshot| !current.has_expired(snapshot));
                     }
                     _ => errors.push(error.naming(&objects.path(&object.name()))),
                 },
@@ -122,17 +132,19 @@ impl Archive {
         Ok(())
     }
 
+    /// Adds an error to `errors` for each session journal that was deleted, truncated or damaged.
     fn verify_journals(&self, errors: &mut Vec<ArchiveError>) -> Result<()> {
         let listed = self.objects.list_journals()?;
         let current = self.objects.get_inventory()?.unwrap_or_default();
-        for (name, expected) in self.inventory.iter().flat_map(|it| &it.journals) {
+        for (name, expected) in self.inventory.iter().flat_map(|inventory| &inventory.journals) {
             if current.journals.contains_key(name)
-                && listed.get(name).is_none_or(|it| it.bytes < expected.bytes)
+                && listed.get(name).is_none_or(|journal| journal.bytes < expected.bytes)
             {
                 let problem = "was deleted or truncated, so `history` can't name some clients";
                 errors.push(self.lost(name, problem));
             }
         }
+
         for name in listed.keys() {
             let content = match self.objects.get_small(name) {
                 Err(error @ ArchiveError::Damaged { .. }) => {

@@ -70,11 +70,11 @@ impl Section {
             return Err("use one Krb5LoginModule; principal=\"*\" accepts several principals");
         };
         let uses_keytab =
-            module.option("useKeyTab").is_some_and(|it| it.eq_ignore_ascii_case("true"));
-        let options = module.option("keyTab").zip(module.option("principal"));
-        options
-            .filter(|_| uses_keytab)
-            .ok_or("Krb5LoginModule needs useKeyTab=true, keyTab and principal")
+            module.option("useKeyTab").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        match (module.option("keyTab"), module.option("principal")) {
+            (Some(keytab), Some(principal)) if uses_keytab => Ok((keytab, principal)),
+            _ => Err("Krb5LoginModule needs useKeyTab=true, keyTab and principal"),
+        }
     }
 
     /// The users who may log in: the options `user_NAME="password"` of all modules.
@@ -148,6 +148,7 @@ impl<I: Iterator<Item = (usize, Token)>> Parser<I> {
         JaasError { line: self.line, problem: problem.into() }
     }
 
+    /// Takes the next token. `wanted` describes it for the error at the end of the file.
     fn next(&mut self, wanted: &str) -> Result<Token, JaasError> {
         match self.tokens.next() {
             Some((line, token)) => {
@@ -174,6 +175,7 @@ impl<I: Iterator<Item = (usize, Token)>> Parser<I> {
         }
     }
 
+    /// Takes the next token only if it is `mark`, and returns whether it was.
     fn accept_symbol(&mut self, mark: char) -> bool {
         let wanted = |(_, token): &(usize, Token)| *token == Token::Symbol(mark);
         match self.tokens.next_if(wanted) {
@@ -185,6 +187,7 @@ impl<I: Iterator<Item = (usize, Token)>> Parser<I> {
         }
     }
 
+    /// Parses `NAME { MODULE… };`.
     fn parse_section(&mut self) -> Result<Section, JaasError> {
         let name = self.expect_text("a section's name")?;
         self.expect_symbol('{')?;
@@ -196,6 +199,7 @@ impl<I: Iterator<Item = (usize, Token)>> Parser<I> {
         Ok(Section { name, modules })
     }
 
+    /// Parses `CLASS FLAG KEY=VALUE… ;`. The flag is checked, but not kept.
     fn parse_module(&mut self) -> Result<Module, JaasError> {
         let class = self.expect_text("a login module's class")?;
         let flag = self.expect_text("required, requisite, sufficient or optional")?;
@@ -228,6 +232,7 @@ fn is_word_char(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '$' | '_' | '-' | '*' | '.') || u32::from(c) >= 160
 }
 
+/// Splits a file into tokens, each with its line number. Drops whitespace and comments.
 fn tokenise(text: &str) -> Result<Vec<(usize, Token)>, JaasError> {
     let mut tokens = Vec::new();
     let mut line = 1;
@@ -310,8 +315,8 @@ fn read_quoted(
 /// Reads the rest of an octal escape: up to three digits, with a value below 256.
 fn read_octal(chars: &mut Peekable<CharIndices<'_>>, first: char) -> char {
     let mut value = first.to_digit(8).unwrap_or(0);
-    let most = if first <= '3' { 2 } else { 1 };
-    for _ in 0..most {
+    let further_digits_max = if first <= '3' { 2 } else { 1 };
+    for _ in 0..further_digits_max {
         match chars.next_if(|(_, c)| c.is_digit(8)) {
             Some((_, digit)) => value = value * 8 + digit.to_digit(8).unwrap_or(0),
             None => break,

@@ -44,6 +44,8 @@ impl Challenge {
         self.mac(prover, digest).verify_slice(&bytes).is_ok()
     }
 
+    /// The HMAC over the challenge, with the superuser's digest as its key. It includes the prover,
+    /// so that the tool's proof can't be sent back as the member's.
     fn mac(self, prover: Prover, digest: &str) -> Hmac<Sha256> {
         let Challenge { nonce, member, port } = self;
         let prover = match prover {

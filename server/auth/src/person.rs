@@ -8,7 +8,8 @@ pub const SCHEME: &str = "ip";
 const PREFIX: &[u8] = b"person=";
 const NAME_BYTES_MAX: usize = 128;
 
-/// The credentials that declare a person.
+/// The credentials that declare a person. A long name is cut one byte beyond the limit, so that
+/// [`parse`] still marks it as shortened.
 #[must_use]
 pub fn declare(name: &str) -> Vec<u8> {
     PREFIX.iter().copied().chain(name.bytes().take(NAME_BYTES_MAX + 1)).collect()
@@ -18,7 +19,11 @@ pub fn declare(name: &str) -> Vec<u8> {
 /// can't look like several words or columns.
 #[must_use]
 pub fn parse(scheme: &str, credentials: &[u8]) -> Option<String> {
-    let bytes = credentials.strip_prefix(PREFIX).filter(|it| scheme == SCHEME && !it.is_empty())?;
+    let bytes = credentials.strip_prefix(PREFIX)?;
+    if scheme != SCHEME || bytes.is_empty() {
+        return None;
+    }
+
     let mut name = String::new();
     for byte in bytes {
         if name.len() >= NAME_BYTES_MAX {

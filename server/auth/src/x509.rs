@@ -53,6 +53,8 @@ pub fn rfc2253(name: &X509Name<'_>) -> String {
     reversed.join(",")
 }
 
+/// Formats one attribute as `KEYWORD=text`. If the type has no keyword or the value is no text, the
+/// value is `#` and its DER encoding in hexadecimal.
 fn attribute_text(kind: &Oid<'_>, value: &Any<'_>) -> String {
     let number = kind.to_id_string();
     let word = KEYWORDS.iter().find(|(known, _)| *known == number);
@@ -83,18 +85,19 @@ fn attribute_text(kind: &Oid<'_>, value: &Any<'_>) -> String {
     }
 }
 
+/// Escapes an attribute's value: special characters, a leading `#`, NUL, and outer spaces.
 fn escaped(value: &str) -> String {
     let is_space = |c: char| c == ' ' || c == '\r';
     let inner = value.trim_matches(is_space);
-    let lead = value.len() - value.trim_start_matches(is_space).len();
-    let trail = lead + inner.len();
+    let inner_start = value.len() - value.trim_start_matches(is_space).len();
+    let inner_end = inner_start + inner.len();
     let mut text = String::with_capacity(value.len());
     for (at, c) in value.char_indices() {
         match c {
             ',' | '=' | '+' | '<' | '>' | ';' | '"' | '\\' => text.extend(['\\', c]),
             '#' if at == 0 => text.push_str("\\#"),
             '\0' => text.push_str("\\00"),
-            c if at < lead || at >= trail => text.extend(['\\', c]),
+            c if at < inner_start || at >= inner_end => text.extend(['\\', c]),
             c => text.push(c),
         }
     }
@@ -135,6 +138,7 @@ fn split_attributes(text: &str) -> Option<Vec<&str>> {
     (!quoted).then_some(parts)
 }
 
+/// Whether `part` is a valid `TYPE=value`.
 fn is_attribute(part: &str) -> bool {
     let Some((kind, value)) = part.split_once('=') else {
         return false;
@@ -142,6 +146,7 @@ fn is_attribute(part: &str) -> bool {
     is_attribute_type(kind.trim()) && is_attribute_value(value.trim_matches([' ', '\n']))
 }
 
+/// Whether `kind` is a keyword that Java knows, or an object identifier with an optional `OID.`.
 fn is_attribute_type(kind: &str) -> bool {
     let upper = kind.to_ascii_uppercase();
     let known = KEYWORDS.iter().any(|(_, word)| *word == upper);
@@ -166,6 +171,8 @@ fn is_oid(text: &str) -> bool {
     }
 }
 
+/// Whether `value` has one of the three valid forms: `#` and DER in hexadecimal, a quoted text, or
+/// a text in which `<`, `>` and quotes are escaped.
 fn is_attribute_value(value: &str) -> bool {
     if let Some(hex) = value.strip_prefix('#') {
         return is_der_in_hex(hex);

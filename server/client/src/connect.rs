@@ -127,7 +127,9 @@ impl Handshake {
         Ok(stream)
     }
 
-    /// Returns false if the session has expired. The next handshake then asks for a new one.
+    /// Stores the session id, password and timeout of a connect response for the next handshake,
+    /// and returns true. Returns false if the session has expired, which the server shows by a
+    /// timeout of 0. The next handshake then asks for a new session.
     fn accept_session(&mut self, response: &[u8]) -> Result<bool, JuteError> {
         let mut response = Reader::new(response);
         let (_version, timeout_ms) = (response.int()?, response.int()?);
@@ -142,6 +144,7 @@ impl Handshake {
     }
 }
 
+/// Logs in with DIGEST-MD5, and verifies that the server knows the password too.
 async fn log_in_with_sasl(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     credentials: &Credentials,
@@ -158,6 +161,7 @@ async fn log_in_with_sasl(
     response.verify(&proof).map_err(io::Error::other)
 }
 
+/// Sends one SASL token, and returns the server's token.
 async fn sasl_step(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     token: &[u8],
@@ -167,6 +171,8 @@ async fn sasl_step(
     token.map_err(io::Error::other)
 }
 
+/// Sends an encoded request, and returns the body of its reply. Any error code in the reply becomes
+/// [`io::ErrorKind::PermissionDenied`].
 async fn login_step(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     request: &[u8],

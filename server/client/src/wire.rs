@@ -9,6 +9,7 @@ use zk_protocol::jute::{JuteError, Reader, Writer};
 
 /// The longest page or reply that is read: 100,000 connections, or millions of children.
 pub const RESPONSE_BYTES_MAX: usize = 256 << 20;
+/// Marks auth requests and their replies. Source: `ClientCnxn.java` AUTHPACKET_XID.
 pub(crate) const AUTH_XID: Xid = Xid(-4);
 
 /// Fails with [`io::ErrorKind::TimedOut`] if `work` takes longer than `limit`.
@@ -22,10 +23,12 @@ pub async fn within<T>(
     })?
 }
 
+/// A request with its header, without the length prefix.
 pub(crate) fn encode(xid: Xid, op: OpCode, body: &[u8]) -> Vec<u8> {
     [&xid.0.to_be_bytes(), &op.0.to_be_bytes(), body].concat()
 }
 
+/// Splits a reply into the three fields of its header and a reader of its body.
 pub(crate) fn decode(frame: &[u8]) -> Result<(Xid, Zxid, ErrorCode, Reader<'_>), JuteError> {
     let mut reply = Reader::new(frame);
     let (xid, zxid, code) = (reply.int()?, reply.long()?, reply.int()?);
@@ -46,6 +49,7 @@ pub(crate) async fn write_frame(
     output.flush().await
 }
 
+/// Reads one frame, and returns it without its length prefix.
 pub(crate) async fn read_frame(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = input.read_u32().await? as usize;
     if length > RESPONSE_BYTES_MAX {

@@ -76,7 +76,8 @@ impl AdminConfig {
 
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
-/// Reads the section of metrics.
+/// Reads the AdminServer's section. An unusable `admin.commandURL` becomes the default, with a
+/// warning. Fails if a key needs client certificates while the AdminServer has no TLS.
 pub(crate) fn read(settings: &mut RawSettings) -> Result<AdminConfig, ConfigError> {
     let mut admin = AdminConfig::read(settings)?;
     let path = admin.command_url.trim_matches('/');
@@ -100,6 +101,7 @@ pub(crate) fn read(settings: &mut RawSettings) -> Result<AdminConfig, ConfigErro
     Ok(admin)
 }
 
+/// Reads the section of metrics, and warns about a provider class that has no effect here.
 pub(crate) fn read_metrics(settings: &mut RawSettings) -> Result<MetricsConfig, ConfigError> {
     let MetricsProvider { class } = MetricsProvider::read(settings)?;
     let mut metrics = MetricsConfig::read(settings)?;

@@ -40,7 +40,9 @@ pub(crate) fn substitute_flag(key: &str, text: &str) -> Option<Substitute> {
     (is_odd && !is_among(key, FILE_KEYS)).then(|| Substitute::Value("false".into()))
 }
 
-/// Apache's value for a number, moved into Zabra's range, unless `text` plainly has that value.
+/// What replaces `text`, the value of a numeric key whose range here is `low..=high`. That is the
+/// number that Apache's server reads, moved into the range, or the default. `None`: `text` is
+/// parsed as written, because it is plainly valid or must be refused.
 pub(crate) fn substitute_number(key: &str, text: &str, low: i64, high: i64) -> Option<Substitute> {
     let is_file_key = is_among(key, FILE_KEYS);
     let is_decimal = is_file_key || is_among(key, DECIMAL_PROPERTIES);
@@ -55,14 +57,15 @@ pub(crate) fn substitute_number(key: &str, text: &str, low: i64, high: i64) -> O
     } else if is_among(key, EXACT_KEYS) {
         None
     } else if number < low && low > 0 {
-        // Its author wanted no limit, and not the tightest one.
+        // Below a positive minimum, as with 0 or -1, the author wanted no limit, not the tightest
+        // one.
         Some(Substitute::Default)
     } else {
         Some(Substitute::Value(number.clamp(low, high).to_string()))
     }
 }
 
-/// Source: `Long.decode`.
+/// Parses a decimal, hexadecimal (`0x`, `#`) or octal (leading `0`) number. Source: `Long.decode`.
 fn decode(text: &str) -> Option<i64> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let hexadecimal = ["0x", "0X", "#"].iter().find_map(|prefix| unsigned.strip_prefix(prefix));

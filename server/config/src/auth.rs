@@ -190,7 +190,8 @@ fn providers(settings: &mut RawSettings) -> Vec<String> {
     classes
 }
 
-/// Finds the schemes of which a client must use one. Source: `AuthenticationHelper.java`.
+/// The schemes of which a client must use one; `None` if no login is required. Fails if a required
+/// scheme is not active. Source: `AuthenticationHelper.java`.
 fn enforced_schemes(
     settings: &RawSettings,
     logins: &Logins,

@@ -82,6 +82,7 @@ pub(crate) struct Listed {
     pub(crate) ignored: Option<PathBuf>,
 }
 
+/// Whether the key describes the membership: a server, a group or a weight.
 pub(crate) fn is_ensemble_key(key: &str) -> bool {
     key.starts_with("server.") || key.starts_with("group") || key.starts_with("weight")
 }
@@ -90,38 +91,48 @@ pub(crate) fn is_ensemble_key(key: &str) -> bool {
 /// Java writes the new name into zoo.cfg at each reconfiguration. Without a version in its name,
 /// the newest `<file>.<version>` is used, and before the first reconfiguration the file itself or
 /// zoo.cfg's own list.
-pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) -> Result<Listed> {
+pub(crate) fn ensemble(
+    settings: &mut RawSettings,
+    file: Option<&Path>,
+    multi_address: bool,
+) -> Result<Listed> {
     let mut inline: Vec<(String, Setting)> = Vec::new();
     for prefix in ["server.", "group", "weight"] {
-        for (rest, setting) in s.take_prefix(prefix) {
+        for (rest, setting) in settings.take_prefix(prefix) {
             inline.push((format!("{prefix}{rest}"), setting));
         }
     }
-    let DynamicKeys { file: named, version } = DynamicKeys::read(s)?;
+
+    let DynamicKeys { file: named, version } = DynamicKeys::read(settings)?;
     let mut seed = Ensemble::default();
     for (key, setting) in &inline {
-        seed.add_property(key, &setting.value, multi).map_err(|problem| setting.wrong(problem))?;
+        seed.add_property(key, &setting.value, multi_address)
+            .map_err(|problem| setting.wrong(problem))?;
     }
     if let (None, Some(version)) = (&named, version) {
-        seed.add_property("version", &version, multi)
-            .map_err(|problem| s.wrong("version", problem))?;
+        seed.add_property("version", &version, multi_address)
+            .map_err(|problem| settings.wrong("version", problem))?;
     }
-    seed.check_groups().map_err(|problem| s.invalid(problem))?;
+    seed.check_groups().map_err(|problem| settings.invalid(problem))?;
+
     let Some(named) = named else {
         let stem = file.map(|file| with_suffix(file, "dynamic"));
         let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
         let dynamic = DynamicConfig { stem, ..DynamicConfig::default() };
         // A reconfiguration can be proposed before any configuration was activated and named. A
         // crash during its activation leaves its versioned file, which zoo.cfg does not name yet.
-        let proposed = read_proposed(&dynamic, &seed, multi).map(|mut proposed| {
+        let proposed = read_proposed(&dynamic, &seed, multi_address).map(|mut proposed| {
             // An initial configuration with other members is from before an edit of zoo.cfg.
-            proposed.retain(|it| Zxid(it.version).counter() > 0 || it.members == seed.members);
+            proposed.retain(|ensemble| {
+                Zxid(ensemble.version).counter() > 0 || ensemble.members == seed.members
+            });
             proposed
         });
         return Ok(Listed { ignored, ensemble: seed.clone(), proposed, seed, dynamic });
     };
-    let exact = DynamicConfig::version_of(&named).is_some();
-    let (stem, file) = if exact {
+
+    let names_version = DynamicConfig::version_of(&named).is_some();
+    let (stem, file) = if names_version {
         (named.with_extension(""), Some(named))
     } else {
         // Without any list, reading the missing file reports the error.
@@ -130,17 +141,18 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
         (named, file)
     };
     let ensemble = match (&file, inline.first()) {
-        (Some(path), Some((_, setting))) if exact || *path == stem => {
+        (Some(path), Some((_, setting))) if names_version || *path == stem => {
             return Err(setting.wrong(format!(
                 "{} lists members, too. An outdated list can elect a second leader: keep only the one that agrees with /zookeeper/config of the running members",
                 path.display()
             )));
         }
-        (Some(path), _) => read(path, multi, &mut s.warnings)?,
+        (Some(path), _) => read(path, multi_address, &mut settings.warnings)?,
         (None, _) => seed.clone(),
     };
+
     let dynamic = DynamicConfig { stem: Some(stem), file, ..DynamicConfig::default() };
-    let proposed = read_proposed(&dynamic, &ensemble, multi);
+    let proposed = read_proposed(&dynamic, &ensemble, multi_address);
     Ok(Listed { ignored: None, proposed, ensemble, seed, dynamic })
 }
 
@@ -174,7 +186,7 @@ fn newest(stem: &Path) -> Result<Option<PathBuf>> {
 }
 
 /// Reads a dynamic file, whose name ends in its version.
-fn read(path: &Path, multi: bool, warnings: &mut Vec<String>) -> Result<Ensemble> {
+fn read(path: &Path, multi_address: bool, warnings: &mut Vec<String>) -> Result<Ensemble> {
     let bytes = read_file(path)?;
     let mut ensemble = Ensemble::default();
     let mut seen = BTreeMap::new();
@@ -193,39 +205,47 @@ fn read(path: &Path, multi: bool, warnings: &mut Vec<String>) -> Result<Ensemble
             warnings.push(setting.wrong(format!("replaces line {line}, as in Java")).to_string());
         }
         ensemble
-            .add_property(&property.key, &setting.value, multi)
+            .add_property(&property.key, &setting.value, multi_address)
             .map_err(|problem| setting.wrong(problem))?;
     }
-    ensemble.check_groups().map_err(|problem| whole(path, problem))?;
+    ensemble.check_groups().map_err(|problem| file_error(path, problem))?;
     ensemble.version = DynamicConfig::version_of(path).unwrap_or(0);
     Ok(ensemble)
 }
 
 /// Reads the configurations in `<stem>.next` that are newer than `active`. Each has its version in
 /// the line `version=…`.
-fn read_proposed(files: &DynamicConfig, active: &Ensemble, multi: bool) -> Result<Vec<Ensemble>> {
+fn read_proposed(
+    files: &DynamicConfig,
+    active: &Ensemble,
+    multi_address: bool,
+) -> Result<Vec<Ensemble>> {
     let Some(path) = files.next().filter(|next| next.exists()) else {
         return Ok(Vec::new());
     };
     let parse = |bytes: &[u8]| {
         let mut ensemble = Ensemble::default();
         for property in properties::parse(bytes) {
-            ensemble.add_property(&property.key, &property.value, multi)?;
+            ensemble.add_property(&property.key, &property.value, multi_address)?;
         }
         ensemble.check_groups().map(|()| ensemble)
     };
+
     let bytes = read_file(&path)?;
     let text = String::from_utf8_lossy(&bytes);
-    let earlier = text.split("\n\n").filter(|it| it.starts_with(DynamicConfig::EARLIER_PREFIX));
-    let earlier = earlier.map(|it| parse(it.replace(DynamicConfig::EARLIER_PREFIX, "").as_bytes()));
+    let earlier =
+        text.split("\n\n").filter(|block| block.starts_with(DynamicConfig::EARLIER_PREFIX));
+    let earlier =
+        earlier.map(|block| parse(block.replace(DynamicConfig::EARLIER_PREFIX, "").as_bytes()));
     let mut proposed = Vec::new();
     for ensemble in earlier.chain([parse(&bytes)]) {
-        proposed.push(ensemble.map_err(|problem| whole(&path, problem))?);
+        proposed.push(ensemble.map_err(|problem| file_error(&path, problem))?);
     }
     proposed.retain(|ensemble| ensemble.version > active.version);
     Ok(proposed)
 }
 
-fn whole(path: &Path, error: ServerListError) -> ConfigError {
+/// An error about the server list in the file at `path`.
+fn file_error(path: &Path, error: ServerListError) -> ConfigError {
     ConfigError::Whole { place: path.display().to_string(), problem: error.to_string() }
 }

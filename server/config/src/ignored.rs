@@ -34,6 +34,7 @@ pub(crate) fn all() -> impl Iterator<Item = IgnoredKey> {
 }
 
 impl IgnoredKey {
+    /// Whether the server accepts this value of the key without a message.
     fn accepts(&self, value: &str) -> bool {
         let mut accepted = self.accepted.split(", ").filter(|accepted| !accepted.is_empty());
         accepted.any(|accepted| accepted == "any" || accepted.eq_ignore_ascii_case(value))

@@ -18,7 +18,7 @@ pub(crate) fn read_jaas_file(path: Option<&str>) -> Result<Vec<Section>, ConfigE
     })
 }
 
-/// A section for logins between members, which must not use Kerberos.
+/// Finds a section for logins between members by its name. Fails if the section uses Kerberos.
 pub(crate) fn find_section<'a>(
     settings: &RawSettings,
     jaas: &'a [Section],

@@ -46,6 +46,17 @@ pub(crate) fn system_properties(jvm_flags: &str) -> Vec<(String, String)> {
 
 /// The names of the ZooKeeper and JAAS properties that a script sets, except those for Java's logging.
 fn script_properties(script: &str) -> Vec<String> {
+    const SERVER_PREFIXES: [&str; 7] = [
+        "zookeeper.",
+        "jute.",
+        "readonlymode.",
+        "znode.",
+        "java.net.preferIPv6",
+        "java.security.auth.",
+        "java.security.krb5.",
+    ];
+    const LOGGING_PREFIXES: [&str; 2] = ["zookeeper.log.", "zookeeper.root.logger"];
+
     let has_prefix =
         |key: &str, prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
     script
@@ -53,21 +64,8 @@ fn script_properties(script: &str) -> Vec<String> {
         .filter(|line| !line.trim_start().starts_with('#'))
         .flat_map(|line| system_properties(&line.replace(['"', '\'', '='], " ")))
         .map(|(key, _)| key)
-        .filter(|key| {
-            has_prefix(
-                key,
-                &[
-                    "zookeeper.",
-                    "jute.",
-                    "readonlymode.",
-                    "znode.",
-                    "java.net.preferIPv6",
-                    "java.security.auth.",
-                    "java.security.krb5.",
-                ],
-            )
-        })
-        .filter(|key| !has_prefix(key, &["zookeeper.log.", "zookeeper.root.logger"]))
+        .filter(|key| has_prefix(key, &SERVER_PREFIXES))
+        .filter(|key| !has_prefix(key, &LOGGING_PREFIXES))
         .collect()
 }
 

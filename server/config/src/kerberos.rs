@@ -102,12 +102,15 @@ pub(crate) fn read(
     let Some(section) = section.filter(|section| section.uses_kerberos()) else {
         return Ok(None);
     };
+
     let wrong = |problem: &str| {
         let problem = format!("section {}: {problem}", section.name);
         settings.wrong("java.security.auth.login.config", problem)
     };
     let (keytab, principal) = section.keytab_and_principal().map_err(wrong)?;
-    let keytab = ["FILE:", "file:"].iter().find_map(|it| keytab.strip_prefix(it)).unwrap_or(keytab);
+    let keytab =
+        ["FILE:", "file:"].iter().find_map(|prefix| keytab.strip_prefix(prefix)).unwrap_or(keytab);
+
     let mut krb5 = Krb5Conf::default();
     let file = keys.file.as_deref().unwrap_or(Path::new(SYSTEM_FILE));
     if keys.file.is_some() || file.exists() {
@@ -116,20 +119,31 @@ pub(crate) fn read(
     let Krb5Conf { mut defaults, mut capaths } = krb5;
     add_capaths(&keys.capaths, &mut capaths)
         .map_err(|problem| settings.wrong("kerberos.capaths", problem))?;
+
     let members = keys
         .member_pattern
         .zip(exposure.host)
         .map(|(pattern, host)| MemberNames::new(&pattern, host));
     let members =
         members.transpose().map_err(|problem| settings.wrong("kerberos.memberPattern", problem))?;
-    let skew_s = defaults.get("clockskew").map_or(Some(DEFAULT_SKEW_S), |text| seconds(text));
-    let skew_s = skew_s.ok_or_else(|| ConfigError::Whole {
-        place: file.display().to_string(),
-        problem: "clockskew must be a number of seconds".to_owned(),
-    })?;
+
+    let skew_s = match defaults.get("clockskew") {
+        None => DEFAULT_SKEW_S,
+        Some(text) => seconds(text).ok_or_else(|| ConfigError::Whole {
+            place: file.display().to_string(),
+            problem: "clockskew must be a number of seconds".to_owned(),
+        })?,
+    };
+
     let naming = Naming {
-        rules: keys.rules.parse().map_err(|it| settings.wrong("security.auth_to_local", it))?,
-        default_realm: keys.realm.filter(|it| !it.is_empty()).or(defaults.remove("default_realm")),
+        rules: keys
+            .rules
+            .parse()
+            .map_err(|problem| settings.wrong("security.auth_to_local", problem))?,
+        default_realm: keys
+            .realm
+            .filter(|realm| !realm.is_empty())
+            .or(defaults.remove("default_realm")),
         removes_host: keys.removes_host
             && is_lower_case(settings, "kerberos.removeHostFromPrincipal"),
         removes_realm: keys.removes_realm
@@ -147,12 +161,14 @@ pub(crate) fn read(
     }))
 }
 
+/// Adds the paths in `text`, the value of `kerberos.capaths`. The error describes a malformed path.
 fn add_capaths(text: &str, capaths: &mut Capaths) -> Result<(), String> {
     for path in text.split_whitespace() {
         let realms: Vec<&str> = path.split('>').collect();
         let [client, between @ .., server] = &realms[..] else {
             return Err(format!("write `{path}` as CLIENT.REALM>OTHER.REALM>SERVER.REALM"));
         };
+        // `.` creates the entry even for a direct trust, which has no realm in between.
         for realm in between.iter().chain(&["."]) {
             capaths.add(client, server, realm);
         }
@@ -160,15 +176,17 @@ fn add_capaths(text: &str, capaths: &mut Capaths) -> Result<(), String> {
     Ok(())
 }
 
-/// Apache's server reads `True` as false here, and existing access lists depend on that.
+/// Whether the flag is written exactly as `true`; warns if it is not. Apache's server reads `True`
+/// as false for these keys, and existing ACLs depend on that.
 fn is_lower_case(settings: &mut RawSettings, key: &str) -> bool {
     let is_lower_case = settings.value(key) == Some("true");
     if !is_lower_case {
-        settings.warn(key, "has no effect, as on Apache's server: it needs `true` in lower case");
+        settings.warn(key, "has no effect, as on Apache's server: write `true` in lower case");
     }
     is_lower_case
 }
 
+/// Parses a duration of krb5.conf, such as `300`, `300s`, `5m` or `1h`.
 fn seconds(text: &str) -> Option<u32> {
     let mut units = [("", 1), ("s", 1), ("m", 60), ("h", 3600)].into_iter();
     units.find_map(|(unit, factor)| {
@@ -176,7 +194,9 @@ fn seconds(text: &str) -> Option<u32> {
     })
 }
 
-/// Source: krb5.conf(5). Java also accepts several realms in one line of `[capaths]`.
+/// Adds `[libdefaults]` and `[capaths]` of `file`, and of the files that it includes, to `krb5`.
+/// `depth` counts the includes that led to `file`. Source: krb5.conf(5). Java also accepts several
+/// realms in one line of `[capaths]`.
 fn read_krb5_conf(file: &Path, depth: usize, krb5: &mut Krb5Conf) -> Result<(), ConfigError> {
     let text = String::from_utf8_lossy(&read_file(file)?).into_owned();
     // The section, and the keys of the open braces in it.
@@ -184,6 +204,7 @@ fn read_krb5_conf(file: &Path, depth: usize, krb5: &mut Krb5Conf) -> Result<(), 
     // A brace may be in the line after its key.
     let mut pending_key = "";
     for line in text.lines().map(str::trim) {
+        // The order matters: comments, headings and braces are recognised before `key = value`.
         match line.split_once('=').map(|(key, value)| (key.trim(), value.trim())) {
             _ if line.starts_with(['#', ';']) => {}
             _ if line.starts_with('[') => scope = line[1..].split(']').take(1).collect(),
@@ -214,6 +235,7 @@ fn read_krb5_conf(file: &Path, depth: usize, krb5: &mut Krb5Conf) -> Result<(), 
     Ok(())
 }
 
+/// The files that a line `include FILE` or `includedir DIR` names; none for other lines.
 fn included_files(line: &str) -> Vec<PathBuf> {
     let mut files = Vec::new();
     match line.split_once(char::is_whitespace) {

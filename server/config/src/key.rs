@@ -254,8 +254,8 @@ pub(crate) fn flag(name: &'static str, default: bool) -> Key<bool> {
     strict_flag(name, default).substituting(move |text| apache::substitute_flag(name, text))
 }
 
-/// A flag that turns on a protection. Apache's server reads even `yes` as false. That is accepted only
-/// for words that mean so.
+/// A flag that turns on a protection. Apache's server reads every word but `true` as false, even
+/// `yes`. Here `no`, `off` and `0` count as false with a warning, and other words are errors.
 pub(crate) fn protection(name: &'static str, default: bool) -> Key<bool> {
     strict_flag(name, default).with_synonyms(&["no", "off", "0"], "false")
 }
@@ -268,8 +268,8 @@ pub(crate) fn strict_flag(name: &'static str, default: bool) -> Key<bool> {
     })
 }
 
-/// `yes` or `no`, which some old keys use. Apache's server keeps the default for every spelling but
-/// the exact other word. So `skipACL=true` in its configuration must not turn off a protection here.
+/// `yes` or `no`, which some old keys use. As on Apache's server, only the exact opposite of the
+/// default changes the value. So `skipACL=true` leaves ACLs on.
 pub(crate) fn yes_no(name: &'static str, default: bool) -> Key<bool> {
     let (shown, other) = if default { ("yes", "no") } else { ("no", "yes") };
     Key::new(name, default, shown, "yes, no", move |text| Ok((text == other).then_some(!default)))

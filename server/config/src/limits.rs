@@ -32,6 +32,8 @@ pub(crate) const KEYS: &[(&str, &str)] = &[
     ),
 ];
 
+/// Reads all limits, ordered by name. Fails for an unknown field, and for a limit that limits
+/// nothing.
 pub(crate) fn read(settings: &mut RawSettings) -> Result<Vec<Limit>, ConfigError> {
     let mut limits = BTreeMap::new();
     for (key, setting) in settings.take_prefix("limit.") {
@@ -83,6 +85,7 @@ pub(crate) fn read(settings: &mut RawSettings) -> Result<Vec<Limit>, ConfigError
     Ok(limits.into_values().collect())
 }
 
+/// The identities that the value of `limit.NAME.user` stands for. `None` if the value is invalid.
 fn identities(user: &str) -> Option<Vec<Id>> {
     let Some((scheme, id)) = user.split_once(':') else {
         // The operator's users log in with a password or with a certificate.

@@ -65,6 +65,7 @@ impl Setting {
 #[derive(Clone, Debug)]
 pub(crate) struct RawSettings {
     file: PathBuf,
+    /// Each setting, and whether its key is known.
     by_key: BTreeMap<String, (Setting, bool)>,
     pub(crate) warnings: Vec<String>,
     /// The live keys that a reload changes. Their odd values are errors, and get no substitute:
@@ -137,6 +138,7 @@ impl RawSettings {
         settings
     }
 
+    /// Stores a line of zoo.cfg, and warns if it replaces another value from that file.
     fn add(&mut self, setting: Setting) {
         let key = without_prefix(&setting.key).to_owned();
         if let Some((before, _)) = self.by_key.get(&key)
@@ -175,8 +177,9 @@ impl RawSettings {
     /// The keys whose values differ, or that only one side has.
     pub(crate) fn differing_keys(&self, other: &Self) -> BTreeSet<String> {
         let differs = |key: &&String| {
-            let [own, other] = [self, other].map(|it| it.by_key.get(*key).map(|(it, _)| &it.value));
-            own != other
+            let own_value = self.by_key.get(*key).map(|(setting, _)| &setting.value);
+            let other_value = other.by_key.get(*key).map(|(setting, _)| &setting.value);
+            own_value != other_value
         };
         self.by_key.keys().chain(other.by_key.keys()).filter(differs).cloned().collect()
     }

@@ -583,7 +583,7 @@ fn a_line_that_only_apache_ignores_causes_a_warning() {
         ("commitLogCount=5", "at least 500"),
     ] {
         let warnings = read_values(line, &[]).unwrap().1.concat();
-        assert!(warnings.ends_with(&format!("ignores it: it needs {need}")), "{warnings}");
+        assert!(warnings.ends_with(&format!("ignores it: that server needs {need}")), "{warnings}");
     }
 }
 

@@ -199,10 +199,10 @@ tls_keys! {
 
 type Result<T> = std::result::Result<T, ConfigError>;
 
-/// Reads the section. `secure_port` says whether there is a port for TLS alone.
-pub(crate) fn read(settings: &mut RawSettings, secure_port: bool) -> Result<TlsConfig> {
+/// Reads the section. `has_secure_port` says whether there is a port for TLS alone.
+pub(crate) fn read(settings: &mut RawSettings, has_secure_port: bool) -> Result<TlsConfig> {
     let mut tls = TlsConfig::read(settings)?;
-    let is_used = secure_port || tls.client_port_unification;
+    let is_used = has_secure_port || tls.client_port_unification;
     let (files, verify_hosts) =
         tolerate_if_unused(ClientKeys::read_files(settings), is_used, settings)?;
     tls.files = files;
@@ -210,9 +210,10 @@ pub(crate) fn read(settings: &mut RawSettings, secure_port: bool) -> Result<TlsC
     if tls.handshakes_max <= 0 {
         tls.handshakes_max = HANDSHAKES_MAX;
     }
-    for (is_wanted, key) in
-        [(secure_port, "secureClientPort"), (tls.client_port_unification, "client.portUnification")]
-    {
+    for (is_wanted, key) in [
+        (has_secure_port, "secureClientPort"),
+        (tls.client_port_unification, "client.portUnification"),
+    ] {
         if is_wanted && tls.files.key_store.is_none() {
             return Err(settings.wrong(key, "needs ssl.keyStore.location, the server's own key"));
         }
@@ -276,8 +277,9 @@ pub(crate) fn peer_keys() -> Vec<crate::KeyInfo> {
     [PeerTlsConfig::keys(), PeerKeys::keys()].concat()
 }
 
-/// Whether connections may use TLS 1.2 and TLS 1.3. By default, Java accepts only the newest
-/// version. Zabra accepts both, for clients without TLS 1.3.
+/// Whether connections may use TLS 1.2, and whether they may use TLS 1.3. `enabled` and `protocol`
+/// are the values of the keys `enabledProtocols` and `protocol` below `prefix`. By default, Java
+/// accepts only the newest version. Zabra accepts both, for clients without TLS 1.3.
 fn protocols(
     settings: &RawSettings,
     prefix: &str,
@@ -301,7 +303,8 @@ fn protocols(
     }
 }
 
-/// Finds the format of a store by its type, or else by the suffix of its file.
+/// Returns `store` with its format, which follows from `store_type` or else from the file's suffix.
+/// `None` if no file is configured. `key` is the prefix of its keys, such as `ssl.keyStore`.
 fn store(
     settings: &RawSettings,
     key: &str,

@@ -48,7 +48,9 @@ impl Frontend {
         self.apply_part(batch, true);
     }
 
-    /// As [`Frontend::apply`], for a batch that may be one of several that are applied in a row.
+    /// Applies committed transactions as [`Frontend::apply`] does. `is_only_part` is false if the
+    /// batch is one of several that are applied in a row. More replies are then left to the
+    /// connections' tasks, because sending them here would delay the later batches.
     pub fn apply_part(&self, batch: &[TxnEntry], is_only_part: bool) {
         let mut wake: Vec<Arc<Connection>> = Vec::new();
         let mut finished = Vec::new();
@@ -62,6 +64,7 @@ impl Frontend {
             for FinishedWrite { request, author, txn } in finished.drain(..) {
                 self.audit.record_write(&request, &author, Some(txn));
             }
+
             // With several pieces, sending here delays the later ones. A learner can afford a few
             // sends, because it prepares no transactions.
             let is_only_piece = is_only_part && count == batch.len();
@@ -98,7 +101,7 @@ impl Frontend {
         let paths = first_piece(batch).flat_map(|(entry, _)| paths_of(&entry.txn));
         db.tree.prefetch(paths.map(str::as_bytes));
         let mut watches = self.replica.lazy_watches();
-        // Before the registry.
+        // The watches must be locked before the registry.
         watches.lock();
         let registry = self.connections.lock();
         self.admission.memory.free_for_events(&registry);
@@ -243,17 +246,18 @@ impl Frontend {
         if !is_end && !state.queue.has_passed_barrier {
             return;
         }
-        let expected = state.queue.expects(header);
+
+        let is_expected = state.queue.expects(header);
         if applied.session_moved() {
             // Either this connection or the session's previous one sent the refused request. In the
             // latter case, the result of this connection's request is still to come.
-            if expected {
+            if is_expected {
                 answers.barriers.push(state.barrier_sync(connection.id));
             }
             return;
         }
         add_to_wake_list(connection, state, answers.wake);
-        let Some(write) = state.queue.pop_if(expected) else {
+        let Some(write) = state.queue.pop_if(is_expected) else {
             match state.phase {
                 Phase::Opening if is_end => self.refuse_session(state),
                 _ if is_end => state.close(CloseReason::SessionExpired),
@@ -277,6 +281,8 @@ impl Frontend {
         }
     }
 
+    /// Appends the reply to an applied write to the connection's output, and counts its latency.
+    /// Closes the connection if the write has ended the session.
     fn write_result(
         state: &mut ConnState,
         write: &Queued,
@@ -284,17 +290,21 @@ impl Frontend {
         applied: &Applied,
         answers: &mut Answers<'_, '_>,
     ) {
-        let ((xid, op, at), now) = (write.xid_op_and_arrival(), answers.now);
-        let (mut latency, took) = (Latency::default(), now.duration_since(at));
+        let (xid, op, at) = write.xid_op_and_arrival();
+        let now = answers.now;
+        let took = now.duration_since(at);
+        let mut latency = Latency::default();
         latency.add(1, took);
         answers.latency.add(1, took);
         state.stats.add_answered(&latency, now);
         state.count_reply(xid, op, header.zxid);
+
         let out = &mut state.output.buffer;
         let reply_start = out.len() + FRAME_PREFIX;
         let frame = Frame::begin_reply(out, xid, header.zxid, applied.err);
         write_reply(op, write.body(), applied, out);
         frame.end(out);
+
         let sample = zk_metrics::sample(Site::Reply);
         RESPONSE_SIZES.add(out.len() - reply_start, sample.is_some());
         if let Some(sample) = sample {
@@ -377,6 +387,8 @@ impl Frontend {
         }
     }
 
+    /// Appends the reply to a sync if the connection is open, and releases the sync from the
+    /// limits.
     fn answer_sync(&self, state: &mut ConnState, sync: Queued, db: &Database) {
         let (xid, op, at) = sync.xid_op_and_arrival();
         if state.is_open() {
@@ -414,6 +426,7 @@ struct Origin<'a> {
 }
 
 impl<'a> Origin<'a> {
+    /// Switches to the connection of `session`. Unlocks the previous one if the session differs.
     fn select(&mut self, registry: &'a Registry, session: SessionId) {
         if self.session != Some(session) {
             self.unlock();
@@ -421,6 +434,8 @@ impl<'a> Origin<'a> {
         }
     }
 
+    /// Locks the selected connection, unless it is locked already. `None` if the session has no
+    /// connection at this member.
     fn lock(&mut self) -> Option<(&'a Arc<Connection>, &mut ConnState)> {
         let connection = self.connection?;
         let state = self.state.get_or_insert_with(|| connection.lock());
@@ -466,9 +481,12 @@ struct Delivery<'a, 'registry> {
 }
 
 impl Delivery<'_, '_> {
+    /// Returns the current event's long path for this recipient. Recipients with the same share get
+    /// the same one, so that its memory counts once.
     #[cold]
     fn store_path(&mut self, path: &Arc<str>, recipient: &ConnState) -> Arc<EventPath> {
-        if let Some(stored) = self.long_paths.iter().find(|it| it.is_counted_for(recipient)) {
+        if let Some(stored) = self.long_paths.iter().find(|stored| stored.is_counted_for(recipient))
+        {
             return Arc::clone(stored);
         }
         let memory = self.frontend.admission.memory.counter();
@@ -507,7 +525,7 @@ impl EventSink for Delivery<'_, '_> {
             || fired.acl.as_deref().is_none_or(|list| list.allows(Perms::READ, ids));
         // A watch may be on an ancestor, or older than the end of a grant.
         let is_isolated =
-            self.tenants.as_ref().is_some_and(|it| !it.allows(ids, path, Access::Read));
+            self.tenants.as_ref().is_some_and(|tenants| !tenants.allows(ids, path, Access::Read));
         let is_tenant =
             self.tenants.is_some() && matches!(Principal::of(ids), Principal::Tenant(_));
 
@@ -542,7 +560,7 @@ impl EventSink for Delivery<'_, '_> {
         if state.output.backlog_bytes() > bytes_max {
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
                 bytes = state.output.unsent_bytes(),
-                "closing a client's connection: it reads its events too slowly");
+                "closing a client's connection: the client reads its events too slowly");
             // Freed at once, since the same transaction may fire many more events.
             state.abort(CloseReason::SlowReader);
         }
@@ -565,7 +583,8 @@ fn extra_work(fired: &FiredEvent, recipient: &ConnState) -> usize {
 fn first_piece<'a>(batch: &'a [TxnEntry]) -> impl Iterator<Item = (&'a TxnEntry<'a>, usize)> {
     let mut total = 0;
     batch.iter().map_while(move |entry| {
-        let (is_first, operations) = (total == 0, operations_of(&entry.txn).max(1));
+        let is_first = total == 0;
+        let operations = operations_of(&entry.txn).max(1);
         total += operations;
         (is_first || total <= OPERATIONS_PER_LOCK).then_some((entry, operations))
     })
@@ -577,16 +596,20 @@ fn paths_of<'a>(txn: &'a Txn) -> impl Iterator<Item = &'a str> {
         Txn::Multi { txns } => &txns[..],
         _ => &[],
     };
-    operations.iter().filter_map(|(_, it)| it.path()).chain(txn.path())
+    operations.iter().filter_map(|(_, operation)| operation.path()).chain(txn.path())
 }
 
+/// How long a transaction takes to apply, as a number of ordinary operations.
 fn operations_of(txn: &Txn) -> usize {
     match txn {
-        Txn::Multi { txns } => txns.iter().map(|(_, it)| operations_of_single(it)).sum(),
+        Txn::Multi { txns } => {
+            txns.iter().map(|(_, operation)| operations_of_single(operation)).sum()
+        }
         txn => operations_of_single(txn),
     }
 }
 
+/// [`operations_of`] for a transaction that is not a multi.
 #[inline]
 fn operations_of_single(txn: &Txn) -> usize {
     let (data, acl) = match txn {
@@ -605,6 +628,7 @@ fn operations_of_single(txn: &Txn) -> usize {
     1 + data_bytes / DATA_BYTES_PER_OPERATION + acl.len() / ACL_ENTRIES_PER_OPERATION
 }
 
+/// Adds the connection to those whose output is sent after this piece, unless it is among them.
 fn add_to_wake_list(
     connection: &Arc<Connection>,
     state: &mut ConnState,

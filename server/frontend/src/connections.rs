@@ -65,7 +65,8 @@ impl Connections {
         self.all().iter().filter_map(open_session).collect()
     }
 
-    /// The open connections that got a shorter session timeout than they asked for.
+    /// Counts the open connections that got a shorter session timeout than they asked for, and
+    /// reports the longest such request. `None` if there are none.
     pub fn cut_timeouts(&self) -> Option<CutTimeouts> {
         let mut cut = CutTimeouts::default();
         for connection in self.all() {
@@ -124,6 +125,7 @@ impl Connections {
     }
 }
 
+/// The tables behind the lock of [`Connections`].
 #[derive(Default)]
 pub(crate) struct Registry {
     connections: HashMap<ConnId, Arc<Connection>>,
@@ -215,8 +217,11 @@ impl Registry {
         }
     }
 
+    /// Returns the sessions that were active since the last call, and samples the metrics of their
+    /// queues.
     fn drain_touched(&mut self) -> Vec<Activity> {
-        let mut touched: Vec<_> = self.touched_before_close.drain().map(|(_, it)| it).collect();
+        let mut touched: Vec<_> =
+            self.touched_before_close.drain().map(|(_, activity)| activity).collect();
         self.touched_before_close.shrink_if_sparse();
         let (mut waiting_sessions, mut waiting_reads) = (0, 0);
         for connection in self.sessions.values() {

@@ -50,9 +50,9 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// The file's bytes. `None` if no file is configured, or if it is unreadable, which is logged.
 fn readable(content: &Content) -> Option<&[u8]> {
-    let report =
-        |error| warn!(%error, "can't read a file with passwords: the previous ones stay valid");
+    let report = |error| warn!(%error, "can't read a file with passwords: the previous passwords stay valid");
     content.as_ref()?.as_deref().map_err(report).ok()
 }
 
@@ -74,15 +74,16 @@ pub struct Credentials {
 }
 
 impl Credentials {
+    /// The credentials at the start: those in the configuration, and those in the files that it
+    /// names.
     pub(crate) fn load(config: &AuthConfig) -> Self {
         let without_users = config.sasl_users_file.as_ref().map(|_| Users::default());
+        let super_digest =
+            if config.super_digest_file.is_none() { config.super_digest.clone() } else { None };
         let configured = Credentials {
             users_version: None,
             generation: 0,
-            super_digest: config
-                .super_digest
-                .clone()
-                .filter(|_| config.super_digest_file.is_none()),
+            super_digest,
             users: config.sasl_users.clone().or(without_users),
             keytab: Keytab::default(),
             keytab_error: None,
@@ -92,7 +93,8 @@ impl Credentials {
         configured.with_files(config, CredentialFiles::read(config))
     }
 
-    /// An unreadable file changes nothing, because clients do not repeat a refused login.
+    /// The next generation of the credentials, from a new reading of the files. For an unreadable
+    /// file the previous credentials stay, because clients do not repeat a refused login.
     pub(crate) fn with_files(&self, config: &AuthConfig, files: CredentialFiles) -> Self {
         let superuser = readable(&files.superuser).map(String::from_utf8_lossy);
         let super_digest = match superuser.as_deref().map(str::trim) {
@@ -148,19 +150,26 @@ impl Credentials {
         }
     }
 
+    /// Parses the keytab in `files`. `None` if Kerberos is off, or the file has not changed.
     fn parse_changed_keytab(
         &self,
         config: &AuthConfig,
         files: &CredentialFiles,
     ) -> Option<Result<Keytab, String>> {
-        let kerberos = config.kerberos.as_ref().filter(|_| files.keytab != self.files.keytab)?;
-        Some(files.keytab.clone()?.and_then(|bytes| {
+        let kerberos = config.kerberos.as_ref()?;
+        if files.keytab == self.files.keytab {
+            return None;
+        }
+
+        let contents = files.keytab.clone()?;
+        Some(contents.and_then(|bytes| {
             Keytab::parse(&bytes, &kerberos.principal)
                 .map_err(|error| format!("{} {error}", kerberos.keytab.display()))
         }))
     }
 
-    /// `None` if clients cannot log in by Kerberos.
+    /// Describes the keys in use, and why the keytab is unusable if it is. `None` if Kerberos is
+    /// off.
     #[must_use]
     pub fn kerberos_report(&self, config: &AuthConfig) -> Option<KerberosReport> {
         Some(KerberosReport {
@@ -191,9 +200,9 @@ impl Credentials {
     ) -> Result<(), &'static str> {
         match self.secret_of(config, id) {
             None if requires_user(config, &id.id) => Err("names no user"),
-            Some(password) if serial::matches(serial, password) == Some(false) => {
-                Err("belongs to another password: it is revoked, or not known yet")
-            }
+            Some(password) if serial::matches(serial, password) == Some(false) => Err(
+                "was issued for another password of this user: the certificate is revoked, or this member does not have the new password yet",
+            ),
             _ => Ok(()),
         }
     }
@@ -208,6 +217,7 @@ fn key_reports(keytab: &Keytab) -> impl Iterator<Item = KeyReport> {
     })
 }
 
+/// Whether a certificate with this subject is accepted only if it names an existing user.
 fn requires_user(config: &AuthConfig, subject: &str) -> bool {
     config.x509_users_only && config.x509_super_user.as_deref() != Some(subject)
 }

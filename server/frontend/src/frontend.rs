@@ -130,10 +130,11 @@ impl Frontend {
         Serving::from_code(self.serving.load(Ordering::Acquire))
     }
 
-    /// The same, but `None` also while this member refuses clients because its lease has ended.
+    /// How new clients are served. `None` while this member does not serve, or its lease has ended.
     #[must_use]
     pub fn serving_with_lease(&self) -> Option<Serving> {
-        self.serving().filter(|_| Instant::now() < self.answer_deadline())
+        let serving = self.serving()?;
+        if Instant::now() < self.answer_deadline() { Some(serving) } else { None }
     }
 
     /// Starts serving clients. A member must have set the end of its lease, except for read-only mode.
@@ -151,7 +152,8 @@ impl Frontend {
         self.serving.store(serving.code(), Ordering::Release);
     }
 
-    /// No connection gets a session afterwards.
+    /// Marks the member as not serving. Holds the registry's lock, so that no connection gets a
+    /// session afterwards.
     pub(crate) fn clear_serving(&self) {
         let _registry = self.connections.lock();
         self.serving.store(0, Ordering::Release);
@@ -194,6 +196,7 @@ impl Frontend {
         self.answer_deadline_ms.load(Ordering::Acquire) != NO_LIMIT_MS
     }
 
+    /// Passes the requests to the ensemble, if there are any.
     pub(crate) fn submit(&self, requests: Vec<WriteRequest>) {
         if !requests.is_empty() {
             self.consensus.submit(requests);

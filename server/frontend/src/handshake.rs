@@ -84,10 +84,12 @@ impl Frontend {
         {
             let writes = state.queue.submitted();
             failures += writes
-                .filter(|(_, it)| matches!(it.op, OpCode::SET_ACL | OpCode::RECONFIG))
+                .filter(|(_, request)| matches!(request.op, OpCode::SET_ACL | OpCode::RECONFIG))
                 .count();
         }
-        (0..failures).for_each(|_| self.logins.limit.charge(connection.peer.ip()));
+        for _ in 0..failures {
+            self.logins.limit.charge(connection.peer.ip());
+        }
     }
 
     /// Whether this member serves, and has applied every transaction that the client of this connect
@@ -113,6 +115,8 @@ impl Frontend {
         }
     }
 
+    /// Starts to create or resume the client's session, or refuses the client. The session opens
+    /// once the ensemble has answered; on a read-only server, at once.
     fn process_connect_request(&self, connection: &Arc<Connection>, request: &ConnectRequest) {
         // A client relies on its session after a connect response, as after any other reply.
         let Some(serving) = self.serving_with_lease() else {
@@ -128,20 +132,17 @@ impl Frontend {
         }
         METRICS.connection_request_count.add(1);
         METRICS.connection_revalidate_count.add((!is_new).into());
-        let given = Password::try_from(&request.passwd[..]).ok();
-        let (last_processed, session, is_known, is_accepted) = {
-            let db = self.replica.read();
-            let session = if is_new { self.session_ids.next(&db) } else { request.session };
-            let passwords = SessionPasswords::of(&db);
-            (
-                db.last_processed(),
-                session,
-                db.sessions()
-                    .get(&session)
-                    .is_some_and(|timeout_ms| *timeout_ms != ENDING_TIMEOUT_MS),
-                given.is_some_and(|given| passwords.accepts(session, &given)),
-            )
-        };
+        let given_password = Password::try_from(&request.passwd[..]).ok();
+
+        let db = self.replica.read();
+        let session = if is_new { self.session_ids.next(&db) } else { request.session };
+        let last_processed = db.last_processed();
+        let is_known =
+            db.sessions().get(&session).is_some_and(|timeout_ms| *timeout_ms != ENDING_TIMEOUT_MS);
+        let passwords = SessionPasswords::of(&db);
+        let is_accepted = given_password.is_some_and(|given| passwords.accepts(session, &given));
+        drop(db);
+
         if request.last_zxid_seen > last_processed {
             tracing::info!(peer = %connection.peer, seen = %request.last_zxid_seen, ours = %last_processed,
                 "refusing a client that has seen a newer zxid than this server; it must try another server");
@@ -150,10 +151,11 @@ impl Frontend {
         }
         if is_known && self.admission.lockouts.lock().contains(session, Instant::now()) {
             tracing::warn!(peer = %connection.peer, %session,
-                "refusing a client: its watches have exceeded a limit for a whole timeout, so its session is left to expire");
+                "refusing a client: the client's watches have exceeded a limit for a whole session timeout, so this member lets the session expire");
             connection.close(CloseReason::WatchesFull);
             return;
         }
+
         let timeout_ms = request
             .timeout_ms
             .max(self.client_config().min_session_timeout_ms)
@@ -174,13 +176,16 @@ impl Frontend {
             state.session.requested_timeout_ms = request.timeout_ms;
             state.session.supports_read_only = request.read_only.is_some();
         }
+
         if !is_new && !(is_accepted && (is_known || is_read_only)) {
             // This member may not know yet how the password was made: then it does not know the
             // session either, or the ensemble has changed to passwords for Apache's servers.
-            match given {
+            match given_password {
                 // Without a leader, it cannot find out. Another member can.
                 Some(_) if is_read_only => connection.close(CloseReason::NotServing),
-                Some(_) => self.consensus.revalidate(connection.id, session, timeout_ms, given),
+                Some(_) => {
+                    self.consensus.revalidate(connection.id, session, timeout_ms, given_password)
+                }
                 None => self.refuse_password(connection, session),
             }
             return;
@@ -239,6 +244,8 @@ impl Frontend {
         }
     }
 
+    /// Refuses a client that has given a wrong session password, and counts a failed login. The
+    /// client is told that its session has expired.
     fn refuse_password(&self, connection: &Connection, session: SessionId) {
         self.stats.count_wrong_password();
         self.logins.limit.charge(connection.peer.ip());
@@ -254,7 +261,10 @@ impl Frontend {
         self.complete_revalidation_before(conn, session, valid, Zxid::ZERO);
     }
 
-    /// The same, although the transaction `marker` that logs this move may not be applied yet.
+    /// Opens the session on the connection if it is `valid`, and otherwise tells the client that it
+    /// has expired. Ignores an answer for which the connection no longer waits. `marker` is the
+    /// zxid of the transaction that logs the session's move to this connection, which may not be
+    /// applied yet.
     pub fn complete_revalidation_before(
         &self,
         conn: ConnId,
@@ -270,8 +280,11 @@ impl Frontend {
         let connection = {
             let registry = self.connections.lock();
             // The answer may belong to an attempt that the loss of the leader has interrupted.
-            let is_bound = registry.by_session(session).is_some_and(|it| it.id == conn);
-            registry.get(conn).filter(|_| is_bound || !valid).cloned()
+            let is_bound = registry.by_session(session).is_some_and(|owner| owner.id == conn);
+            if valid && !is_bound {
+                return;
+            }
+            registry.get(conn).cloned()
         };
         let Some(connection) = connection else {
             return;
@@ -284,10 +297,9 @@ impl Frontend {
             if valid {
                 // The next leader knows only the session's first timeout, and must not expire it
                 // earlier than the client expects. Java grants a longer timeout all the same.
-                state.session.timeout_ms = created_with_ms
-                    .map_or(state.session.timeout_ms, |created_with_ms| {
-                        state.session.timeout_ms.min(created_with_ms)
-                    });
+                if let Some(created_with_ms) = created_with_ms {
+                    state.session.timeout_ms = state.session.timeout_ms.min(created_with_ms);
+                }
                 state.session.marker = marker;
                 self.open_session(&connection, &mut state, password);
             } else {
@@ -346,6 +358,7 @@ impl Frontend {
     }
 }
 
+/// Appends the connect response to the connection's output.
 fn respond(state: &mut ConnState, response: &ConnectResponse) {
     let out = &mut state.output.buffer;
     let frame = Frame::begin(out);

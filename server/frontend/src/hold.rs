@@ -91,8 +91,8 @@ impl Frontend {
         unanswered
     }
 
-    /// Makes the connection accept no more requests, and closes it if all others are answered. Call it
-    /// again until it returns true: the replies are sent.
+    /// Makes the connection accept no more requests, and closes it once its accepted requests are
+    /// answered. Returns whether the connection has ended. Call it again until it returns true.
     pub fn drain(&self, connection: &Connection) -> bool {
         let mut state = connection.lock();
         state.session.lease = Lease::Revoked;

@@ -36,6 +36,8 @@ impl Frontend {
     }
 }
 
+/// Asserts that the connection may be open. If sessions are global, also asserts that its session
+/// exists, and that its lease is within the expected end.
 fn assert_open_connection(state: &ConnState, database: &Database, expected: ExpectedConnections) {
     let session = state.session.id;
     assert!(expected.allows_open, "the connection of session {session} is open");

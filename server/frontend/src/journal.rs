@@ -30,6 +30,8 @@ const RENEWAL_PAUSE: Duration = Duration::from_secs(60);
 /// Anybody can add `digest` identities, so their size is limited.
 const DIGEST_JSON_BYTES_MAX: usize = 64;
 
+/// Cuts a `digest` identity to [`DIGEST_JSON_BYTES_MAX`] bytes of JSON, and marks the cut. Returns
+/// other identities unchanged.
 fn shorten_digest(identity: String) -> String {
     let mut bytes = 0;
     let excess = identity.find(|c: char| {
@@ -141,6 +143,8 @@ impl Appender {
         }
     }
 
+    /// Writes the queued entries in batches on a blocking thread. Returns, always with `None`, once
+    /// the queue is closed or that thread has failed.
     async fn run(mut self, mut messages: mpsc::Receiver<Message>) -> Option<()> {
         loop {
             let first = messages.recv().await?;
@@ -155,6 +159,8 @@ impl Appender {
         }
     }
 
+    /// Writes an entry; a flush is acknowledged by dropping it. Logs only the first of consecutive
+    /// failures.
     fn handle(&mut self, message: Message) {
         let Message::Entry(entry) = message else {
             return;
@@ -168,6 +174,8 @@ impl Appender {
         self.has_failed = written.is_err();
     }
 
+    /// Appends a line, to a new file if the current one is full or has failed. Requests a renewal
+    /// whenever half of the journal has been replaced.
     fn append(&mut self, line: &str) -> io::Result<()> {
         let (mut file, bytes) = match self.file.take() {
             Some((file, bytes)) if bytes < FILE_BYTES => (file, bytes),

@@ -11,8 +11,9 @@ impl Frontend {
         self.keeper_writes.load(SeqCst)
     }
 
-    /// Clients read the flags once for each connection. So a withdrawal closes the connections that
-    /// have read them. New flags close none, because ClickHouse would give up its session.
+    /// Sets whether Keeper's writes are announced and accepted. Clients read the flags once for
+    /// each connection. So a withdrawal closes the connections to which the writes were announced.
+    /// An announcement closes none, because ClickHouse would give up its session.
     pub fn announce_keeper_writes(&self, are_announced: bool) {
         if self.keeper_writes.swap(are_announced, SeqCst) == are_announced {
             return;

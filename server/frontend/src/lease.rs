@@ -37,6 +37,7 @@ impl Frontend {
         Err(Wait::Lease)
     }
 
+    /// Asks the leader for a lease. The connection's requests wait until it is granted.
     #[cold]
     pub(crate) fn request_lease(&self, connection: &Connection, state: &mut ConnState) {
         state.session.lease = Lease::Requested;
@@ -45,7 +46,9 @@ impl Frontend {
 }
 
 impl Connections {
-    /// Lets each of these connections answer what it has read before its time.
+    /// Lets each of these connections accept the requests that it reads before the given time.
+    /// Wakes the connections that wait for a lease. A lease is never shortened, and a revoked one
+    /// stays revoked.
     pub fn grant_leases(&self, leases: impl IntoIterator<Item = (ConnId, Instant)>) {
         for (conn, end) in leases {
             let Some(connection) = self.get(conn) else {

@@ -76,7 +76,8 @@
 //! let frontend = Frontend::new(FrontendConfig::default(), Database::new(), backends, WallMs(1));
 //! frontend.start_serving(Serving::Standalone);
 //!
-//! let connection = frontend.accept("127.0.0.1:50000".parse().unwrap()).unwrap();
+//! let peer = "127.0.0.1:50000".parse().unwrap();
+//! let connection = frontend.accept(peer, zk_frontend::ClientPort::Plain).unwrap();
 //! let request = ConnectRequest {
 //!     protocol_version: 0,
 //!     last_zxid_seen: Zxid::ZERO,

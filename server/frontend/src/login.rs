@@ -69,10 +69,15 @@ impl Logins {
         state: &mut ConnState,
         now: Instant,
     ) -> Result<(), Wait> {
-        let until = &mut state.identities.delayed_until;
-        let new_delay = || Some(now + self.limit.delay(connection.peer.ip(), now)?);
-        *until = until.or_else(new_delay).filter(|until| now < *until);
-        until.map_or(Ok(()), |_| Err(Wait::Pause))
+        let delayed_until = &mut state.identities.delayed_until;
+        if delayed_until.is_none() {
+            *delayed_until = self.limit.delay(connection.peer.ip(), now).map(|delay| now + delay);
+        }
+        if delayed_until.is_some_and(|until| now < until) {
+            return Err(Wait::Pause);
+        }
+        *delayed_until = None;
+        Ok(())
     }
 
     /// Processes an `auth` or `sasl` request. The reply does not wait for earlier requests. Returns the
@@ -112,11 +117,11 @@ impl Logins {
         let is_super = config.x509_super_user.as_deref() == Some(subject);
         let ids = is_super.then(|| Id::new("super", subject)).into_iter().chain([id]).collect();
         let is_added = state.identities.try_add(ids, config.identity_bytes_max);
-        is_added.then_some(()).ok_or("exceeds identityMaxBytes")
+        if is_added { Ok(()) } else { Err("exceeds identityMaxBytes") }
     }
 }
 
-/// Counts and logs a login that exceeds its limit. Returns the outcome for the audit log.
+/// Counts and logs a login that exceeds `identityMaxBytes`. Returns the outcome for the audit log.
 fn report_too_long(connection: &Connection) -> Outcome {
     const REASON: &str = "the credentials exceed identityMaxBytes";
     METRICS.requests_over_limit.add(1);
@@ -167,6 +172,8 @@ enum AuthOutcome {
     OtherEnsemble,
 }
 
+/// Checks an `auth` request by its scheme. `known` are the identities that the connection has
+/// already.
 fn verify(
     config: &AuthConfig,
     credentials: &Credentials,
@@ -186,9 +193,9 @@ fn verify(
         // Source: EnsembleAuthenticationProvider.java.
         "ensemble" if config.ensemble_enabled => {
             let name = String::from_utf8_lossy(&packet.auth);
-            let known = config.ensemble_names.as_ref();
-            let matches = known.is_some_and(|known| known.iter().any(|known| *known == name));
-            if name.is_empty() || known.is_none() {
+            let own_names = config.ensemble_names.as_ref();
+            let matches = own_names.is_some_and(|names| names.iter().any(|own| *own == name));
+            if name.is_empty() || own_names.is_none() {
                 METRICS.ensemble_auth_skip.add(1);
                 AuthOutcome::Authenticated(Vec::new())
             } else if matches {
@@ -203,7 +210,7 @@ fn verify(
     }
 }
 
-/// Whether the client has authenticated with one of the required schemes.
+/// Whether the client has authenticated with one of the required schemes. True if none is required.
 pub(crate) fn is_authenticated(state: &ConnState, config: &AuthConfig) -> bool {
     config.enforced_schemes.as_ref().is_none_or(|schemes| {
         let proven = |id: &Id| schemes.contains(&id.scheme);
@@ -211,18 +218,21 @@ pub(crate) fn is_authenticated(state: &ConnState, config: &AuthConfig) -> bool {
     })
 }
 
+/// Answers a request with an error and closes the connection, because a required login is missing.
 pub(crate) fn refuse_unauthenticated(connection: &Connection, state: &mut ConnState, xid: Xid) {
     warn!(peer = %connection.peer, session = %state.session.id,
-        "closing a client's connection: it has not authenticated with any of enforce.auth.schemes");
+        "closing a client's connection: the client has not authenticated with any of enforce.auth.schemes");
     fail_authentication(state, xid, ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH);
 }
 
+/// Answers the request `xid` with `error`, and closes the connection.
 fn fail_authentication(state: &mut ConnState, xid: Xid, error: ErrorCode) {
     state.output.write_bare_reply(xid, Zxid::ZERO, error);
     state.close(CloseReason::AuthFailed);
 }
 
-/// Processes an `auth` request.
+/// Processes an `auth` request. Returns the login for the audit log, `None` if the request is
+/// malformed.
 fn authenticate(
     config: &AuthConfig,
     logins: &Logins,
@@ -245,6 +255,7 @@ fn authenticate(
     if let Some(name) = person::parse(&packet.scheme, &packet.auth) {
         state.identities.declare_person(&name);
     }
+
     let credentials = logins.credentials_for(state);
     let verified = verify(config, &credentials, &packet, peer.ip(), state.identities.all());
     let is_wrong_password = matches!(&verified,
@@ -254,6 +265,7 @@ fn authenticate(
     {
         logins.limit.charge(peer.ip());
     }
+
     let mut outcome = match verified {
         AuthOutcome::Authenticated(ids) => match state.identities.try_add(ids, bytes_max) {
             true => Outcome::Success,
@@ -261,7 +273,7 @@ fn authenticate(
         },
         AuthOutcome::Failed => ErrorCode::AUTH_FAILED.into(),
         AuthOutcome::OtherEnsemble => {
-            warn!(%peer, "closing a client's connection: it expects another ensemble (ensembleAuthName)");
+            warn!(%peer, "closing a client's connection: the client expects another ensemble (ensembleAuthName)");
             state.close(CloseReason::AuthFailed);
             let reason = "the client expects another ensemble".to_owned();
             return Some(Login::new(&packet.scheme, Outcome::Failure(reason)));
@@ -282,7 +294,8 @@ fn authenticate(
     Some(Login::new(&packet.scheme, outcome))
 }
 
-/// Processes a `sasl` request. If SASL is off, the reply has no token, as in Java.
+/// Processes a `sasl` request. Returns the login for the audit log once the client is accepted or
+/// refused, otherwise `None`. If SASL is off, the reply has no token, as in Java.
 fn authenticate_sasl(
     config: &AuthConfig,
     tenants: Option<&Tenants>,
@@ -320,6 +333,7 @@ fn authenticate_sasl(
             }
         },
     };
+
     let outcome = match verifier.respond(exchange, token) {
         Ok(Reply::Challenge(challenge)) => {
             sasl_reply(state, xid, ErrorCode::OK, Some(&challenge));
@@ -359,6 +373,8 @@ fn authenticate_sasl(
     Some(Login::new("sasl", outcome))
 }
 
+/// Answers a failed SASL login, whose reason is `refused`. The client gets an error and is
+/// disconnected, unless failed clients are allowed and SASL is not required.
 fn refuse_sasl(
     config: &AuthConfig,
     connection: &Connection,
@@ -382,7 +398,8 @@ fn refuse_sasl(
     state.close(CloseReason::AuthFailed);
 }
 
-/// Source: `zookeeper.jute` SetSASLResponse, which follows the header of an error too.
+/// Appends the reply to a `sasl` request. It has a body even after an error. Source:
+/// `zookeeper.jute` SetSASLResponse.
 fn sasl_reply(state: &mut ConnState, xid: Xid, error: ErrorCode, token: Option<&[u8]>) {
     let frame = Frame::begin_reply(&mut state.output.buffer, xid, Zxid::ZERO, error);
     state.output.buffer.buffer_or_null(token);

@@ -19,6 +19,7 @@ const BURST: Duration = Duration::from_secs(10);
 const SLOTS: usize = 1 << 14;
 /// An IPv6 /64 has the rate of this many addresses. It may be one host, or all pods of a node.
 const ADDRESSES_PER_PREFIX: u64 = 16;
+/// Once this many `digest` credentials are remembered, all are forgotten.
 const DIGESTS_MAX: usize = 25_000;
 
 /// The debts of all addresses, in constant memory.

@@ -11,6 +11,7 @@ use zk_protocol::txn::{Txn, TxnEntry};
 /// A reply's xid, zxid and error.
 const REPLY_HEADER_BYTES: usize = 16;
 
+/// Records the latencies of a sampled read, and its bytes for the namespace of its path.
 #[cold]
 pub(crate) fn record_read(
     sample: Sample,
@@ -34,6 +35,7 @@ pub(crate) fn record_read(
     }
 }
 
+/// Records the latencies and the written bytes of a sampled transaction.
 #[cold]
 pub(crate) fn record_applied(sample: Sample, entry: &TxnEntry) {
     METRICS.write_final_proc_time_ms.add_elapsed_ms(sample);
@@ -41,6 +43,7 @@ pub(crate) fn record_applied(sample: Sample, entry: &TxnEntry) {
     record_written_bytes(sample, &entry.txn);
 }
 
+/// Adds the bytes of a change's path and data to its namespace. A failed multi counts nothing.
 fn record_written_bytes(sample: Sample, txn: &Txn) {
     let (path, data) = match txn {
         Txn::Create { path, data, .. }

@@ -19,8 +19,9 @@ pub(crate) enum Class {
     Unknown,
 }
 
-/// Source: `Request.java` isValid. Clients must not send the ensemble's requests (createSession,
-/// deleteContainer): Java accepts them, so anyone can delete an empty container against its ACL.
+/// How requests with this operation are served. Source: `Request.java` isValid. The ensemble's own
+/// requests (createSession, deleteContainer) are `Unknown`. Java accepts them from clients, so
+/// there anyone can delete an empty container against its ACL.
 pub(crate) fn class_of_op(op: OpCode) -> Class {
     match op {
         OpCode::PING
@@ -75,7 +76,8 @@ pub(crate) fn class_of_request(
     }
 }
 
-/// Such a request is never queued: it stays in the input until the queue is empty.
+/// Whether the operation restores watches after a reconnect. Such a request is never queued: it
+/// stays in the input until the queue is empty.
 pub(crate) fn is_set_watches(op: OpCode) -> bool {
     matches!(op, OpCode::SET_WATCHES | OpCode::SET_WATCHES2)
 }
@@ -215,6 +217,7 @@ pub(crate) enum AfterWatches {
     Other,
 }
 
+/// Skips the setWatches requests at the front of `input`, and returns what follows them.
 pub(crate) fn after_watches(input: &[u8], bytes_max: usize) -> AfterWatches {
     let mut start = 0;
     for _ in 0..LOOK_AHEAD {
@@ -223,7 +226,7 @@ pub(crate) fn after_watches(input: &[u8], bytes_max: usize) -> AfterWatches {
             NextFrame::Complete(frame) => ClientRequest::parse(frame),
             NextFrame::BadLength(_) => None,
         };
-        match request.map(|it| (it.op, start + it.wire_bytes())) {
+        match request.map(|request| (request.op, start + request.wire_bytes())) {
             Some((OpCode::SASL, end)) => return AfterWatches::Sasl(start..end),
             Some((op, end)) if is_set_watches(op) => start = end,
             _ => break,

@@ -54,6 +54,8 @@ pub async fn watch_credentials(frontend: Arc<Frontend>) {
     }
 }
 
+/// Closes the connections of Kerberos clients whose principal's tenant has changed since their
+/// login.
 fn disconnect_outdated_principals(frontend: &Frontend) {
     for connection in frontend.connections.all() {
         let state = connection.lock();
@@ -61,14 +63,16 @@ fn disconnect_outdated_principals(frontend: &Frontend) {
         let tenants = frontend.admission.shares.tenants();
         if state.identities.has_outdated_tenant(tenants.as_deref()) {
             info!(peer = %connection.peer, session = %state.session.id,
-                "closing a client's connection: the tenant of its principal has changed");
+                "closing a client's connection: the tenant of the client's Kerberos principal has changed");
             drop(state);
             connection.close(CloseReason::AuthFailed);
         }
     }
 }
 
-/// Repeats each request until the session has ended, because an election can lose it.
+/// Asks the ensemble to close each session that was revoked at least its timeout ago. Each call
+/// repeats the request, because an election can lose it. Removes the ended sessions from
+/// `revoked_at`.
 fn close_revoked_sessions(frontend: &Frontend, revoked_at: &mut BTreeMap<SessionId, Instant>) {
     if revoked_at.is_empty() || frontend.serving().is_none() {
         return;
@@ -96,7 +100,8 @@ fn close_revoked_sessions(frontend: &Frontend, revoked_at: &mut BTreeMap<Session
     }
 }
 
-/// Returns the sessions that have to end.
+/// Reads the credential files. If they have changed, puts them into effect, and disconnects the
+/// clients whose password has changed. Returns the sessions that have to end. Blocks.
 fn apply_changes(frontend: &Frontend) -> Vec<SessionId> {
     let (config, old) = (&frontend.config.auth, frontend.logins.credentials());
     let files = CredentialFiles::read(config);
@@ -121,7 +126,7 @@ fn apply_changes(frontend: &Frontend) -> Vec<SessionId> {
             && let Some(id) = state.identities.all().iter().filter(needs_secret).find(has_changed)
         {
             info!(peer = %connection.peer, session = %state.session.id, user = %user_name(id).escape_debug(),
-                "closing a client's connection: its user was removed or has a new password");
+                "closing a client's connection: the client's user was removed or has a new password");
             drop(state);
             connection.close(CloseReason::AuthFailed);
         }

@@ -41,6 +41,8 @@ pub(crate) struct Verifier<'a> {
 }
 
 impl Exchange {
+    /// Begins a login by Kerberos if the token is a Kerberos one, otherwise by DIGEST-MD5. Fails if
+    /// the system provides no random numbers.
     pub(crate) fn new(first_token: &[u8]) -> io::Result<Self> {
         Ok(match zk_kerberos::is_initial_token(first_token) {
             true => Self::Kerberos(zk_kerberos::Exchange::new(Randomness {
@@ -62,7 +64,8 @@ impl Exchange {
 }
 
 impl Verifier<'_> {
-    /// The error is the cause of the refusal.
+    /// Processes the client's next token, and returns the next step of the login. The error is the
+    /// cause of a refusal.
     pub(crate) fn respond(&self, exchange: &mut Exchange, token: &[u8]) -> Result<Reply, String> {
         match exchange {
             Exchange::Password(exchange) => match exchange.respond(self.users, token) {
@@ -93,6 +96,7 @@ impl Verifier<'_> {
         }
     }
 
+    /// What a Kerberos token is checked against now. Fails if Kerberos is not configured.
     fn acceptor(&self) -> Result<Acceptor<'_>, &'static str> {
         let kerberos = self.config.kerberos.as_ref();
         let kerberos = kerberos.ok_or("the client uses Kerberos, but the server has no keytab")?;
@@ -111,7 +115,8 @@ impl Verifier<'_> {
         })
     }
 
-    /// The tenant that stands for a principal, or else the principal's own identity.
+    /// The user that a principal logs in as: the tenant that lists it, or else its own `identity`.
+    /// Fails if two tenants list the principal, or if `identity` is a reserved name.
     fn user_of(&self, principal: &Principal, identity: String) -> Result<String, String> {
         let name = principal.to_string();
         let tenants = self.tenants.into_iter().flat_map(Tenants::iter);
@@ -119,7 +124,7 @@ impl Verifier<'_> {
         match (tenants.next(), tenants.next()) {
             (Some((tenant, _)), None) => Ok(tenant.to_string()),
             (Some((one, _)), Some((other, _))) => Err(format!(
-                "two tenants: {one} and {other} both stand for {principal}; remove it from one"
+                "two tenants: {one} and {other} both list the principal {principal}; remove the principal from one of them"
             )),
             (None, _) => match self.owner_of(&identity) {
                 None => Ok(identity),
@@ -130,12 +135,12 @@ impl Verifier<'_> {
         }
     }
 
-    /// Who else has this name. Both mechanisms give `sasl` identities, but other people choose the
-    /// names of principals.
+    /// Describes who already has this user name; `None` if a principal may have it. Both mechanisms
+    /// give `sasl` identities, but other people choose the names of principals.
     fn owner_of(&self, name: &str) -> Option<&'static str> {
         if self.users.password(name).is_some() {
             Some("a user with a password")
-        } else if name == "super" && !self.config.sasl_super_users.iter().any(|it| it == name) {
+        } else if name == "super" && !self.config.sasl_super_users.iter().any(|user| user == name) {
             Some("the superuser")
         } else {
             (self.tenants.is_some() && Tenant::of_user(name).is_some()).then_some("a tenant")

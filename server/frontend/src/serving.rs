@@ -27,6 +27,7 @@ impl Serving {
         }
     }
 
+    /// The inverse of [`Serving::code`]. `None` for 0, which stands for not serving.
     pub(crate) fn from_code(code: u8) -> Option<Self> {
         Some(match code {
             1 => Serving::Leader,

@@ -55,25 +55,32 @@ pub(crate) struct Context {
 }
 
 impl Acceptor<'_> {
-    /// Also returns an `AP-REP` if the client asks for one. It has a key made of `random`, so a
-    /// recording of such a login is useless at any server.
+    /// Verifies the ticket and the authenticator of an `AP-REQ`, and records the login against
+    /// replays. Returns the login's context, and an `AP-REP` if the client asks for mutual
+    /// authentication. That reply has a key made of `random`, so a recording of such a login is
+    /// useless at any server.
     pub(crate) fn accept(
         &self,
         request: &[u8],
         random: &Randomness,
     ) -> Result<(Context, Option<Vec<u8>>)> {
         let request = Message::ApReq.decode(request)?;
+        // Fields of the request: 0 version, 1 message type, 3 ticket, 4 encrypted authenticator.
         if (request.integer(0)?, request.integer(1)?) != (VERSION, Message::ApReq as u32) {
             return Err(Refusal::Malformed);
         }
+
         let (service, ticket) =
             self.keytab.decrypt(&Message::Ticket.decode(request.encoded(3)?)?)?;
+        // Fields of the ticket: 0 flags, 1 session key, 2 and 3 client, 4 transited realms.
         let ticket = Message::EncTicketPart.decode(&ticket)?;
         let (session_key, client) = (Key::decode(&ticket, 1)?, Principal::decode(&ticket, 2)?);
 
         let no_proof = || Refusal::NoProof(client.to_string());
         let encrypted = request.fields(4)?.bytes(2)?;
         let plain = session_key.decrypt(Usage::Authenticator, encrypted).ok_or_else(no_proof)?;
+        // Fields of the authenticator: 1 and 2 client, 4 microseconds, 5 time, 6 subkey, 7
+        // sequence number.
         let authenticator = Message::Authenticator.decode(&plain)?;
         if Principal::decode(&authenticator, 1)? != client {
             return Err(no_proof());
@@ -138,7 +145,10 @@ impl Acceptor<'_> {
         Ok(())
     }
 
+    /// Refuses a ticket that is expired, not valid yet or anonymous, and a client whose clock
+    /// (`client_s`, in seconds since 1970) differs too much from the server's.
     fn check_ticket(&self, ticket: &Fields<'_>, client: &Principal, client_s: i64) -> Result<()> {
+        // Fields of the ticket: 0 flags, 5 time of authentication, 6 start, 7 end.
         let (flags, skew_s) = (ticket.flags(0)?, i64::from(self.skew_s));
         let start_s = ticket.optional(6, Fields::time)?.unwrap_or(ticket.time(5)?);
         if ticket.time(7)? < self.now_s - skew_s {
@@ -156,6 +166,8 @@ impl Acceptor<'_> {
     }
 }
 
+/// The lowest byte of the client's GSSAPI flags, which are in the authenticator's checksum (field
+/// 3).
 fn gss_flags(authenticator: &Fields<'_>) -> Result<u8> {
     let checksum = authenticator.fields(3)?;
     match (checksum.integer(0)?, checksum.bytes(1)?.get(GSS_FLAGS_OFFSET)) {

@@ -48,6 +48,8 @@ impl AesSha2 {
         }
     }
 
+    /// Encrypts the confounder and `plain`, and appends the integrity tag. `None` if the cipher
+    /// fails.
     pub(crate) fn encrypt(
         self,
         key: &[u8],
@@ -91,6 +93,7 @@ impl AesSha2 {
         self.hmac(key, &[&counter, &usage, &[purpose as u8, 0], &bits], bytes)
     }
 
+    /// The HMAC of the concatenated `parts`, truncated to `bytes`.
     fn hmac(self, key: &[u8], parts: &[&[u8]], bytes: usize) -> Vec<u8> {
         let mut output = match self {
             Self::Aes128Sha256 => mac::<Hmac<sha2::Sha256>>(key, parts),
@@ -117,7 +120,8 @@ fn mac<M: Mac + KeyInit>(key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
     mac.finalize().into_bytes().to_vec()
 }
 
-/// `None` for less than a block.
+/// Encrypts or decrypts `data` in place, in CBC mode with ciphertext stealing. `None` for less than
+/// a block of data, or a key of the wrong length.
 fn run_cbc_cs3<C>(key: &[u8], direction: Direction, data: &mut [u8]) -> Option<()>
 where
     C: KeyInit + BlockCipherEncrypt + BlockCipherDecrypt,

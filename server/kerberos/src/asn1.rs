@@ -35,6 +35,7 @@ impl Message {
 pub(crate) struct Fields<'a>([Option<&'a [u8]>; 11]);
 
 impl<'a> Fields<'a> {
+    /// Splits a sequence into its fields. A repeated or unexpected field number is malformed.
     fn decode(bytes: &'a [u8]) -> Result<Self> {
         let mut fields = Fields(Default::default());
         let mut reader = SliceReader::new(content(Tag::Sequence, bytes)?)?;
@@ -50,6 +51,7 @@ impl<'a> Fields<'a> {
         Ok(fields)
     }
 
+    /// Reads the field with `read`. `None` if the sequence lacks the field.
     pub(crate) fn optional<T>(
         &self,
         number: usize,
@@ -58,6 +60,7 @@ impl<'a> Fields<'a> {
         self.0[number].map(|_| read(self, number)).transpose()
     }
 
+    /// The DER encoding of a required field.
     pub(crate) fn encoded(&self, number: usize) -> Result<&'a [u8]> {
         self.0[number].ok_or(Refusal::Malformed)
     }
@@ -70,7 +73,8 @@ impl<'a> Fields<'a> {
         content(Tag::OctetString, self.encoded(number)?)
     }
 
-    /// Some implementations encode large unsigned numbers as negative ones.
+    /// Reads an integer field as 32 bits: some implementations encode large unsigned numbers as
+    /// negative ones.
     pub(crate) fn integer(&self, number: usize) -> Result<u32> {
         Ok(i64::from_der(self.encoded(number)?)? as u32)
     }
@@ -80,9 +84,10 @@ impl<'a> Fields<'a> {
         Ok(GeneralizedTime::from_der(self.encoded(number)?)?.to_unix_duration().as_secs() as i64)
     }
 
-    /// Flag 0 is the highest bit.
+    /// Reads the first 32 bits of a bit string. Flag 0 is the highest bit.
     pub(crate) fn flags(&self, number: usize) -> Result<u32> {
         let bytes = content(Tag::BitString, self.encoded(number)?)?;
+        // Byte 0 only counts the unused bits.
         Ok(u32::from_be_bytes([1, 2, 3, 4].map(|at| bytes.get(at).copied().unwrap_or(0))))
     }
 }
@@ -106,6 +111,7 @@ pub(crate) fn time(seconds: i64) -> Result<Vec<u8>> {
     Ok(GeneralizedTime::from_unix_duration(since_1970)?.to_der()?)
 }
 
+/// Encodes a sequence from pairs of a field's number and its encoded value.
 pub(crate) fn sequence(fields: &[(u32, Vec<u8>)]) -> Result<Vec<u8>> {
     let mut content = Vec::new();
     for (number, field) in fields {

@@ -29,6 +29,7 @@ const ACCEPTOR_SUBKEY: u8 = 4;
 /// Whether a client's first token is one of GSSAPI. ZooKeeper's clients do not name their mechanism.
 #[must_use]
 pub fn is_initial_token(token: &[u8]) -> bool {
+    // The DER tag `[APPLICATION 0]`. Source: RFC 2743 section 3.1.
     token.first() == Some(&0x60)
 }
 
@@ -101,7 +102,8 @@ impl Exchange {
             State::ServerProven(_) => Err(Refusal::Malformed),
             State::Offered(Context { client, identity, key, .. }) => {
                 match unwrap(&key, token).as_deref() {
-                    // The rest is the identity that the client asks for. Only its ticket counts.
+                    // The layer "none" (1) and three bytes of buffer size. The rest is the
+                    // identity that the client asks for, which is ignored: only its ticket counts.
                     Some([1, _, _, _, ..]) => {
                         Ok(Reply::Authenticated { principal: client, identity })
                     }
@@ -113,6 +115,8 @@ impl Exchange {
         }
     }
 
+    /// The challenge that offers to continue without a security layer. The login then awaits the
+    /// answer.
     fn offer(&mut self, context: Context) -> Result<Reply> {
         let flags = SENT_BY_ACCEPTOR | if context.is_mutual { ACCEPTOR_SUBKEY } else { 0 };
         let offer = wrap(&context.key, Usage::AcceptorSeal, flags, context.sequence, &NO_LAYER)?;
@@ -121,6 +125,7 @@ impl Exchange {
     }
 }
 
+/// Puts a Kerberos message into a GSSAPI token. `token_id` says which message it is.
 pub(crate) fn frame(token_id: &[u8], message: &[u8]) -> Result<Vec<u8>> {
     asn1::encode(Message::GssToken.tag(), &[MECHANISM, token_id, message].concat())
 }
@@ -133,6 +138,8 @@ pub(crate) fn wrap(
     sequence: u32,
     data: &[u8],
 ) -> Result<Vec<u8>> {
+    // The token id 05 04, the flags, a filler, EC and RRC, and the sequence number. EC is 0 for
+    // the checksum, and then gets the checksum's length. Source: RFC 4121 section 4.2.6.2.
     let mut header = [[5, 4, flags, 0xff, 0, 0, 0, 0], u64::from(sequence).to_be_bytes()].concat();
     let checksum = key.checksum(usage, &[data, &header].concat())?;
     header[5] = checksum.len() as u8;
@@ -143,19 +150,24 @@ pub(crate) fn wrap(
 fn unwrap(key: &Key, token: &[u8]) -> Option<Vec<u8>> {
     let (header, body) = token.split_first_chunk::<16>()?;
     let (mut header, mut body) = (*header, body.to_vec());
+    // The id of a Wrap token, its flags and a filler.
     let [5, 4, flags, 0xff, ..] = header else {
         return None;
     };
-    let [extra, rotation] =
-        [4, 6].map(|at| usize::from(u16::from_be_bytes([header[at], header[at + 1]])));
+
+    // The fields EC (extra count) and RRC (right rotation count).
+    let extra = usize::from(u16::from_be_bytes([header[4], header[5]]));
+    let rotation = usize::from(u16::from_be_bytes([header[6], header[7]]));
     let rotation = rotation.checked_rem(body.len())?;
     body.rotate_left(rotation);
+
     if flags & SEALED != 0 {
         header[6..8].fill(0);
         let plain = key.decrypt(Usage::InitiatorSeal, &body)?;
         let padded = plain.strip_suffix(&header)?;
         return Some(padded[..padded.len().checked_sub(extra)?].to_vec());
     }
+
     header[4..8].fill(0);
     let (data, checksum) = body.split_at(body.len().checked_sub(key.checksum_bytes().ok()?)?);
     let expected = key.checksum(Usage::InitiatorSeal, &[data, &header].concat()).ok()?;

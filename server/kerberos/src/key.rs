@@ -79,6 +79,7 @@ impl Key {
         Key::new(Cipher(key.integer(0)?), key.bytes(1)?)
     }
 
+    /// The key as an `EncryptionKey`.
     pub(crate) fn encode(&self) -> Result<Vec<u8>> {
         self.encode_with_cipher(1, &self.bytes)
     }
@@ -99,6 +100,7 @@ impl Key {
         self.encode_with_cipher(2, &encrypted.ok_or(Refusal::Malformed)?)
     }
 
+    /// A sequence with the cipher's number in field 0, and `bytes` in the field `number`.
     fn encode_with_cipher(&self, number: u32, bytes: &[u8]) -> Result<Vec<u8>> {
         let bytes = asn1::encode(Tag::OctetString, bytes)?;
         asn1::sequence(&[(0, asn1::integer(self.cipher.0)?), (number, bytes)])

@@ -70,11 +70,15 @@ impl Keytab {
     /// Directory ignores the case of names, and its keytabs often have a wrong version. An account's
     /// aliases have the same key, and Java accepts them too. Source: `ServiceCreds.java` getEKeys.
     pub(crate) fn decrypt(&self, ticket: &Fields<'_>) -> Result<(&Principal, Vec<u8>), Refusal> {
+        // Fields of the ticket: 1 and 2 service, 3 encrypted part (0 cipher, 1 key version, 2
+        // bytes).
         let service = Principal::decode(ticket, 1)?.to_string();
         let part = ticket.fields(3)?;
         let (cipher, encrypted) = (Cipher(part.integer(0)?), part.bytes(2)?);
         let version = part.optional(1, Fields::integer)?;
-        let is_named = |it: &&KeytabEntry| it.principal.to_string().eq_ignore_ascii_case(&service);
+
+        let is_named =
+            |entry: &&KeytabEntry| entry.principal.to_string().eq_ignore_ascii_case(&service);
         let mut entries: Vec<_> = self.entries.iter().filter(is_named).collect();
         let is_known = !entries.is_empty();
         if !is_known {
@@ -82,8 +86,10 @@ impl Keytab {
         }
         entries.retain(|entry| entry.cipher == cipher);
         // Old tools write only the lowest 8 bits.
-        let fits = |entry: &KeytabEntry| version.is_none_or(|it| it as u8 == entry.version as u8);
+        let fits =
+            |entry: &KeytabEntry| version.is_none_or(|wanted| wanted as u8 == entry.version as u8);
         entries.sort_by_key(|entry| Reverse((fits(entry), entry.version)));
+
         let decrypted = entries.iter().take(KEYS_TRIED_MAX).find_map(|entry| {
             Some((&entry.principal, entry.key.as_ref()?.decrypt(Usage::Ticket, encrypted)?))
         });
@@ -99,10 +105,11 @@ impl Keytab {
     }
 }
 
+/// Parses a keytab, which begins with the bytes 5 and 2. `None` if it is malformed or incomplete.
 fn read_entries(bytes: &[u8]) -> Option<Vec<KeytabEntry>> {
     let (mut rest, mut entries) = (bytes.strip_prefix(&[5, 2])?, Vec::new());
     while !rest.is_empty() {
-        let length = number(&mut rest, 4)? as i32;
+        let length = take_number(&mut rest, 4)? as i32;
         let record = &mut rest.split_off(..length.unsigned_abs() as usize)?;
         match length {
             0 => break,
@@ -110,13 +117,16 @@ fn read_entries(bytes: &[u8]) -> Option<Vec<KeytabEntry>> {
             ..0 => continue,
             1.. => {}
         }
-        let (count, realm) = (number(record, 2)?, counted(record)?);
-        let components = (0..count).map(|_| counted(record)).collect::<Option<Vec<_>>>()?;
+
+        let (count, realm) = (take_number(record, 2)?, take_counted_bytes(record)?);
+        let components =
+            (0..count).map(|_| take_counted_bytes(record)).collect::<Option<Vec<_>>>()?;
         let _name_type_and_time = record.split_off(..8)?;
-        let short_version = number(record, 1)?;
-        let cipher = Cipher(number(record, 2)?);
-        let key = Key::new(cipher, counted(record)?).ok();
-        let version = number(record, 4).filter(|it| *it != 0).unwrap_or(short_version);
+        let short_version = take_number(record, 1)?;
+        let cipher = Cipher(take_number(record, 2)?);
+        let key = Key::new(cipher, take_counted_bytes(record)?).ok();
+        let version =
+            take_number(record, 4).filter(|version| *version != 0).unwrap_or(short_version);
         // A machine's keytab can have names of other forms, for other services.
         if let Ok(principal) = Principal::new(&components, realm) {
             entries.push(KeytabEntry { principal, version, cipher, key });
@@ -125,11 +135,13 @@ fn read_entries(bytes: &[u8]) -> Option<Vec<KeytabEntry>> {
     Some(entries)
 }
 
-fn number(rest: &mut &[u8], bytes: usize) -> Option<u32> {
+/// Removes a big-endian number of `bytes` bytes from the start of `rest`.
+fn take_number(rest: &mut &[u8], bytes: usize) -> Option<u32> {
     Some(rest.split_off(..bytes)?.iter().fold(0, |high, low| high << 8 | u32::from(*low)))
 }
 
-fn counted<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = number(rest, 2)?;
+/// Removes a length of two bytes from the start of `rest`, and then as many bytes.
+fn take_counted_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = take_number(rest, 2)?;
     rest.split_off(..length as usize)
 }

@@ -44,7 +44,7 @@ pub enum Refusal {
     Skew(String, i64),
     #[error("replayed login of {0}")]
     Replay(String),
-    #[error("replay cache full: it cannot check the login of {0}")]
+    #[error("replay cache full: the server cannot check the login of {0}")]
     ReplayCacheFull(String),
     #[error("possible replay: the login of {0} is older than this process, or its clock is behind")]
     BeforeStart(String),

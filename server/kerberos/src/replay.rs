@@ -37,6 +37,7 @@ impl MemberNames {
         Ok(Self { all, own })
     }
 
+    /// Whether the host in the service's principal is that of a member other than this one.
     pub(crate) fn is_other_member(&self, service: &Principal) -> bool {
         let name = service.host.as_deref().map(first_label);
         name.is_some_and(|name| !name.eq_ignore_ascii_case(&self.own) && self.all.is_match(name))
@@ -71,7 +72,9 @@ struct Used {
 }
 
 impl ReplayCache {
-    /// Records an authenticator. The caller refuses those before `oldest_us`.
+    /// Records an authenticator of `client`. Fails if it was used before, or if a full cache cannot
+    /// rule that out. The caller has refused those before `oldest_us`, so their entries can be
+    /// dropped.
     pub(crate) fn insert(&self, client: &str, entry: Entry, oldest_us: i64) -> Result<()> {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Another thread may have read the clock a little earlier.
@@ -82,7 +85,9 @@ impl ReplayCache {
         if table.count >= ENTRIES_MAX {
             table.halve_largest();
         }
-        let is_forgotten = table.clients.get(client).is_some_and(|it| entry < it.forgotten_before);
+
+        let is_forgotten =
+            table.clients.get(client).is_some_and(|known| entry < known.forgotten_before);
         if is_forgotten || table.count >= ENTRIES_MAX {
             return Err(Refusal::ReplayCacheFull(client.to_owned()));
         }
@@ -104,6 +109,8 @@ impl Table {
         self.pruned_before_us = before_us;
     }
 
+    /// Forgets the older half of the entries of the client that has the most, and records up to
+    /// where.
     fn halve_largest(&mut self) {
         if let Some(used) = self.clients.values_mut().max_by_key(|used| used.entries.len())
             && let Some(&middle) = used.entries.iter().nth(used.entries.len() / 2)

@@ -22,14 +22,18 @@ pub struct Naming {
 }
 
 impl Naming {
-    /// A principal keeps its whole name unless the first rule that applies gives a simple name.
+    /// The client's name in ACLs. It is the whole principal, unless the first rule that applies
+    /// gives a name without `/` and `@`. Host and realm follow such a name unless the settings
+    /// remove them.
     pub(crate) fn identity(&self, client: &Principal, service_realm: Option<&str>) -> String {
         let default_realm = self.default_realm.as_deref().or(service_realm);
         let short = self.rules.list.iter().find_map(|rule| rule.apply(client, default_realm));
         let Some(mut identity) = short.filter(|name| !name.contains(['/', '@'])) else {
             return client.to_string();
         };
-        if let Some(host) = client.host.as_deref().filter(|_| !self.removes_host) {
+        if !self.removes_host
+            && let Some(host) = client.host.as_deref()
+        {
             identity.extend(["/", host]);
         }
         if !self.removes_realm {
@@ -80,16 +84,19 @@ enum Rule {
 }
 
 impl Rule {
+    /// Parses the rule at the start of `rest`, and removes it from there.
     fn parse(rest: &mut &str) -> Result<Self, String> {
         const SYNTAX: &str = "expected DEFAULT or RULE:[COUNT:FORMAT](FILTER)s/FROM/TO/";
         if take(rest, "DEFAULT", "").is_some() {
             return Ok(Rule::Default);
         }
-        let components = take(rest, "RULE:[", ":").and_then(|it| it.parse().ok()).ok_or(SYNTAX)?;
+        let components =
+            take(rest, "RULE:[", ":").and_then(|count| count.parse().ok()).ok_or(SYNTAX)?;
         // A backslash is an ordinary character here.
         let format = take(rest, "", "]").ok_or(SYNTAX)?.replace('\\', r"\\");
         let format = Template::parse(&format, components)?;
-        let filter = take(rest, "(", ")").map(|it| compile(&format!("^(?:{})$", unquote(it))));
+        let filter =
+            take(rest, "(", ")").map(|pattern| compile(&format!("^(?:{})$", unquote(pattern))));
         let mut substitution = None;
         if let Some(from) = take(rest, "s/", "/") {
             let from = compile(&unquote(from))?;
@@ -100,13 +107,21 @@ impl Rule {
         Ok(Rule::Custom { components, format, filter: filter.transpose()?, substitution })
     }
 
+    /// The short name of `client`; `None` if this rule does not apply to it.
     fn apply(&self, client: &Principal, default_realm: Option<&str>) -> Option<String> {
         let Rule::Custom { components, format, filter, substitution } = self else {
             return (default_realm == Some(&client.realm)).then(|| client.name.clone());
         };
         let parts: Vec<_> = [&client.realm, &client.name].into_iter().chain(&client.host).collect();
-        let name = (parts.len() - 1 == *components).then(|| format.expand(|at| parts[at]))?;
-        filter.as_ref().is_none_or(|it| it.is_match(&name)).then(|| match substitution {
+        if parts.len() - 1 != *components {
+            return None;
+        }
+
+        let name = format.expand(|at| parts[at]);
+        if filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
+            return None;
+        }
+        Some(match substitution {
             Some(substitution) => substitution.apply(&name),
             None => name,
         })
@@ -150,14 +165,17 @@ struct Substitution {
 }
 
 impl Substitution {
-    /// Unlike `Regex::replace_all`, Java also replaces an empty match directly after another match.
+    /// Replaces the first match in `name`, or every match if `is_global`. `Regex::replace_all`
+    /// would differ from Java, which also replaces an empty match directly after another match.
     fn apply(&self, name: &str) -> String {
-        let (mut result, mut copied, mut next) = (String::new(), 0, Some(0));
+        let mut result = String::new();
+        let mut copied = 0;
+        let mut next = Some(0);
         while let Some(groups) = next.and_then(|at| self.from.captures_at(name, at))
             && let Some(found) = groups.get(0)
         {
             result += &name[copied..found.start()];
-            result += &self.to.expand(|at| groups.get(at).map_or("", |it| it.as_str()));
+            result += &self.to.expand(|at| groups.get(at).map_or("", |group| group.as_str()));
             copied = found.end();
             let mut starts = copied + usize::from(found.is_empty())..=name.len();
             next = starts.find(|at| self.is_global && name.is_char_boundary(*at));
@@ -177,6 +195,8 @@ enum Piece {
 }
 
 impl Template {
+    /// Parses a text whose references go from `$0` to `highest`. A reference takes as many digits
+    /// as keep it in that range, and a backslash makes the next character literal.
     fn parse(text: &str, highest: usize) -> Result<Self, String> {
         let (mut chars, mut pieces) = (text.chars().peekable(), Vec::new());
         while let Some(c) = chars.next() {

@@ -17,7 +17,7 @@ fn alice() -> Client<'static> {
 /// The identity, or the cause of the refusal.
 fn log_in(tokens: &[Vec<u8>]) -> String {
     testing::log_in(&Naming::default(), NOW, tokens)
-        .map_or_else(|it| it.to_string(), Option::unwrap)
+        .map_or_else(|refusal| refusal.to_string(), Option::unwrap)
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_keytab_may_have_holes_and_long_versions_but_must_be_complete() {
     let file = [&short[..], &(-3_i32).to_be_bytes(), &[9; 3], &long].concat();
     for principal in ["*", "zk", "zk@R"] {
         let entries = Keytab::parse(&file, principal).unwrap().entries;
-        assert!(entries.iter().map(|it| it.version).eq([7, 263]));
+        assert!(entries.iter().map(|entry| entry.version).eq([7, 263]));
     }
     assert_eq!(Keytab::parse(&file, "zk@B").unwrap_err(), KeytabError::NoKey("zk@B".into()));
     assert!((0..short.len()).all(|length| Keytab::parse(&short[..length], "*").is_err()));
@@ -129,7 +129,7 @@ fn a_keytab_may_have_holes_and_long_versions_but_must_be_complete() {
 #[test]
 fn a_ticket_for_an_alias_with_the_same_key_is_accepted() {
     let mut tokens = alice().tokens();
-    let name = tokens[0].windows(2).position(|it| it == b"zk").unwrap();
+    let name = tokens[0].windows(2).position(|window| window == b"zk").unwrap();
     tokens[0][name] = b'a';
     assert_eq!(log_in(&tokens), "alice@R");
 }

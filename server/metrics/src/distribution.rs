@@ -22,6 +22,8 @@ pub(crate) struct Distribution {
 }
 
 impl Distribution {
+    /// Records `value` as if it had occurred `weight` times. `bounds` are the upper bounds of a
+    /// histogram, empty for other metrics. `second` is the time on the coarse clock.
     pub(crate) fn add(&mut self, value: f64, weight: u64, bounds: &[f64], second: u32) {
         self.min = if self.count == 0 { value } else { self.min.min(value) };
         self.max = self.max.max(value);
@@ -40,7 +42,8 @@ impl Distribution {
     /// Removes the values of old windows from the quantiles.
     pub(crate) fn expire(&mut self, second: u32) {
         let window = self.window.max(second / WINDOW_SECONDS);
-        match window - mem::replace(&mut self.window, window) {
+        let windows_passed = window - mem::replace(&mut self.window, window);
+        match windows_passed {
             0 => {}
             1 => self.recent.retain(|_, [previous, current]| {
                 *previous = mem::take(current);
@@ -50,7 +53,8 @@ impl Distribution {
         }
     }
 
-    /// `None` without recent values.
+    /// The approximate value that this `fraction` of the recent values does not exceed. `None`
+    /// without recent values.
     pub(crate) fn quantile(&self, fraction: f64) -> Option<f64> {
         let rank = self.recent.values().flatten().sum::<u64>() as f64 * fraction;
         let mut seen = 0;

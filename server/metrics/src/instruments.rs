@@ -13,7 +13,8 @@ const LABEL_BYTES_MAX: usize = 64;
 /// Stands for all further values of a label.
 pub const OTHER_LABEL: &str = "_other";
 
-/// The first name of a path; `None` for the root. The result needs no escaping in any format.
+/// The label for a path: its first name, or `None` for the root. A name that is too long or would
+/// need escaping becomes [`OTHER_LABEL`].
 pub fn namespace(path: &str) -> Option<&str> {
     let name = path.split('/').find(|name| !name.is_empty())?;
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
@@ -69,14 +70,17 @@ impl Series {
         Series(definition, Mutex::new(BTreeMap::new()))
     }
 
+    /// Records one value of a metric without a label.
     pub fn add(&self, value: f64) {
         self.add_labelled("", 1, value);
     }
 
+    /// Records the milliseconds since `start`.
     pub fn add_ms_since(&self, start: Instant) {
         self.add(ms(start.elapsed()));
     }
 
+    /// Records `value` for all events that the sample stands for.
     pub fn add_sample(&self, sample: Sample, value: f64) {
         self.add_labelled("", sample.weight, value);
     }
@@ -86,6 +90,8 @@ impl Series {
         self.add_sample(sample, ms(sample.at.elapsed()));
     }
 
+    /// Records `value` under `label`, as if it had occurred `weight` times. Once the metric has
+    /// `LABELS_MAX` labels, values of new labels are recorded under [`OTHER_LABEL`].
     pub fn add_labelled(&self, label: &str, weight: u32, value: f64) {
         let bounds = match self.0.kind {
             Kind::Histogram(bounds) => bounds,
@@ -133,7 +139,8 @@ impl Sizes {
         Sizes { last: AtomicI64::new(-1), min: AtomicI64::new(i64::MAX), max: AtomicI64::new(-1) }
     }
 
-    /// Writes only samples and new extremes, so that threads seldom compete for the cache line.
+    /// Records a size if it belongs to a sampled event or is a new extreme. Others are ignored, so
+    /// that threads seldom compete for the cache line.
     #[inline]
     pub fn add(&self, bytes: usize, is_sample: bool) {
         let bytes = bytes as i64;

@@ -75,6 +75,8 @@ impl Drop for FlushOnDrop {
     }
 }
 
+/// The loop of the thread that writes queued lines to standard error. After lines were dropped, it
+/// logs their number once the queue is less than half full.
 fn write_lines() {
     let mut queue = QUEUE.lock();
     loop {

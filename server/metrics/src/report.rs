@@ -32,6 +32,8 @@ impl Polled {
         Polled(definition)
     }
 
+    /// Adds nothing, because [`Report::set`] provides the value. The table of metrics calls this
+    /// method on every kind of metric.
     pub(crate) fn report(&self, _: &mut Report) {}
 }
 
@@ -50,6 +52,8 @@ impl Report {
         self.insert(metric.0, label, Value::Number(number.into()));
     }
 
+    /// Stores the value of a metric for one label. Does nothing if the metric already has more than
+    /// `LABELS_MAX` labels.
     pub(crate) fn insert(&mut self, definition: &'static Definition, label: &str, value: Value) {
         let entry = self.0.entry(definition.name);
         let (_, values) = entry.or_insert((definition, BTreeMap::new()));
@@ -74,7 +78,7 @@ impl Report {
                     Value::Number(number) => flat.push((name, number.clone())),
                     Value::Distribution(values) => {
                         let parts = statistics(definition.kind, values).into_iter();
-                        flat.extend(parts.map(|(part, it)| (format!("{part}_{name}"), it)));
+                        flat.extend(parts.map(|(part, number)| (format!("{part}_{name}"), number)));
                     }
                 }
             }
@@ -114,6 +118,8 @@ impl Report {
     }
 }
 
+/// The figures that `mntr` shows for a distribution, each with the prefix of its key, such as
+/// `avg`.
 fn statistics(kind: Kind, values: &Distribution) -> Vec<(&'static str, Json)> {
     let mean = values.sum / values.count.max(1) as f64;
     // Scripts parse Java's values as integers, except the mean with its four decimals.
@@ -136,7 +142,8 @@ fn statistics(kind: Kind, values: &Distribution) -> Vec<(&'static str, Json)> {
     parts
 }
 
-/// Calls `line` with the suffix of the name, a further label and the value.
+/// Produces Prometheus' lines for a histogram or summary. For each, calls `line` with the suffix of
+/// the name, a further label and the value.
 fn render_distribution(
     kind: Kind,
     values: &Distribution,
@@ -207,7 +214,7 @@ mod tests {
     #[test]
     fn a_bucket_counts_all_values_up_to_its_bound() {
         let report = report_of(&METRICS.fsync_batch_transactions, |series| {
-            [1.0, 2.0, 3.0, 1e6].into_iter().for_each(|it| series.add(it));
+            [1.0, 2.0, 3.0, 1e6].into_iter().for_each(|value| series.add(value));
         });
         let page = report.render(Format::Prometheus);
         for (bound, count) in [("1", 1), ("2", 2), ("4", 3), ("4096", 3), ("+Inf", 4)] {
@@ -230,7 +237,7 @@ mod tests {
     fn clients_can_neither_forge_lines_nor_add_labels_without_limit() {
         let report = report_of(&METRICS.quota_exceeded_error_per_namespace, |series| {
             let hostile = ["/a\"} 1".to_owned(), format!("/{}", "a".repeat(65))];
-            for path in hostile.into_iter().chain((0..1_000).map(|it| format!("/n{it}/a"))) {
+            for path in hostile.into_iter().chain((0..1_000).map(|index| format!("/n{index}/a"))) {
                 series.add_labelled(namespace(&path).unwrap(), 1, 1.0);
             }
         });

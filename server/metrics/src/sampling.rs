@@ -108,13 +108,16 @@ impl Sampler {
         }
     }
 
-    /// Returns the event's weight if it is selected.
+    /// Counts an event. If it is selected, returns its weight: the number of events since the last
+    /// sample. The first event of each second is always selected.
     #[inline]
     fn count(&self, second: u32) -> Option<u32> {
         self.remaining.update(|remaining| remaining - 1);
         (self.remaining.get() == 0 || self.second.get() != second).then(|| self.select(second))
     }
 
+    /// Makes the current event a sample, and returns its weight. Also chooses the distance to the
+    /// next sample, which grows with the number of events in this second.
     #[cold]
     fn select(&self, second: u32) -> u32 {
         let weight = self.distance.get() - self.remaining.get();
@@ -125,7 +128,8 @@ impl Sampler {
         };
         self.events_in_second.set(events);
         // With a fixed distance, a client that alternates two requests would show only one.
-        self.random.update(|it| it.wrapping_mul(1_664_525).wrapping_add(1_013_904_223));
+        // This is the linear congruential generator of Numerical Recipes; its low bits are poor.
+        self.random.update(|state| state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223));
         let longest = (events / EVENTS_PER_STEP).clamp(1, DISTANCE_MAX);
         self.distance.set(1 + (self.random.get() >> 16) % longest);
         self.remaining.set(self.distance.get());

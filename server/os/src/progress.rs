@@ -32,7 +32,7 @@ impl Progress {
         }
     }
 
-    /// Counts finished units.
+    /// Counts finished units, and redraws the line at most once per `REDRAW_INTERVAL`.
     pub fn advance(&self, units: u64) {
         let Some(started) = self.started else { return };
         let (done, elapsed) = (self.done.get().saturating_add(units), started.elapsed());

@@ -48,7 +48,8 @@ impl EphemeralKind {
     }
 }
 
-/// The owner that marks a node with a time to live, where `ttl_ms` is 1 to [`TTL_MAX_MS`].
+/// The owner that marks a node with this time to live. `None` unless `ttl_ms` is 1 to
+/// [`TTL_MAX_MS`].
 #[must_use]
 pub fn ttl_owner(ttl_ms: i64) -> Option<SessionId> {
     (1..=TTL_MAX_MS).contains(&ttl_ms).then(|| SessionId(EXTENDED_MASK.cast_signed() | ttl_ms))

@@ -30,7 +30,8 @@ impl Moment {
 
     /// Says why none of the sorted `ranges` has this moment, and which moments to choose instead.
     pub fn explain_absence(self, ranges: &[Range]) -> String {
-        let (before, after) = ranges.split_at(ranges.partition_point(|it| self.includes(it.from)));
+        let (before, after) =
+            ranges.split_at(ranges.partition_point(|range| self.includes(range.from)));
         match (before.last(), after.first()) {
             (None, None) => "nothing can be restored: there is no snapshot".to_owned(),
             (None, Some(first)) => {
@@ -53,6 +54,7 @@ impl Moment {
         Moment::parse_trimmed(text.trim(), now).ok_or(InvalidMoment)
     }
 
+    /// Parses the forms that [`Moment::parse`] lists. `None` if the text has none of them.
     fn parse_trimmed(text: &str, now: WallMs) -> Option<Self> {
         if text == "latest" {
             return Some(Moment::Latest);

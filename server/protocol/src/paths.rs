@@ -43,7 +43,8 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     if rest.ends_with('/') {
         return Err(PathError::TrailingSlash);
     }
-    // Without branches, so that the compiler checks many bytes at once.
+    // Fast path: printable ASCII in which no name is empty or starts with a dot. It has no
+    // branches, so that the compiler checks many bytes at once.
     let pairs = path.bytes().zip(rest.bytes());
     let is_plain = pairs.fold(true, |is_plain, (before, byte)| {
         let is_empty_or_dot_name = (before == b'/') & matches!(byte, b'/' | b'.');
@@ -94,7 +95,7 @@ pub fn java_length(text: &str) -> usize {
     if text.is_ascii() { text.len() } else { text.encode_utf16().count() }
 }
 
-/// Both "" and "/" are the root; the tree uses "".
+/// The path as the tree stores it: the root `/` becomes "", and other paths stay the same.
 #[must_use]
 pub fn canonical(path: &str) -> &str {
     if path == "/" { "" } else { path }

@@ -102,6 +102,7 @@ fn split(line: &str) -> (&str, &str) {
     (key, value.trim_start_matches(is_space))
 }
 
+/// Replaces the backslash escapes of a key or value. An unknown escape loses its backslash.
 fn unescape(text: &str) -> String {
     if !text.contains('\\') {
         return text.to_owned();

@@ -73,6 +73,7 @@ impl StatsTrack {
         Some(StatsTrack { values })
     }
 
+    /// The value of a key, or -1 if the key is absent.
     fn get(&self, key: &str) -> i64 {
         self.values.get(key).copied().unwrap_or(-1)
     }
@@ -126,7 +127,8 @@ impl StatsTrack {
         text
     }
 
-    /// Whether `self` has a soft or hard limit on what changes. Source: `ZooKeeperServer.java`
+    /// Whether these limits concern a write that changes the number of nodes by `count_diff` and
+    /// their data by `bytes_diff`. Soft and hard limits both count. Source: `ZooKeeperServer.java`
     /// checkQuota.
     #[must_use]
     pub fn applies_to(&self, count_diff: i64, bytes_diff: i64) -> bool {

@@ -40,7 +40,8 @@ impl<'a> Tenant<'a> {
     #[must_use]
     pub fn of_user(user: &'a str) -> Option<Self> {
         let (namespace, name) = user.split_once('.')?;
-        let is_valid = user.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'));
+        let is_valid =
+            user.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'));
         (is_valid && !namespace.is_empty() && !name.is_empty())
             .then_some(Tenant { namespace, name })
     }
@@ -54,13 +55,13 @@ impl<'a> Tenant<'a> {
         Some((Tenant { namespace, name }, within))
     }
 
-    /// The inverse of [`Tenant::settings_path`].
+    /// The tenant whose [`Tenant::settings_path`] is `path`. `None` for any other path.
     #[must_use]
     pub fn of_settings_path(path: &'a str) -> Option<Self> {
         Self::of_user(path.strip_prefix(SETTINGS_ROOT)?.strip_prefix('/')?)
     }
 
-    /// The inverse of [`Tenant::usage_path`].
+    /// The tenant whose [`Tenant::usage_path`] is `path`. `None` for any other path.
     #[must_use]
     pub fn of_usage_path(path: &'a str) -> Option<Self> {
         Self::of_settings_path(path.strip_suffix("/usage")?)
@@ -78,7 +79,7 @@ impl<'a> Tenant<'a> {
         format!("{SETTINGS_ROOT}/{self}")
     }
 
-    /// Not a node, but a getData of this path returns the tenant's [`Usage`] as JSON.
+    /// The path for which getData returns the tenant's [`Usage`] as JSON. No node has this path.
     #[must_use]
     pub fn usage_path(self) -> String {
         format!("{SETTINGS_ROOT}/{self}/usage")
@@ -106,12 +107,13 @@ pub enum Principal<'a> {
     Tenant(Tenant<'a>),
     /// Another user, who belongs to the ensemble's owner.
     User(&'a str),
-    /// Has no login. `digest` is none, because anybody may choose any name.
+    /// Has no login. A `digest` identity does not count, because anybody may choose any name.
     Anonymous,
 }
 
 impl<'a> Principal<'a> {
-    /// From a connection's identities. Of several logins, the first one counts.
+    /// Classifies a client by its connection's identities. The superuser's identity overrides all
+    /// others. Of several logins, the first one counts.
     #[must_use]
     pub fn of(ids: &'a [Id]) -> Self {
         if ids.iter().any(|id| id.scheme == "super") {
@@ -124,7 +126,8 @@ impl<'a> Principal<'a> {
         user.map_or(Principal::Anonymous, Principal::of_user)
     }
 
-    /// From the name of a user.
+    /// Classifies a user: a tenant if the name has the form `NAMESPACE.NAME`, else an ordinary
+    /// user.
     #[must_use]
     pub fn of_user(user: &'a str) -> Self {
         Tenant::of_user(user).map_or(Principal::User(user), Principal::Tenant)
@@ -177,11 +180,12 @@ pub struct NamespaceQuota {
 }
 
 impl TenantSettings {
-    /// `None` if the JSON or the path of a grant is invalid.
+    /// Parses the data of a tenant's settings node. `None` if the JSON or the path of a grant is
+    /// invalid.
     #[must_use]
     pub fn parse(data: &[u8]) -> Option<Self> {
         let settings: Self = serde_json::from_slice(data).ok()?;
-        settings.grants.iter().all(|it| paths::validate(&it.path).is_ok()).then_some(settings)
+        settings.grants.iter().all(|grant| paths::validate(&grant.path).is_ok()).then_some(settings)
     }
 
     /// Whether this Kerberos principal logs in as the tenant.

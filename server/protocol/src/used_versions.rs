@@ -55,7 +55,8 @@ impl UsedVersions {
         Some((path, UsedVersions { data, acl }))
     }
 
-    /// What a `later` state of a path shows, if the transactions since the moment are unknown.
+    /// Infers the used versions by comparing a node at the moment with a `later` node at its path.
+    /// This is for a restore that does not know the transactions between them.
     #[must_use]
     pub fn of_later_node(at_moment: VersionedNode, later: VersionedNode) -> UsedVersions {
         let is_same_node = at_moment.czxid == later.czxid;

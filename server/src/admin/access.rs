@@ -31,7 +31,8 @@ impl Access {
     ) -> Result<(), CommandError> {
         let origin = request.extensions.get::<Origin>();
         // With `admin.needClientAuth`, the router has checked the client.
-        let is_trusted = config.need_client_auth || origin.is_some_and(|it| it.is_over_loopback);
+        let is_trusted =
+            config.need_client_auth || origin.is_some_and(|origin| origin.is_over_loopback);
         let checked = match self {
             Access::Anybody => return Ok(()),
             Access::Trusted if is_trusted => return Ok(()),

@@ -241,7 +241,10 @@ fn monitor(context: &AdminContext) -> Fields {
 }
 
 fn connections(frontend: &Frontend) -> PageResult {
-    frontend.serving().ok_or(PageError::NotServing)?;
+    if frontend.serving().is_none() {
+        return Err(PageError::NotServing);
+    }
+    // `render_page` fills in the lists.
     Ok(fields(json!({
         CONNECTIONS: null,
         SECURE_CONNECTIONS: null,
@@ -295,7 +298,10 @@ fn last_snapshot(context: &AdminContext) -> PageResult {
 }
 
 fn dump(context: &AdminContext) -> PageResult {
-    context.frontend.serving().ok_or(PageError::NotServing)?;
+    if context.frontend.serving().is_none() {
+        return Err(PageError::NotServing);
+    }
+
     let frozen = context.frontend.replica.read().freeze();
     let mut page = PageLimit::new(&context.frontend);
     let mut ephemerals = Map::new();
@@ -428,13 +434,13 @@ fn zabstate(context: &AdminContext) -> Fields {
     let serving = context.frontend.serving();
     let last_zxid = context.frontend.replica.read().last_processed();
     let status = context.status.read();
-    let (voting, state) = match (status.state, serving) {
+    let state = match (status.state, serving) {
         (MemberState::Standalone | MemberState::Starting, _) => {
             return fields(json!({"voting": false, "zabstate": ""}));
         }
-        (MemberState::Looking, _) => (status.role == Role::Participant, "election"),
-        (_, Some(_)) => (status.role == Role::Participant, "broadcast"),
-        (_, None) => (status.role == Role::Participant, "synchronization"),
+        (MemberState::Looking, _) => "election",
+        (_, Some(_)) => "broadcast",
+        (_, None) => "synchronization",
     };
     let ensemble = Ensemble::parse(&status.config_text).unwrap_or_default();
     let own = ensemble.members.get(&status.server_id);
@@ -446,7 +452,7 @@ fn zabstate(context: &AdminContext) -> Fields {
         "election_address": own.map(|own| addresses_view(own, PeerAddress::election)),
         "client_address": client.map(HostPort::to_string),
         "is_leader": serving == Some(Serving::Leader),
-        "voting": voting,
+        "voting": status.role == Role::Participant,
         "last_zxid": last_zxid.to_string(),
         "zab_epoch": last_zxid.epoch().0,
         "zab_counter": last_zxid.counter(),

@@ -20,7 +20,7 @@ pub(crate) struct ShownConfiguration {
 impl ShownConfiguration {
     pub(crate) fn new(config: &ServerConfig) -> Self {
         // Apache's standalone server ignores `myid`.
-        let me = config.server_id.filter(|_| config.is_distributed());
+        let me = if config.is_distributed() { config.server_id } else { None };
         ShownConfiguration {
             lines: configuration_lines(config, me.unwrap_or(ServerId(0))),
             initial: initial_configuration(config),

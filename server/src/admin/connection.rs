@@ -51,7 +51,7 @@ impl AdminSecurity {
     /// `tls` has the certificates of `ssl.quorum`.
     pub(crate) fn new(config: &AdminConfig, tls: Option<Arc<PeerTls>>) -> Self {
         AdminSecurity {
-            tls: tls.filter(|_| config.uses_tls()),
+            tls: if config.uses_tls() { tls } else { None },
             allows_plaintext: !config.force_https,
             refusals: Arc::default(),
         }

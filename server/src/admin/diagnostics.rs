@@ -48,6 +48,7 @@ pub(super) async fn diagnostics(context: &AdminContext, recent: &Arc<RecentLooku
     fields(json!(facts))
 }
 
+/// Whether any client can change the ACL of the root znode.
 fn is_root_unprotected(frontend: &Frontend) -> bool {
     let auth = &frontend.config.auth;
     // Every client has an address, and may choose any name for `digest`.
@@ -60,10 +61,15 @@ fn is_root_unprotected(frontend: &Frontend) -> bool {
     admits_anybody && db.tree.tenants().is_none() && (is_open || auth.skip_acl)
 }
 
+/// The allowed four-letter words that show one tenant's clients or paths to the others.
 fn revealing_words(frontend: &Frontend) -> Vec<String> {
     let is_shared = frontend.replica.read().tree.tenants().is_some();
+    if !is_shared {
+        return Vec::new();
+    }
+
     let words = ["cons", "dump", "stat", "wchc", "wchp"].into_iter();
-    let allowed = words.filter(|word| is_shared && frontend.client_config().allows_word(word));
+    let allowed = words.filter(|word| frontend.client_config().allows_word(word));
     allowed.map(str::to_owned).collect()
 }
 

@@ -223,7 +223,8 @@ impl Dispatcher {
             let text =
                 render_page(&context.frontend.connections, &with_common_fields(name, fields))
                     .map_err(CommandError::internal)?;
-            Ok(json_response(text, permit.filter(|_| commands::is_listing(name))))
+            let kept_permit = if commands::is_listing(name) { permit } else { None };
+            Ok(json_response(text, kept_permit))
         };
         tokio::task::spawn_blocking(write).await?
     }

@@ -73,7 +73,8 @@ async fn execute_slow(
         let permit = Arc::clone(permits).acquire_owned().await.ok();
         let run = move || {
             let answer = execute(&context, word, &[]);
-            (answer, permit.filter(|_| is_listing(word)))
+            let kept_permit = if is_listing(word) { permit } else { None };
+            (answer, kept_permit)
         };
         tokio::task::spawn_blocking(run).await
     });
@@ -144,7 +145,9 @@ pub fn execute(context: &AdminContext, word: &str, argument: &[u8]) -> String {
         "ftfl" => {
             let with_writes = context.frontend.announces_keeper_writes();
             FEATURES
-                .map(|it| format!("{}\t{}\n", it.name, u8::from(it.is_announced(with_writes))))
+                .map(|feature| {
+                    format!("{}\t{}\n", feature.name, u8::from(feature.is_announced(with_writes)))
+                })
                 .concat()
         }
         "hash" => {
@@ -278,7 +281,7 @@ fn dump(context: &AdminContext) -> Listing {
     let frozen = context.frontend.replica.read().freeze();
     let expires_sessions =
         matches!(context.frontend.serving(), Some(Serving::Leader | Serving::Standalone));
-    let engine = context.maintenance.as_ref().filter(|_| expires_sessions);
+    let engine = if expires_sessions { context.maintenance.as_ref() } else { None };
     if let Some(expiries) = engine.and_then(|engine| engine.session_expiries()) {
         write_expiries("Session", &expiries, |session| format!("{session:#x}"), &mut out);
     } else {

@@ -55,6 +55,7 @@ pub(super) async fn hand_over(
 /// The leader that this member follows, once it serves clients again.
 fn next_leader(context: &AdminContext) -> Option<ServerId> {
     let status = context.status.read();
-    let follows = status.leader_id.filter(|leader| *leader != status.server_id);
-    follows.filter(|_| context.frontend.serving().is_some())
+    let leader = status.leader_id?;
+    let serves_as_learner = leader != status.server_id && context.frontend.serving().is_some();
+    serves_as_learner.then_some(leader)
 }

@@ -170,12 +170,16 @@ pub(super) fn read_history(
     let reader = SubtreeReader { selection, sink };
     match query.part {
         Part::Snapshots => {
-            source.snapshots()?.iter().for_each(|it| sink.send(&Item::Snapshot(it.position())))
+            for snapshot in source.snapshots()? {
+                sink.send(&Item::Snapshot(snapshot.position()));
+            }
         }
         Part::Snapshot => {
-            let snapshot = source.snapshots()?.into_iter().find(|it| it.zxid == query.zxid);
+            let snapshot =
+                source.snapshots()?.into_iter().find(|snapshot| snapshot.zxid == query.zxid);
             let snapshot = snapshot.ok_or("the snapshot was deleted meanwhile")?;
-            let extended_types = read_database(context, runtime, |it| it.tree.extended_types())?;
+            let extended_types =
+                read_database(context, runtime, |database| database.tree.extended_types())?;
             reader.send_snapshot(source, &snapshot, extended_types)?;
         }
         Part::Log => {

@@ -143,7 +143,7 @@ async fn ready(State(context): State<Arc<AdminContext>>) -> Response {
             (StatusCode::OK, text).into_response()
         }
         None if context.frontend.serving().is_some() => {
-            let text = "not serving: its lease has ended, because it lags or is cut off\n";
+            let text = "not serving: this member's lease has ended, because the member lags or has lost contact with the quorum\n";
             (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
         }
         None => {

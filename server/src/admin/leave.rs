@@ -87,9 +87,9 @@ pub(super) async fn leave(
     let other = arguments.get("id").map(|id| id.parse().map(ServerId));
     let response = match other {
         Some(Ok(id)) => {
-            let heard = parse_leaving(arguments.get("leaving").map_or("", String::as_str));
+            let stopping = parse_leaving(arguments.get("leaving").map_or("", String::as_str));
             let is_recorded = is_local || is_address_of(&handler, id, from).await;
-            let mut response = decide(&handler, id, &heard, is_recorded);
+            let mut response = decide(&handler, id, &stopping, is_recorded);
             if !is_recorded {
                 response.because += &format!(
                     "; the leader did not record the request, because {from} is no address of server {id}"
@@ -111,12 +111,15 @@ pub(super) async fn leave(
 }
 
 async fn request_permission(handler: &LeaveHandler) -> LeaveResponse {
-    let heard = handler.state.lock().leaving(Instant::now());
+    let stopping = handler.state.lock().leaving(Instant::now());
     let leader = {
         let status = handler.context.status.read();
         match status.state {
             MemberState::Standalone | MemberState::Starting => {
-                return LeaveResponse::new(LeavePermission::Free, "it belongs to no quorum");
+                return LeaveResponse::new(
+                    LeavePermission::Free,
+                    "this server is standalone or still starting, so no quorum depends on it",
+                );
             }
             MemberState::Looking => return LeaveResponse::unknown("there is no leader to ask"),
             MemberState::Leading => None,
@@ -130,11 +133,11 @@ async fn request_permission(handler: &LeaveHandler) -> LeaveResponse {
     match leader {
         None => {
             let me = handler.context.status.read().server_id;
-            decide(handler, me, &heard, true)
+            decide(handler, me, &stopping, true)
         }
         Some((_, None)) => LeaveResponse::unknown("the leader's address is unknown"),
         Some((me, Some(leader))) => {
-            match post_leave(&handler.security, &leader, &request_path(me, &heard)).await {
+            match post_leave(&handler.security, &leader, &request_path(me, &stopping)).await {
                 Ok(response) => response,
                 Err(error) => LeaveResponse {
                     is_leader_unreachable: true,
@@ -160,7 +163,8 @@ fn leader_admin_server(status: &MemberStatus, port: u16) -> Option<HostPort> {
 /// ensemble is deleted, its names may no longer resolve.
 async fn is_address_of(handler: &LeaveHandler, id: ServerId, from: IpAddr) -> bool {
     let connected_from = (handler.context.status.read().learners.iter())
-        .find_map(|learner| learner.ip.filter(|_| learner.id == id));
+        .filter(|learner| learner.id == id)
+        .find_map(|learner| learner.ip);
     if connected_from == Some(from) {
         return true;
     }
@@ -188,7 +192,7 @@ async fn is_address_of(handler: &LeaveHandler, id: ServerId, from: IpAddr) -> bo
 fn decide(
     handler: &LeaveHandler,
     who: ServerId,
-    heard: &StopRequestAges,
+    stopping: &StopRequestAges,
     is_recorded: bool,
 ) -> LeaveResponse {
     let now = handler.started.elapsed();
@@ -207,9 +211,10 @@ fn decide(
     let present = QuorumView { membership: &membership, serving: &serving };
     let mut permissions = status.shutdown_permissions.clone();
     // A member that is back has completed its earlier shutdown, even if it lags.
-    let mut heard = heard.clone();
-    heard.retain(|id, _| !status.learners.iter().any(|it| it.id == *id && it.synced));
-    let verdict = permissions.decide(now, who, &present, &heard);
+    let mut stopping = stopping.clone();
+    stopping
+        .retain(|id, _| !status.learners.iter().any(|learner| learner.id == *id && learner.synced));
+    let verdict = permissions.decide(now, who, &present, &stopping);
     let leaving = permissions.request_ages(now).into_iter();
     if is_recorded {
         status.shutdown_permissions = permissions;
@@ -232,8 +237,8 @@ fn serving_voters(status: &MemberStatus) -> BTreeSet<ServerId> {
 }
 
 /// The request to the leader, with the members that an earlier leader reported as stopping.
-fn request_path(me: ServerId, heard: &StopRequestAges) -> String {
-    let leaving = heard.iter();
+fn request_path(me: ServerId, stopping: &StopRequestAges) -> String {
+    let leaving = stopping.iter();
     let leaving = leaving.map(|(id, ago)| format!("{id}:{}", millis(*ago)));
     let leaving = leaving.collect::<Vec<_>>().join(",");
     format!("/leave?id={me}&leaving={leaving}")
@@ -258,8 +263,8 @@ fn millis(ago: Duration) -> u64 {
 fn record_response(handler: &LeaveHandler, response: &LeaveResponse) {
     *handler.context.stop_expected_until.lock() =
         (response.answer != LeavePermission::Hold).then(|| Instant::now() + STOP_EXPECTED_FOR);
-    let mut told = handler.state.lock();
-    let is_news = (told.last_response.as_ref()).is_none_or(|before| {
+    let mut state = handler.state.lock();
+    let is_news = (state.last_response.as_ref()).is_none_or(|before| {
         (before.answer, &before.because) != (response.answer, &response.because)
     });
     if is_news {
@@ -272,9 +277,9 @@ fn record_response(handler: &LeaveHandler, response: &LeaveResponse) {
     }
     // An unknown answer lists no stopping members: the previous ones are kept.
     if response.answer != LeavePermission::Unknown {
-        told.leaving = Some((response.leaving.clone(), Instant::now()));
+        state.leaving = Some((response.leaving.clone(), Instant::now()));
     }
-    told.last_response = Some(response.clone());
+    state.last_response = Some(response.clone());
 }
 
 pub(crate) async fn post_leave(
@@ -303,10 +308,10 @@ struct LeaveState {
 impl LeaveState {
     /// The stopping members, and how long ago each of them last asked.
     fn leaving(&self, now: Instant) -> StopRequestAges {
-        let Some((leaving, response)) = &self.leaving else {
+        let Some((leaving, decided_at)) = &self.leaving else {
             return StopRequestAges::new();
         };
-        let since = now.saturating_duration_since(*response);
+        let since = now.saturating_duration_since(*decided_at);
         let leaving = leaving.iter();
         leaving
             .map(|(id, ago)| (ServerId(*id), Duration::from_millis(*ago).saturating_add(since)))
@@ -414,14 +419,14 @@ mod tests {
 
     #[test]
     fn stopping_members_are_parsed_from_a_request_and_invalid_entries_ignored() {
-        let heard = StopRequestAges::from([
+        let stopping = StopRequestAges::from([
             (ServerId(1), Duration::from_millis(0)),
             (ServerId(3), Duration::from_millis(12_345)),
         ]);
-        let question = request_path(ServerId(2), &heard);
+        let question = request_path(ServerId(2), &stopping);
         assert_eq!(question, "/leave?id=2&leaving=1:0,3:12345");
         let (_, leaving) = question.split_once("leaving=").unwrap();
-        assert_eq!(parse_leaving(leaving), heard);
+        assert_eq!(parse_leaving(leaving), stopping);
         assert_eq!(parse_leaving("1:2,x:3,4,5:-1,,:"), parse_leaving("1:2"));
     }
 

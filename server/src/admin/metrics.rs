@@ -208,7 +208,8 @@ fn add_ensemble(report: &mut Report, context: &AdminContext) {
         report.set_labelled(&METRICS.learner_lag_transactions, &id, lag.transactions);
         report.set_labelled(&METRICS.learner_lag_ms, &id, lag.ms);
     }
-    let synced = |role| status.learners.iter().filter(move |it| it.synced && it.role == role);
+    let synced =
+        |role| status.learners.iter().filter(move |learner| learner.synced && learner.role == role);
     if matches!(serving, Some(Serving::Leader | Serving::Follower)) {
         report.set(&METRICS.synced_observers, synced(Role::Observer).count());
     }
@@ -217,7 +218,8 @@ fn add_ensemble(report: &mut Report, context: &AdminContext) {
     }
     report.set(&METRICS.learners, status.learners.len());
     report.set(&METRICS.synced_followers, synced(Role::Participant).count());
-    let non_voting = synced(Role::Participant).filter(|it| !status.voters.contains(&it.id));
+    let non_voting =
+        synced(Role::Participant).filter(|learner| !status.voters.contains(&learner.id));
     report.set(&METRICS.synced_non_voting_followers, non_voting.count());
     report.set(&METRICS.pending_syncs, status.pending_syncs);
     let uptime = status.serving_since.elapsed();
@@ -235,11 +237,11 @@ fn add_quotas(report: &mut Report, frontend: &Frontend) {
         if hard > -1 { hard } else { soft }
     }
     let fields: [(_, _, Field); 4] = [
-        (&METRICS.quota_count_limit_per_namespace, LIMIT_NODE, |it| {
-            limit(it.count_hard_limit(), it.count())
+        (&METRICS.quota_count_limit_per_namespace, LIMIT_NODE, |quota| {
+            limit(quota.count_hard_limit(), quota.count())
         }),
-        (&METRICS.quota_bytes_limit_per_namespace, LIMIT_NODE, |it| {
-            limit(it.byte_hard_limit(), it.bytes())
+        (&METRICS.quota_bytes_limit_per_namespace, LIMIT_NODE, |quota| {
+            limit(quota.byte_hard_limit(), quota.bytes())
         }),
         (&METRICS.quota_count_usage_per_namespace, STAT_NODE, StatsTrack::count),
         (&METRICS.quota_bytes_usage_per_namespace, STAT_NODE, StatsTrack::bytes),
@@ -265,7 +267,7 @@ fn add_quotas(report: &mut Report, frontend: &Frontend) {
         for (metric, name, field) in fields {
             let nodes = nodes.iter().filter(|node| node.name() == name);
             let values = nodes.filter_map(|node| Some(field(&StatsTrack::parse(node.data()?)?)));
-            let sum = values.filter(|it| *it >= 0).reduce(i64::saturating_add);
+            let sum = values.filter(|value| *value >= 0).reduce(i64::saturating_add);
             report.set_labelled(metric, label, sum.unwrap_or(-1));
         }
     }

@@ -63,8 +63,10 @@ struct ConnectionList<'a> {
 
 impl Serialize for ConnectionList<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let of_port =
-            self.connections.summaries().filter(|it| it.is_on_secure_port == self.is_secure);
+        let of_port = self
+            .connections
+            .summaries()
+            .filter(|connection| connection.is_on_secure_port == self.is_secure);
         serializer.collect_seq(of_port.map(|connection| ConnectionInfo::of(&connection)))
     }
 }

@@ -105,7 +105,7 @@ impl SubtreeReader<'_> {
             };
             // A real gap ends with a snapshot.
             if stalled.get_or_insert_with(Instant::now).elapsed() >= patience
-                || source.snapshots()?.iter().any(|it| it.zxid > after)
+                || source.snapshots()?.iter().any(|snapshot| snapshot.zxid > after)
             {
                 return sent;
             }
@@ -114,6 +114,8 @@ impl SubtreeReader<'_> {
         }
     }
 
+    /// Sends the selected changes between `after` and `until`. `last` is the last transaction that was
+    /// read, also after an error, so that the caller can continue from there.
     fn send_transactions(
         &self,
         source: &dyn Source,
@@ -121,7 +123,9 @@ impl SubtreeReader<'_> {
         until: Moment,
         last: &mut Option<Position>,
     ) -> Outcome {
-        let (mut start_ms, end_ms, mut items) = (None, now().0 as f64, Vec::new());
+        let mut start_ms = None;
+        let end_ms = now().0 as f64;
+        let mut items = Vec::new();
         for transaction in source.transactions(after)? {
             let transaction = transaction?;
             let (position, time_ms) = (transaction.position(), transaction.time.0 as f64);
@@ -134,13 +138,17 @@ impl SubtreeReader<'_> {
             let TxnEntry { header, txn, .. } = transaction.decode()?;
             self.select_parts(header, txn, &mut items);
             if !items.is_empty() {
-                items.drain(..).chain([Item::Reached(position)]).for_each(|it| self.sink.send(&it));
+                for item in items.drain(..) {
+                    self.sink.send(&item);
+                }
+                self.sink.send(&Item::Reached(position));
             }
             *last = Some(position);
         }
         Ok(())
     }
 
+    /// Appends the items for those parts of a transaction that concern the selected nodes.
     fn select_parts(&self, mut header: TxnHeader, txn: Txn, items: &mut Vec<Item>) {
         match txn {
             Txn::Multi { txns } if txns.iter().all(|(op, _)| *op != OpCode::ERROR) => {

@@ -25,8 +25,8 @@ impl AcceptLoss {
         match accept_loss_after(&data_dir, self.after) {
             Ok(()) => {
                 println!(
-                    "the server in {} will continue with the transactions up to {}: now if it waits for \
-                     this command, otherwise at its next start",
+                    "the server in {} will continue with the transactions up to {}. A server that is \
+                     waiting for this command continues now; a stopped server continues at its next start",
                     data_dir.display(),
                     self.after
                 );

@@ -79,7 +79,8 @@ struct Expectation {
 }
 
 impl Expectation {
-    /// Returns a doubt, if no origin is named.
+    /// Fails if the archive is not from `--origin`. Without that option, returns a warning if the archive
+    /// may be another ensemble's.
     fn check(&self, archive: &Archive) -> Result<Option<String>, PrintError> {
         let Some(name) = &self.origin else {
             return Ok(archive.doubt_about_origin());
@@ -165,7 +166,9 @@ impl Input {
             }
             (true, None) => {
                 let archive = Archive::open(&self.access.at(self.from))?;
-                archive.listed_damage(scope).iter().for_each(|it| warnings.add(it.to_string()));
+                for damage in archive.listed_damage(scope) {
+                    warnings.add(damage.to_string());
+                }
                 if let Some(doubt) = self.expectation.check(&archive)? {
                     warnings.add(doubt);
                 }
@@ -297,7 +300,7 @@ fn write_content(
         warnings.add(format!("{error}; restore {} instead of `latest`", last.to.zxid));
     }
     if output == Output::Json {
-        let describe = |it: &timeline::Snapshot| json!({"name": it.name, "at": it.position(), "bytes": it.bytes});
+        let describe = |snapshot: &timeline::Snapshot| json!({"name": snapshot.name, "at": snapshot.position(), "bytes": snapshot.bytes});
         let snapshots: Vec<_> = snapshots.iter().map(describe).collect();
         let line = json!({"origin": origin, "restorable": ranges, "gaps": gaps, "snapshots": snapshots, "backups": backups, "warnings": warnings.0});
         writeln!(out, "{line}")?;
@@ -381,12 +384,15 @@ impl Verify {
             writeln!(out, "verified    {}, {result}", format_bytes(bytes))?;
         }
         // Damage comes before a failed download.
-        let exits = errors.iter().map(archive_exit).chain(gaps.first().map(|_| Exit::Failed));
-        Ok(Verdict(exits.min_by_key(|exit| *exit as u8).or(doubt.map(|_| Exit::Partial))))
+        let exit_for_gaps = (!gaps.is_empty()).then_some(Exit::Failed);
+        let exits = errors.iter().map(archive_exit).chain(exit_for_gaps);
+        let failure = exits.min_by_key(|exit| *exit as u8);
+        let exit_for_doubt = doubt.is_some().then_some(Exit::Partial);
+        Ok(Verdict(failure.or(exit_for_doubt)))
     }
 }
 
-/// What did not come back as it was, and what to do.
+/// Describes how the restored tree differs from the original, and what the user has to do about it.
 pub(super) fn describe_changes(restored: &Restored) -> Vec<String> {
     let mut changes = Vec::new();
     let mut tops = Vec::from_iter(&restored.ephemerals);
@@ -433,16 +439,21 @@ impl Restore {
             ignores_digest: self.ignore_digest,
             keeps_versions: self.keep_versions,
         };
-        let restored =
-            timeline::restore(&*source, self.at, &target, settings, &|it| warnings.add(it))?;
+        let restored = timeline::restore(&*source, self.at, &target, settings, &|warning| {
+            warnings.add(warning)
+        })?;
         let needed =
             missing_settings(&restored.tree, restored.tree.largest_data_bytes(), &defaults);
         match self.printing.output {
             Output::Text => {
                 writeln!(out, "{restored}")?;
                 write_origin(origin.as_ref(), &source.ranges()?, out)?;
-                describe_changes(&restored).iter().try_for_each(|it| writeln!(out, "{it}"))?;
-                needed.iter().try_for_each(|it| writeln!(out, "the data needs {it}"))?;
+                for change in describe_changes(&restored) {
+                    writeln!(out, "{change}")?;
+                }
+                for setting in &needed {
+                    writeln!(out, "the data needs {setting}")?;
+                }
             }
             Output::Json => {
                 let line = json!({
@@ -475,7 +486,7 @@ impl Import {
         drop(progress);
         let imported = archive.snapshots()?;
         for snapshot in source.snapshots()? {
-            if !imported.iter().any(|it| it.zxid == snapshot.zxid) {
+            if !imported.iter().any(|copy| copy.zxid == snapshot.zxid) {
                 warnings.add(format!("{} is damaged, and was skipped", snapshot.name));
             }
         }

@@ -35,23 +35,43 @@ enum Difference {
     Changed(Vec<&'static str>),
 }
 
+/// How many entries differ between two snapshots or two logs.
+#[derive(Clone, Copy, Default)]
+pub(super) struct DifferenceCounts {
+    pub(super) only_left: u64,
+    pub(super) only_right: u64,
+    pub(super) changed: u64,
+}
+
+impl DifferenceCounts {
+    pub(super) fn are_all_zero(self) -> bool {
+        self.only_left == 0 && self.only_right == 0 && self.changed == 0
+    }
+}
+
 impl Compare {
     /// Returns whether the snapshots are equal.
     pub(super) fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let (left, left_info) = open_snapshot(&snapshot_at(&self.left)?)?;
         let (right, right_info) = open_snapshot(&snapshot_at(&self.right)?)?;
-        let mut counts = [0_u64; 3];
+
+        let mut counts = DifferenceCounts::default();
         let by_subtree = self.bytes.is_some() || self.nodes.is_some();
         let mut write = |what: &str, name: &str, difference: Difference| -> io::Result<()> {
-            let (at, mark, word) = match &difference {
-                Difference::OnlyLeft => (0, '-', "left"),
-                Difference::OnlyRight => (1, '+', "right"),
-                Difference::Changed(_) => (2, '~', "both"),
-            };
-            counts[at] += 1;
+            match &difference {
+                Difference::OnlyLeft => counts.only_left += 1,
+                Difference::OnlyRight => counts.only_right += 1,
+                Difference::Changed(_) => counts.changed += 1,
+            }
             if by_subtree {
                 return Ok(());
             }
+
+            let (mark, side) = match &difference {
+                Difference::OnlyLeft => ('-', "left"),
+                Difference::OnlyRight => ('+', "right"),
+                Difference::Changed(_) => ('~', "both"),
+            };
             let parts = match &difference {
                 Difference::Changed(parts) => parts.as_slice(),
                 _ => &[],
@@ -63,7 +83,7 @@ impl Compare {
                     writeln!(out, "{mark} {session}{name}{space}{}", parts.join(" "))
                 }
                 Output::Json => {
-                    writeln!(out, "{}", json!({what: name, "in": word, "changed": parts}))
+                    writeln!(out, "{}", json!({what: name, "in": side, "changed": parts}))
                 }
             }
         };
@@ -76,7 +96,8 @@ impl Compare {
         if by_subtree {
             self.write_subtrees(&left.tree, &right.tree, out)?;
         }
-        let [only_left, only_right, changed] = counts;
+
+        let DifferenceCounts { only_left, only_right, changed } = counts;
         let (left_zxid, right_zxid) = (left_info.zxid, right_info.zxid);
         let (left_nodes, right_nodes) = (left_info.nodes, right_info.nodes);
         match self.printing.output {
@@ -95,7 +116,7 @@ impl Compare {
                 writeln!(out, "{line}")?;
             }
         }
-        Ok(counts == [0; 3])
+        Ok(counts.are_all_zero())
     }
 
     fn write_subtrees(&self, left: &Tree, right: &Tree, out: &mut dyn Write) -> io::Result<()> {
@@ -104,11 +125,11 @@ impl Compare {
         for path in paths {
             let before = left.get(path).copied().unwrap_or_default();
             let after = right.get(path).copied().unwrap_or_default();
-            let grew = |limit: Option<u64>, before: u64, after: u64| {
+            let exceeds = |limit: Option<u64>, before: u64, after: u64| {
                 limit.is_some_and(|limit| before.abs_diff(after) > limit)
             };
-            if !grew(self.bytes, before.bytes, after.bytes)
-                && !grew(self.nodes, before.nodes, after.nodes)
+            if !exceeds(self.bytes, before.bytes, after.bytes)
+                && !exceeds(self.nodes, before.nodes, after.nodes)
             {
                 continue;
             }

@@ -1,5 +1,6 @@
 //! `zabra txnlog compare`: compares two transaction logs.
 
+use super::compare::DifferenceCounts;
 use super::disk::PrintError;
 use super::txnlog::open_log;
 use bytes::Bytes;
@@ -67,38 +68,45 @@ impl CompareLogs {
                 side.advance()?;
             }
         }
-        let (mut same, mut counts) = (0_u64, [0_u64; 3]);
-        while let (Some((l, left_bytes)), Some((r, right_bytes))) = (&left.next, &right.next) {
-            match l.cmp(r) {
+
+        let mut same = 0_u64;
+        let mut counts = DifferenceCounts::default();
+        while let (Some((left_zxid, left_bytes)), Some((right_zxid, right_bytes))) =
+            (&left.next, &right.next)
+        {
+            match left_zxid.cmp(right_zxid) {
                 Ordering::Equal => {
                     if left_bytes == right_bytes {
                         same += 1;
                     } else {
-                        counts[2] += 1;
-                        self.write_line(*l, "both", &changed_parts(left_bytes, right_bytes), out)?;
+                        counts.changed += 1;
+                        let parts = changed_parts(left_bytes, right_bytes);
+                        self.write_line(*left_zxid, "both", &parts, out)?;
                     }
                     left.advance()?;
                     right.advance()?;
                 }
                 Ordering::Less => {
-                    counts[0] += 1;
-                    self.write_line(*l, "left", &[], out)?;
+                    counts.only_left += 1;
+                    self.write_line(*left_zxid, "left", &[], out)?;
                     left.advance()?;
                 }
                 Ordering::Greater => {
-                    counts[1] += 1;
-                    self.write_line(*r, "right", &[], out)?;
+                    counts.only_right += 1;
+                    self.write_line(*right_zxid, "right", &[], out)?;
                     right.advance()?;
                 }
             }
         }
+
+        // The summary names the last transaction of each log.
         for side in [&mut left, &mut right] {
             while side.next.is_some() {
                 side.advance()?;
             }
         }
         self.write_summary(same, counts, [left.range(), right.range()], out)?;
-        Ok(counts == [0; 3])
+        Ok(counts.are_all_zero())
     }
 
     fn write_line(
@@ -129,7 +137,7 @@ impl CompareLogs {
     fn write_summary(
         &self,
         same: u64,
-        [only_left, only_right, changed]: [u64; 3],
+        DifferenceCounts { only_left, only_right, changed }: DifferenceCounts,
         [left, right]: [(Zxid, Zxid); 2],
         out: &mut dyn Write,
     ) -> io::Result<()> {

@@ -59,7 +59,7 @@ pub(super) enum ContainerError {
     Storage(#[from] StorageError),
     #[error(transparent)]
     Variable(#[from] VariableError),
-    #[error("{variable}: `{text}` is not a server id; an id is a number from 0 on")]
+    #[error("{variable}: `{text}` is not a server id; use a whole number that is 0 or greater")]
     Id { variable: &'static str, text: String },
     #[error(
         "{} is missing; set ZOO_MY_ID, or your former image's variable, to this member's number in the list of servers",
@@ -345,8 +345,9 @@ fn warn_of_reconfig(config: &ServerConfig, listed: &str) {
     if Ensemble::parse(listed).is_ok_and(|listed| ids(&listed) != in_force) {
         let ids: Vec<String> = in_force.iter().map(ServerId::to_string).collect();
         eprintln!(
-            "zabra: the variable with the servers is ignored: `reconfig` has set the members to {}, see {}; \
-             change them with `reconfig`",
+            "zabra: ignoring the list of servers in the environment (such as ZOO_SERVERS), because an earlier \
+             `reconfig` changed the members to the server ids {}. That configuration is stored in {}. To add \
+             or remove members, run `reconfig` again",
             ids.join(", "),
             config.data_dir.display()
         );

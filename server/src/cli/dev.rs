@@ -85,6 +85,13 @@ fn system(operation: &'static str) -> impl FnOnce(io::Error) -> DevError {
     move |error| DevError::System(operation, error)
 }
 
+struct MemberPorts {
+    client: u16,
+    admin: u16,
+    quorum: u16,
+    election: u16,
+}
+
 struct MemberProcess {
     id: u16,
     pid: u32,
@@ -127,9 +134,15 @@ impl Dev {
         result.inspect(|()| print(&format!("\nStopped. The data stays in {}", dir.display())))
     }
 
-    /// A member's ports for clients, the AdminServer, the quorum and elections.
-    fn ports(&self, id: u16) -> [u16; 4] {
-        [0, 1, 2, 3].map(|purpose| self.port + purpose * MEMBERS + id - 1)
+    /// Each kind of port has a block of consecutive numbers, with one number for each member.
+    fn ports(&self, id: u16) -> MemberPorts {
+        let in_block = |block: u16| self.port + block * MEMBERS + id - 1;
+        MemberPorts {
+            client: in_block(0),
+            admin: in_block(1),
+            quorum: in_block(2),
+            election: in_block(3),
+        }
     }
 
     /// Starts the members, and reports each member that stops.
@@ -144,9 +157,10 @@ impl Dev {
             self.write_config(id, dir, &ensemble.password).map_err(unwritable)?;
             members
                 .push(MemberProcess::start(id, &program, dir).map_err(system("start a member"))?);
-            let [client_port, admin_port, ..] = self.ports(id);
-            ensemble.members.push(DevMember { client_port, admin_port });
+            let ports = self.ports(id);
+            ensemble.members.push(DevMember { client_port: ports.client, admin_port: ports.admin });
         }
+
         let leader = tokio::select! {
             (index, status) = wait_for_exit(members) => return Err(members[index].start_error(status?)),
             leader = self.wait_until_serving(dir) => leader?,
@@ -154,6 +168,7 @@ impl Dev {
         let record = ensemble.publish();
         let leader_pid = members[usize::from(leader - 1)].pid;
         print(&introduction(&ensemble, &program, dir, leader_pid, record.as_ref().err()));
+
         while !members.is_empty() {
             let (index, status) = wait_for_exit(members).await;
             let (MemberProcess { id, log, .. }, status) = (members.remove(index), status?);
@@ -171,7 +186,7 @@ impl Dev {
     }
 
     fn write_config(&self, id: u16, dir: &Path, password: &str) -> io::Result<()> {
-        let [_, admin_port, ..] = self.ports(id);
+        let admin_port = self.ports(id).admin;
         let digest = PasswordHash::default().id_of(&format!("super:{password}"));
         let home = member_dir(dir, id);
         let data_dir = home.to_string_lossy().replace('\\', r"\\");
@@ -182,7 +197,7 @@ impl Dev {
              DigestAuthenticationProvider.superDigest={digest}\n"
         );
         for id in 1..=MEMBERS {
-            let [client, _, quorum, election] = self.ports(id);
+            let MemberPorts { client, quorum, election, .. } = self.ports(id);
             config += &format!("server.{id}={HOST}:{quorum}:{election};{HOST}:{client}\n");
         }
         fs::create_dir_all(&home)?;
@@ -194,8 +209,7 @@ impl Dev {
     async fn wait_until_serving(&self, dir: &Path) -> Outcome<u16> {
         let mut leader = 1;
         for id in 1..=MEMBERS {
-            let [_, admin_port, ..] = self.ports(id);
-            let state = wait_until_ready(admin_port).await;
+            let state = wait_until_ready(self.ports(id).admin).await;
             let state = state.map_err(|reason| DevError::Start(id, reason, log_file(dir, id)))?;
             if state.contains("leader") {
                 leader = id;
@@ -332,7 +346,7 @@ fn log_file(dir: &Path, id: u16) -> PathBuf {
 
 /// Returns the index of the first member that exits. `members` must not be empty.
 async fn wait_for_exit(members: &mut [MemberProcess]) -> (usize, Outcome<ExitStatus>) {
-    let exits = members.iter_mut().map(|it| Box::pin(it.process.wait()));
+    let exits = members.iter_mut().map(|member| Box::pin(member.process.wait()));
     let (status, index, _) = select_all(exits).await;
     (index, status.map_err(system("wait for a member")))
 }
@@ -393,10 +407,10 @@ fn introduction(
 
 1. Write a node:
      {program} shell{options} create /hello world
-2. Delete it, see who did that, and undo it with the ZXID that `history` prints:
+2. Delete it, see who did that, and undo it with the ZXID from the command that `history` suggests:
      {program} shell{options} delete /hello
      {program} history{options} /hello
-     {program} restore{options} /hello --before ZXID
+     {program} restore{options} /hello --at ZXID
 3. Stop the leader, and see another member take over:
      kill {leader_pid}
      {program} top{options}

@@ -33,19 +33,30 @@ pub(super) struct DiskSettings {
 impl DataDirs {
     /// Fails for directories that no server has used, where a command would have no effect.
     pub(super) fn read(&self) -> Result<DiskSettings, PrintError> {
-        let (data_dir, log_dir, purge) = match &self.config {
+        let mut disk = match &self.config {
             Some(file) => {
                 let config = read_config(file, &[], IdNeed::Ignored)
                     .map_err(|error| PrintError::Usage(error.to_string()))?;
-                (config.data_dir, config.data_log_dir, config.purge)
+                DiskSettings {
+                    data_dir: config.data_dir,
+                    log_dir: config.data_log_dir,
+                    purge: config.purge,
+                }
             }
             None => {
                 let data = self.data_dir.clone().unwrap_or_default();
-                (data.clone(), data, PurgeConfig::default())
+                DiskSettings {
+                    data_dir: data.clone(),
+                    log_dir: data,
+                    purge: PurgeConfig::default(),
+                }
             }
         };
-        let log_dir = self.data_log_dir.clone().unwrap_or(log_dir);
-        for dir in [&data_dir, &log_dir].map(|root| root.join(VERSION_DIR)) {
+        if let Some(log_dir) = &self.data_log_dir {
+            disk.log_dir.clone_from(log_dir);
+        }
+
+        for dir in [&disk.data_dir, &disk.log_dir].map(|root| root.join(VERSION_DIR)) {
             if let Err(error) = dir.metadata() {
                 return Err(PrintError::Usage(format!(
                     "{}: {error}; name the directory that contains {VERSION_DIR}",
@@ -53,7 +64,7 @@ impl DataDirs {
                 )));
             }
         }
-        Ok(DiskSettings { data_dir, log_dir, purge })
+        Ok(disk)
     }
 }
 

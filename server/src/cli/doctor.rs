@@ -88,8 +88,8 @@ fn gather(data: &Path, log: &Path) -> Result<DirectoryFacts, DirectoryError> {
     };
     Ok(DirectoryFacts {
         name: data.display().to_string(),
-        digest_mismatches: database.as_ref().map_or(0, |it| it.digest_mismatches()),
-        tree: database.map(|it| find_largest_nodes(&it.freeze(), limit_bytes)),
+        digest_mismatches: database.as_ref().map_or(0, |database| database.digest_mismatches()),
+        tree: database.map(|database| find_largest_nodes(&database.freeze(), limit_bytes)),
         damaged_snapshots: damaged.map(|error| error.to_string()).collect(),
         disks,
         has_log: zk_storage::read_log(&log.join(VERSION_DIR), zk_protocol::ids::Zxid::ZERO)?

@@ -170,7 +170,7 @@ impl RestoreOptions {
         config: &ServerConfig,
         target: &Directories,
     ) -> Result<Option<Restored>, FirstDataError> {
-        // An interrupted rebuild leaves it, and this attempt may give the disk another history.
+        // An interrupted rebuild leaves this file, and this attempt may give the disk another history.
         for proof in files::list_with_prefix(&target.snapshots(), ARCHIVE_ID_FILE)? {
             files::remove(&proof)?;
         }
@@ -221,7 +221,7 @@ impl RestoreOptions {
         Ok(Some(Source { location, moment, request }))
     }
 
-    /// That of `--restore-from`.
+    /// The restore that `--restore-from` asks for, if any.
     fn request(&self) -> Option<Request> {
         Some(Request {
             url: self.restore_from.clone()?,
@@ -248,7 +248,9 @@ impl RestoreOptions {
             warn(problem);
         };
         archive.doubt_about_origin().into_iter().for_each(&note);
-        archive.listed_damage(Scope::Newest).iter().for_each(|damage| note(damage.to_string()));
+        for damage in archive.listed_damage(Scope::Newest) {
+            note(damage.to_string());
+        }
 
         let settings =
             RestoreSettings { keeps_versions: request.keeps_versions, ignores_digest: false };

@@ -78,7 +78,9 @@ enum InitError {
         "the host name `{0}` does not end in a hyphen and a number, such as demo-2; set the server id with --id"
     )]
     NoOrdinal(String),
-    #[error("number {ordinal} with --first-server-id {first} gives no server id from 1 to 255")]
+    #[error(
+        "the host name's number {ordinal} plus --first-server-id {first} is not a server id from 1 to 255"
+    )]
     TooLarge { ordinal: u64, first: u8 },
     #[error("can't read {path}: {source}")]
     Unreadable { path: PathBuf, source: std::io::Error },
@@ -99,68 +101,8 @@ impl Init {
             Ok(config) => config,
             Err(error) => return fail(Exit::Usage, error),
         };
-        let prepared = || -> Result<(), InitError> {
-            let id = self.server_id()?;
-            let may = self.read_bootstrap(id)?;
-            check_no_nested_data(&config.data_dir, &config.data_log_dir)?;
-            let directories =
-                Directories::open_before_move(&config.data_dir, &config.data_log_dir, true)?;
-            let (data, log) = (directories.data_dir(), directories.log_dir());
-            // First, so that nothing is written to the disk of another cluster.
-            if let Some(cluster_id) = &self.cluster_id {
-                write_cluster_id(data, cluster_id)?;
-            }
-            write_myid(data, id)?;
-            if let Some(adoption_id) = self.adoption_id()? {
-                adopt(&directories, &config, &adoption_id)?;
-            }
-            match move_log(
-                &directories,
-                (!config.purge.purge_interval.is_zero()).then_some(&config),
-            ) {
-                Ok(true) => println!("moved the transaction log to {}", log.display()),
-                Ok(false) => {}
-                Err(error) if error.is_disk_full() => return Err(InitError::LogTooLarge(error)),
-                Err(error) => return Err(error.into()),
-            }
-            let empty = is_empty_disk(data, log)?;
-            if empty {
-                remove_restore_record(data)?;
-            } else {
-                self.restore.report_earlier(data, may == Bootstrap::Yes)?;
-            }
-            if empty && may == Bootstrap::Yes {
-                // If the restore fails, the member must not start an empty ensemble.
-                remove_initialize_marker(data, log)?;
-                if let Some(restored) = self.restore.fill(id, &config, &directories)? {
-                    println!("server.{id} in {}: {restored}", data.display());
-                    return Ok(());
-                }
-            }
-            let may_vote = match (empty, may) {
-                (true, Bootstrap::Yes | Bootstrap::Recovery) => {
-                    write_initialize_marker(data, log)?;
-                    "empty, may bootstrap"
-                }
-                (false, Bootstrap::Recovery) => {
-                    // This has no effect on an undamaged disk.
-                    accept_any_loss(data)?;
-                    "has data, may vote even if it is damaged"
-                }
-                (empty, _) => {
-                    // The marker of an earlier attempt is valid only while the ensemble is created.
-                    remove_initialize_marker(data, log)?;
-                    if empty {
-                        "empty, joins without a vote until it is synchronised"
-                    } else {
-                        "has data"
-                    }
-                }
-            };
-            println!("server.{id} in {}: {may_vote}", data.display());
-            Ok(())
-        };
-        match prepared() {
+
+        match self.prepare_disk(&config) {
             // Also after warnings: any other exit code keeps the pod from starting.
             Ok(()) => ExitCode::SUCCESS,
             Err(InitError::FirstData(error)) => fail(error.exit(), error),
@@ -168,11 +110,80 @@ impl Init {
         }
     }
 
+    /// Creates the member's directories and marker files, and prints the state of its disk.
+    fn prepare_disk(&self, config: &ServerConfig) -> Result<(), InitError> {
+        let id = self.server_id()?;
+        let bootstrap = self.read_bootstrap(id)?;
+        check_no_nested_data(&config.data_dir, &config.data_log_dir)?;
+        let directories =
+            Directories::open_before_move(&config.data_dir, &config.data_log_dir, true)?;
+        let (data, log) = (directories.data_dir(), directories.log_dir());
+
+        // First, so that nothing is written to the disk of another cluster.
+        if let Some(cluster_id) = &self.cluster_id {
+            write_cluster_id(data, cluster_id)?;
+        }
+        write_myid(data, id)?;
+        if let Some(adoption_id) = self.adoption_id()? {
+            adopt(&directories, config, &adoption_id)?;
+        }
+
+        let has_autopurge = !config.purge.purge_interval.is_zero();
+        match move_log(&directories, has_autopurge.then_some(config)) {
+            Ok(true) => println!("moved the transaction log to {}", log.display()),
+            Ok(false) => {}
+            Err(error) if error.is_disk_full() => return Err(InitError::LogTooLarge(error)),
+            Err(error) => return Err(error.into()),
+        }
+
+        let is_empty = is_empty_disk(data, log)?;
+        if is_empty {
+            remove_restore_record(data)?;
+        } else {
+            self.restore.report_earlier(data, bootstrap == Bootstrap::Yes)?;
+        }
+        if is_empty && bootstrap == Bootstrap::Yes {
+            // If the restore fails, the member must not start an empty ensemble.
+            remove_initialize_marker(data, log)?;
+            if let Some(restored) = self.restore.fill(id, config, &directories)? {
+                println!("server.{id} in {}: {restored}", data.display());
+                return Ok(());
+            }
+        }
+
+        let disk_state = match (is_empty, bootstrap) {
+            (true, Bootstrap::Yes | Bootstrap::Recovery) => {
+                write_initialize_marker(data, log)?;
+                "empty, may bootstrap"
+            }
+            (false, Bootstrap::Recovery) => {
+                // This has no effect on an undamaged disk.
+                accept_any_loss(data)?;
+                "has data, may vote even if it is damaged"
+            }
+            _ => {
+                // The marker of an earlier attempt is valid only while the ensemble is created.
+                remove_initialize_marker(data, log)?;
+                if is_empty {
+                    "empty, joins without a vote until it is synchronised"
+                } else {
+                    "has data"
+                }
+            }
+        };
+        println!("server.{id} in {}: {disk_state}", data.display());
+        Ok(())
+    }
+
     /// Root does nothing else on the disk, where the server's user can make links to any file.
     fn switch_to_owner(&self, config: Option<&ServerConfig>) -> Result<(), InitError> {
-        let Some(owner) = self.owner.filter(|_| rustix::process::geteuid().is_root()) else {
+        let Some(owner) = self.owner else {
             return Ok(());
         };
+        if !rustix::process::geteuid().is_root() {
+            return Ok(());
+        }
+
         if let Some(config) = config {
             owner.take_directory(&config.data_dir)?;
             owner.take_directory(&config.data_log_dir)?;
@@ -193,9 +204,8 @@ impl Init {
     }
 
     fn read_bootstrap(&self, id: ServerId) -> Result<Bootstrap, InitError> {
-        let of = |yes| if yes { Bootstrap::Yes } else { Bootstrap::No };
         let Some(path) = &self.bootstrap_file else {
-            return Ok(of(self.bootstrap));
+            return Ok(if self.bootstrap { Bootstrap::Yes } else { Bootstrap::No });
         };
         match read_if_present(path)?.as_deref() {
             Some("true") => Ok(Bootstrap::Yes),

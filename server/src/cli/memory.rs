@@ -17,15 +17,15 @@ const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
 const BUSY: Duration = Duration::from_millis(1);
 
 thread_local! {
-    static LOOKED: Cell<Option<Instant>> = const { Cell::new(None) };
+    static LAST_RELEASE: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
 /// Releases the calling thread's free memory. For a thread that is about to sleep.
 pub(super) fn release_unused() {
     let now = Instant::now();
     let due = |last: Instant| now.duration_since(last) >= RELEASE_INTERVAL;
-    if LOOKED.get().is_none_or(due) {
-        LOOKED.set(Some(now));
+    if LAST_RELEASE.get().is_none_or(due) {
+        LAST_RELEASE.set(Some(now));
         // SAFETY: it takes no pointer, and only touches free memory.
         unsafe { libmimalloc_sys::mi_collect(true) };
     }

@@ -14,7 +14,7 @@ const FILES_MIN: u32 = 1_024;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the limit of open files is {0}, so connections could leave none for the log; raise it to at least {FILES_MIN} (`ulimit -n`, or systemd's LimitNOFILE)"
+    "the limit of open files is {0}, so client connections could keep the server from opening its transaction log; raise the limit to at least {FILES_MIN} (`ulimit -n`, or systemd's LimitNOFILE)"
 )]
 pub(super) struct TooFewFiles(u32);
 

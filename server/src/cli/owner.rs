@@ -43,7 +43,7 @@ impl Owner {
     pub(super) fn take_directory(self, dir: &Path) -> Result<(), OwnerError> {
         // A trailing slash would hide a link.
         let dir = dir.components().as_path();
-        if let Some(link) = dir.ancestors().find(|it| it.is_symlink()) {
+        if let Some(link) = dir.ancestors().find(|ancestor| ancestor.is_symlink()) {
             let problem = io::Error::other("it is a symbolic link; configure the real path");
             return Err(OwnerError::at(link)(problem));
         }
@@ -55,10 +55,15 @@ impl Owner {
         self.take(dir)?;
         for entry in fs::read_dir(dir).map_err(OwnerError::at(dir))? {
             let entry = entry.map_err(OwnerError::at(dir))?;
-            match entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                _ if is_read_only(&entry.path()) => {}
-                true => self.take_recursively(&entry.path())?,
-                false => self.take(&entry.path())?,
+            let is_directory = entry.file_type().is_ok_and(|kind| kind.is_dir());
+            let path = entry.path();
+            if is_read_only(&path) {
+                continue;
+            }
+            if is_directory {
+                self.take_recursively(&path)?;
+            } else {
+                self.take(&path)?;
             }
         }
         Ok(())

@@ -109,7 +109,9 @@ impl Dump {
                     stat.data_length,
                     stat.num_children
                 )?;
-                if let Some(data) = node.data().filter(|_| self.data) {
+                if self.data
+                    && let Some(data) = node.data()
+                {
                     writeln!(out, "  data {}", escape(data))?;
                 }
                 Ok(())
@@ -140,19 +142,18 @@ impl Dump {
 
 /// Escapes control characters, backslashes and invalid UTF-8.
 fn escape(data: &[u8]) -> String {
-    data.utf8_chunks()
-        .flat_map(|chunk| {
-            let text = chunk.valid().chars().flat_map(|c| {
-                if c.is_control() || c == '\\' {
-                    c.escape_default().collect::<Vec<_>>()
-                } else {
-                    vec![c]
-                }
-            });
-            let bytes = chunk.invalid().escape_ascii().map(char::from);
-            text.chain(bytes).collect::<Vec<_>>()
-        })
-        .collect()
+    let mut text = String::new();
+    for chunk in data.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            if character.is_control() || character == '\\' {
+                text.extend(character.escape_default());
+            } else {
+                text.push(character);
+            }
+        }
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
 }
 
 impl Verify {

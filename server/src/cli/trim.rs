@@ -45,14 +45,16 @@ impl Trim {
     /// Always returns true: a log that can't be trimmed is an error.
     pub(super) fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let _lock = self.in_place.then(|| lock_directory_of(&self.file)).transpose()?;
-        let front = find_kept_part(&self.file, self.to)?;
+        let kept = find_kept_part(&self.file, self.to)?;
         if let Some(to) = self.to
-            && front.last != to
+            && kept.last != to
         {
-            let found = match (&front.problem, front.transactions) {
-                (Some(problem), _) => format!("it is damaged before that: {problem}"),
-                (None, 0) => "it has no earlier transactions".into(),
-                (None, _) => format!("it has {} to {}", front.first, front.last),
+            let found = match (&kept.problem, kept.transactions) {
+                (Some(problem), _) => {
+                    format!("the log is damaged before that transaction: {problem}")
+                }
+                (None, 0) => "the log has no earlier transactions".into(),
+                (None, _) => format!("the log has {} to {}", kept.first, kept.last),
             };
             return Err(PrintError::Usage(format!(
                 "{}: transaction {to} is not in this log; {found}",
@@ -60,7 +62,7 @@ impl Trim {
             )));
         }
         let target = if self.in_place {
-            truncate_log_file(&self.file, front.bytes)?;
+            truncate_log_file(&self.file, kept.bytes)?;
             self.file.clone()
         } else {
             let target = self.into.clone().unwrap_or_else(|| {
@@ -68,21 +70,21 @@ impl Trim {
                 name.push(".trimmed");
                 name.into()
             });
-            copy_log_start(&self.file, front.bytes, &target)?;
+            copy_log_start(&self.file, kept.bytes, &target)?;
             target
         };
-        let is_deleted = self.in_place && front.transactions == 0;
+        let is_deleted = self.in_place && kept.transactions == 0;
         match self.printing.output {
             Output::Text => {
                 writeln!(
                     out,
                     "{}: {} transactions, {} to {}",
                     target.display(),
-                    front.transactions,
-                    front.first,
-                    front.last
+                    kept.transactions,
+                    kept.first,
+                    kept.last
                 )?;
-                if let Some(problem) = front.problem {
+                if let Some(problem) = kept.problem {
                     writeln!(out, "left out: {problem}")?;
                 }
                 if is_deleted {
@@ -92,11 +94,11 @@ impl Trim {
             Output::Json => {
                 let line = json!({
                     "file": target.display().to_string(),
-                    "transactions": front.transactions,
-                    "first": front.first.to_string(),
-                    "last": front.last.to_string(),
-                    "bytes": front.bytes,
-                    "leftOut": front.problem,
+                    "transactions": kept.transactions,
+                    "first": kept.first.to_string(),
+                    "last": kept.last.to_string(),
+                    "bytes": kept.bytes,
+                    "leftOut": kept.problem,
                     "deleted": is_deleted,
                 });
                 writeln!(out, "{line}")?;
@@ -108,7 +110,7 @@ impl Trim {
 
 fn find_kept_part(file: &Path, to: Option<Zxid>) -> Result<KeptPart, StorageError> {
     let mut reader = read_log_file(file);
-    let mut front = KeptPart {
+    let mut kept = KeptPart {
         first: Zxid::ZERO,
         last: Zxid::ZERO,
         transactions: 0,
@@ -120,24 +122,24 @@ fn find_kept_part(file: &Path, to: Option<Zxid>) -> Result<KeptPart, StorageErro
         match entry {
             Ok((zxid, _)) => {
                 if to.is_some_and(|to| zxid > to) {
-                    return Ok(front);
+                    return Ok(kept);
                 }
-                if front.transactions == 0 {
-                    front.first = zxid;
+                if kept.transactions == 0 {
+                    kept.first = zxid;
                 }
-                front.last = zxid;
-                front.transactions += 1;
-                front.bytes = reader.position().map_or(front.bytes, |(_, end)| end);
+                kept.last = zxid;
+                kept.transactions += 1;
+                kept.bytes = reader.position().map_or(kept.bytes, |(_, end)| end);
             }
             Err(StorageError::LogDamaged { offset, problem, .. }) => {
-                front.problem = Some(format!("from byte {offset} on: {problem}"));
-                return Ok(front);
+                kept.problem = Some(format!("from byte {offset} on: {problem}"));
+                return Ok(kept);
             }
             Err(other) => return Err(other),
         }
     }
     if let Some(tail) = reader.torn().last() {
-        front.problem = Some(format!("from byte {} on: {}", tail.offset, tail.reason));
+        kept.problem = Some(format!("from byte {} on: {}", tail.offset, tail.reason));
     }
-    Ok(front)
+    Ok(kept)
 }

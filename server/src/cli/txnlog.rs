@@ -252,7 +252,9 @@ impl Verify {
                 }
                 Ok((zxid, payload)) => {
                     if let Some(last) = last
-                        && reader.previous().is_some_and(|it| it > last && it.counter() > 0)
+                        && reader
+                            .previous()
+                            .is_some_and(|previous| previous > last && previous.counter() > 0)
                         && !received.iter().flatten().any(|at| last < *at && *at < zxid)
                     {
                         let mut text =
@@ -260,8 +262,12 @@ impl Verify {
                         if received.is_none() {
                             text += "; use --data-dir to check whether a leader's snapshot has replaced them";
                         }
-                        let is_note = received.is_none() && zxid.epoch() > last.epoch();
-                        if is_note { &mut notes } else { &mut problems }.push(text);
+                        let may_be_replaced = received.is_none() && zxid.epoch() > last.epoch();
+                        if may_be_replaced {
+                            notes.push(text);
+                        } else {
+                            problems.push(text);
+                        }
                     }
                     if let Err(error) = TxnEntry::from_slice(&payload) {
                         problems.push(format!("{zxid} can't be read: {error}"));

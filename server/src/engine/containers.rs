@@ -137,6 +137,8 @@ impl Containers {
         node.is_some_and(|node| is_unused(&node, now, self.never_used_max_ms))
     }
 
+    /// Queues the paths that a finished search has found. If the search reached its limit, the next
+    /// one is due as soon as these nodes are deleted.
     fn collect_candidates(&mut self, now: Instant) {
         let Some(search) = self.search.take_if(|search| search.is_finished()) else {
             return;
@@ -149,7 +151,8 @@ impl Containers {
     }
 }
 
-/// The request fails if a change of the node or of its children is proposed.
+/// Builds the request that deletes an unused node. The request fails if a change of the node or of
+/// its children is already proposed.
 fn delete_request(path: &str) -> Request {
     debug!(path, "deleting an unused container or TTL node");
     let mut body = Writer::new();

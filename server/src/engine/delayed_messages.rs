@@ -35,11 +35,13 @@ impl DelayedMessages {
         self.waits_for_file() && is_message(output)
     }
 
-    /// A notification replaces the one before it, because a disk can hang for good.
+    /// Queues a message until the files are durable. An election notification replaces the queued
+    /// one for the same member, so that notifications don't pile up while a disk hangs.
     pub(super) fn delay(&mut self, last_link: u64, output: Output) {
         if let Output::Notify { to, .. } = output {
-            self.messages
-                .retain(|(_, it)| !matches!(it, Output::Notify { to: id, .. } if *id == to));
+            self.messages.retain(
+                |(_, queued)| !matches!(queued, Output::Notify { to: id, .. } if *id == to),
+            );
         }
         self.messages.push_back((last_link, output));
     }
@@ -49,7 +51,8 @@ impl DelayedMessages {
         self.messages.clear();
     }
 
-    /// Also forgets the files, because the log was opened again.
+    /// Discards the messages and stops waiting for the pending files. A recovery calls this,
+    /// because it opens the log again.
     pub(super) fn clear(&mut self) {
         *self = DelayedMessages::default();
     }

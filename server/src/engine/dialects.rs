@@ -44,7 +44,9 @@ impl Dialects {
         self.announced.insert(member, dialect);
     }
 
-    /// A handshake between leader and learner does not tell Apache's releases apart.
+    /// Records the dialect that a member announced in the handshake between leader and learner. A
+    /// handshake does not tell Apache's releases apart, so it does not replace a known Apache
+    /// release.
     pub(super) fn record_handshake(&mut self, member: ServerId, dialect: Dialect) {
         let known = self.announced.entry(member).or_insert(dialect);
         if !(known.is_apache() && dialect.is_apache()) {
@@ -68,7 +70,8 @@ impl Dialects {
 }
 
 impl ZabMember {
-    /// What the leader and the way to it allow. For a leader, that is its own dialect.
+    /// The dialect that both the leader and this member's link support. A member that is not a
+    /// learner gets its own dialect.
     pub(super) fn dialect_of_leader(&self) -> Dialect {
         let ZabState::Learning { leader, .. } = self.zab.state() else {
             return self.zab.dialect();

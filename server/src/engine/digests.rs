@@ -93,6 +93,7 @@ impl Engine {
         let (zxid, own) = (database.last_processed(), database.digest());
         let has_new_mismatch = database.digest_mismatches() > self.digests.settled_mismatches;
         drop(database);
+
         if mem::take(&mut self.digests.is_requested) {
             let (digests, waiting) = (BTreeMap::from([(self.me, own)]), BTreeMap::new());
             self.digests.comparison = Some(Comparison { zxid, own, digests, waiting });
@@ -126,7 +127,8 @@ impl Engine {
         zxid: Zxid,
         digest: i64,
     ) -> Result<(), EngineError> {
-        let comparison = self.digests.comparison.as_mut().filter(|it| it.zxid == zxid);
+        let comparison =
+            self.digests.comparison.as_mut().filter(|comparison| comparison.zxid == zxid);
         let (Some(zab), Some(Comparison { own, digests, waiting, .. })) =
             (self.mode.zab(), comparison)
         else {
@@ -135,12 +137,13 @@ impl Engine {
         };
         let is_repeated = digests.insert(from, digest).is_some();
         waiting.insert(conn, digest);
+
         let membership = &zab.config().membership;
-        let counts = |id, digest| {
-            digests.get(&id) == Some(&digest)
-                && !(digest == *own && self.digests.copies.contains(&id))
+        let confirms = |id: ServerId, digest: i64| {
+            let is_copy_of_own = digest == *own && self.digests.copies.contains(&id);
+            digests.get(&id) == Some(&digest) && !is_copy_of_own
         };
-        let has_quorum = |digest| membership.is_quorum_of(|id| counts(id, digest));
+        let has_quorum = |digest| membership.is_quorum_of(|id| confirms(id, digest));
         // A member can win an election before it has replaced its tree.
         let is_wrong = self.digests.repair == Repair::Requested;
         if !is_wrong && has_quorum(*own) {
@@ -168,15 +171,18 @@ impl Engine {
         self.replace_wrong_tree(Input::StepDown { reason: "this member's tree is wrong" })
     }
 
+    /// Marks this member's tree as wrong and ends its role with `end_role`, so that the member
+    /// rejoins with a leader's snapshot. If this process has already replaced its tree once, only
+    /// logs an error.
     fn replace_wrong_tree(&mut self, end_role: Input) -> Result<(), EngineError> {
         if self.digests.repair == Repair::Done {
             error!(
-                "this member's tree differs from that of a quorum again: it keeps serving; check its memory and disk, and restart it to replace the tree"
+                "this member's tree differs from that of a quorum again, after it was already replaced once; the member keeps serving the wrong tree: check the member's memory and disk, then restart the member to replace the tree"
             );
             return Ok(());
         }
         error!(
-            "this member's tree differs from that of a quorum: it keeps its files aside and takes a leader's snapshot"
+            "this member's tree differs from that of a quorum: the member sets its data files aside and replaces the tree with a snapshot from the leader"
         );
         self.digests.repair = Repair::Requested;
         self.disk.distrust_tree();

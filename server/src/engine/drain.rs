@@ -30,6 +30,7 @@ impl Drain {
         Drain { started: Instant::now(), count: waiting.len(), waiting, closing: Vec::new() }
     }
 
+    /// Starts to close the connections whose turn has come, and forgets those that have closed.
     pub(super) fn close_due_connections(&mut self, frontend: &Frontend) {
         let steps = 1 + self.started.elapsed().div_duration_f32(STEP) as usize;
         let not_due = self.count.saturating_sub(steps * self.count.div_ceil(STEPS_MAX));

@@ -67,7 +67,11 @@ pub enum EngineError {
     NotConfigured(ServerId),
     /// The dynamic file contradicts the data.
     #[error(
-        "{} may be outdated, and could then elect a second leader: the data has other members. Compare the file with /zookeeper/config of the running members, and give it their list. If the file is right, as after a deliberate edit or on a copy of another ensemble's data, move its lines into zoo.cfg, and remove dynamicConfigFile. The data has the configuration {version}:\n{members}",
+        "{} may be outdated: this server's data has a newer, different list of members. The server does \
+         not start, because an outdated list can lead to a second leader. Read /zookeeper/config from a \
+         running member, and copy that list into the file. If the file is correct (you edited it on \
+         purpose, or the data is a copy from another ensemble), move the file's lines into zoo.cfg and \
+         remove dynamicConfigFile. The list in this server's data has version {version}:\n{members}",
         file.display()
     )]
     OutdatedMembers {
@@ -79,7 +83,7 @@ pub enum EngineError {
         members: String,
     },
     /// An unlisted observer can't read what it has recorded.
-    #[error("{} is damaged: {source}; delete it to collect the evidence anew", file.display())]
+    #[error("{} is damaged: {source}; delete this file, and the observer starts a new record of its comparisons with the leader", file.display())]
     DamagedEvidence {
         /// The file.
         file: PathBuf,

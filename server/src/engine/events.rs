@@ -51,7 +51,8 @@ impl From<PeerEvent> for EngineEvent {
     fn from(event: PeerEvent) -> Self {
         let is_request = |message| matches!(message, &FromLearner::Request { .. });
         let has_requests = matches!(&event, PeerEvent::FromLearner { messages, .. } if messages.iter().any(is_request));
-        EngineEvent::Peer(event, has_requests.then(|| sample(Site::Submit)).flatten())
+        let queue_sample = if has_requests { sample(Site::Submit) } else { None };
+        EngineEvent::Peer(event, queue_sample)
     }
 }
 

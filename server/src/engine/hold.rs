@@ -123,7 +123,8 @@ impl Engine {
         })
     }
 
-    /// Runs after each batch of events, and before steps 2 and 4.
+    /// Closes the held connections if the hold can't continue. Runs after each batch of events, and
+    /// before steps 2 and 4 of the module's description.
     pub(super) fn give_up_hold_if_necessary(&mut self) {
         if let Some(reason) = self.state.hold().and_then(|hold| self.reason_to_give_up(hold)) {
             self.give_up_hold(reason);
@@ -141,6 +142,8 @@ impl Engine {
         Duration::from_millis(self.config.borrow().quorum.leader_timeout_ms.into())
     }
 
+    /// Why the held connections must be closed now, as text for the log. `None` if the hold can
+    /// continue.
     fn reason_to_give_up(&self, hold: &Hold) -> Option<&'static str> {
         let waited = hold.since.elapsed();
         if waited >= self.sessions.sync_limit() {
@@ -183,7 +186,9 @@ impl Engine {
         None
     }
 
-    /// Step 4. `permits` are released once the leader has processed the requests.
+    /// Ends a hold: submits the requests that still wait in the connections' queues, in order.
+    /// `permits` limit the memory of large writes, and are released once the leader has processed
+    /// the requests.
     pub(super) fn submit_unanswered(
         &mut self,
         permits: Vec<OwnedSemaphorePermit>,

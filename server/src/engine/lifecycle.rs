@@ -361,6 +361,8 @@ impl Engine {
 
 // The transitions of a hold.
 impl Engine {
+    /// Leaves a synchronised state at the end of a role. Keeps the clients' connections if the next
+    /// leader's history can show the results of their writes, and closes them otherwise.
     fn hold_or_close(&mut self) {
         let applied = self.frontend.replica.read().last_processed();
         if self.state.hold().is_some() {
@@ -414,7 +416,8 @@ impl Engine {
         });
     }
 
-    /// Does nothing if the hold was given up meanwhile.
+    /// Records that no write from before the hold can commit any more. Does nothing if the hold was
+    /// given up meanwhile.
     pub(super) fn complete_fence(&mut self) {
         if let State::Fencing(..) = self.state {
             self.change_state(Transition::CompleteFence, |state| match state {
@@ -517,6 +520,8 @@ impl Engine {
 // A shutdown. Connections are closed first, so that each gets the results of its writes from this role.
 // Then a leader hands over.
 impl Engine {
+    /// Begins to stop this server. A server that is not synchronised stops at once. Otherwise
+    /// [`Engine::continue_shutdown`] takes the remaining steps.
     pub(super) fn start_shutdown(&mut self) {
         if self.state.is_stopping() {
             return;

@@ -74,7 +74,11 @@ impl ConfigWatcher {
                 }
                 // Without a leader, the tree may be stale, or about to be replaced.
                 if self.data_check_due.is_some_and(|due| due <= Instant::now())
-                    && self.context.frontend.serving().is_some_and(|it| it != Serving::ReadOnly)
+                    && self
+                        .context
+                        .frontend
+                        .serving()
+                        .is_some_and(|serving| serving != Serving::ReadOnly)
                 {
                     self.check_data();
                 }
@@ -87,19 +91,24 @@ impl ConfigWatcher {
         }
     }
 
-    /// An invalid file is tried again at each check, because it may refer to other files.
+    /// Reads zoo.cfg, and applies its live keys if the file or the memory limit has changed. An
+    /// invalid file is tried again at each check, because the error may be in another file that it
+    /// refers to.
     fn check(&mut self, file: &Path) -> Result<(), ReloadError> {
         let source = self.started.source.read_again(file)?;
         // A file that is being written may be valid, but lack keys. So it must be the same twice.
-        if self.last_read.replace(source.clone()).as_ref() != Some(&source) {
+        let previous_read = self.last_read.replace(source.clone());
+        if previous_read.as_ref() != Some(&source) {
             return Ok(());
         }
+
         // The defaults of the budgets follow the limit, and Kubernetes can resize a running container.
         let memory_limit_bytes = cgroup_limit_bytes();
         if source == self.current.borrow().source && memory_limit_bytes == self.memory_limit_bytes {
             self.context.status.write().settings.problem = None;
             return Ok(());
         }
+
         let Reloaded { config, restart_keys } = self.started.reload(file, source)?;
         self.apply(config)?;
         self.memory_limit_bytes = memory_limit_bytes;
@@ -134,6 +143,8 @@ impl ConfigWatcher {
         Ok(())
     }
 
+    /// Publishes the settings that the data needs and zoo.cfg lacks, and schedules the next check
+    /// if the result may change.
     fn check_data(&mut self) {
         let tree = self.context.frontend.replica.read().freeze();
         let config = self.current.borrow();
@@ -158,7 +169,7 @@ impl ConfigWatcher {
     fn report_problem(&self, problem: String) {
         let previous = self.context.status.write().settings.problem.replace(problem.clone());
         if previous.as_ref() != Some(&problem) {
-            error!(%problem, "can't apply zoo.cfg: the previous settings stay in effect; correct it before a restart");
+            error!(%problem, "can't apply zoo.cfg: the previous settings stay in effect; correct the file before the next restart");
         }
     }
 }

@@ -51,6 +51,8 @@ impl DiskMaintenance {
         self.query_within(QUERY_TIMEOUT, read)
     }
 
+    /// Runs `read` on the engine's thread and returns its result. `None` if the engine does not
+    /// answer within `timeout`.
     fn query_within<T: Send + 'static>(
         &self,
         timeout: Duration,
@@ -167,6 +169,8 @@ impl ArchivedMember for DiskMaintenance {
     }
 }
 
+/// The position and digest of this member's tree, for the archiver. `None` unless the member serves
+/// clients outside of read-only mode.
 fn committed(engine: &Engine) -> Option<Committed> {
     let serving_since = serving_since(&engine.frontend, &engine.status)?;
     let database = engine.frontend.replica.read();
@@ -181,8 +185,10 @@ fn committed(engine: &Engine) -> Option<Committed> {
 }
 
 fn serving_since(frontend: &Frontend, status: &SharedStatus) -> Option<Instant> {
-    frontend.serving().filter(|serving| *serving != Serving::ReadOnly)?;
-    Some(status.read().serving_since)
+    match frontend.serving() {
+        None | Some(Serving::ReadOnly) => None,
+        Some(_) => Some(status.read().serving_since),
+    }
 }
 
 /// This member, as the disk's monitor sees it.

@@ -72,8 +72,8 @@ fn advance<'a>(
     to: Zxid,
 ) -> impl Iterator<Item = &'a Proposal> + use<'a> {
     let from = mem::replace(position, to.max(*position));
-    let newer = proposals.iter().rev().take_while(move |it| it.zxid > from);
-    newer.filter(move |it| it.zxid <= to)
+    let newer = proposals.iter().rev().take_while(move |proposal| proposal.zxid > from);
+    newer.filter(move |proposal| proposal.zxid <= to)
 }
 
 fn record_ack(voter: ServerId, sample: Sample) {
@@ -136,6 +136,8 @@ impl Measurements {
         self.learners.remove(&conn);
     }
 
+    /// How far a learner is behind this member: in transactions of the current epoch, and as the
+    /// age of the oldest data that the learner has not confirmed.
     pub(super) fn lag(&mut self, view: &LearnerView, history: &History) -> Lag {
         let Some(learner) = self.learners.get_mut(&view.conn) else {
             return Lag::default();
@@ -150,10 +152,10 @@ impl Measurements {
                 let acked = view.acked.max(learner.acked);
                 learner.pings.retain(|ping| ping.after > acked);
                 // Proposals are more precise, but under load only pings reach far enough back.
-                let proposal = self.proposals.iter().find(|it| it.zxid > acked);
-                let times =
-                    [proposal.map(|it| it.sample.at), learner.pings.front().map(|it| it.at)];
-                (acked, times.into_iter().flatten().min())
+                let proposal = self.proposals.iter().find(|proposal| proposal.zxid > acked);
+                let proposed_at = proposal.map(|proposal| proposal.sample.at);
+                let pinged_at = learner.pings.front().map(|ping| ping.at);
+                (acked, proposed_at.into_iter().chain(pinged_at).min())
             }
         };
         Lag {
@@ -194,7 +196,7 @@ impl Measurements {
 
     /// Samples a follower's work for a message of its leader, if the follower has observers.
     pub(super) fn sample_as_observer_master(&self) -> Option<Sample> {
-        self.learners.first_key_value().and_then(|_| sample(Site::FromLeader))
+        if self.learners.is_empty() { None } else { sample(Site::FromLeader) }
     }
 
     /// Samples the transactions that this server appends while it serves.
@@ -362,6 +364,8 @@ pub(super) fn record_applied_batch(sample: Sample, transactions: usize) {
     METRICS.apply_batch_transactions.add_sample(sample, count);
 }
 
+/// Counts the request in its namespace's metric if `txn` refuses it for a quota. A multi has
+/// several paths, so it counts under `OTHER_LABEL`.
 pub(super) fn count_exceeded_quota(request: &Request, txn: &Txn) {
     let exceeds =
         |txn: &Txn| matches!(txn, Txn::Error { err } if *err == ErrorCode::QUOTA_EXCEEDED);

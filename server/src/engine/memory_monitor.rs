@@ -43,8 +43,10 @@ pub(super) struct MemoryMonitor {
     status: Arc<SharedStatus>,
     config: watch::Receiver<ServerConfig>,
     events: EventSender,
-    /// The last limit, and the highest capacity under it.
-    earlier: (u64, u64),
+    /// The memory limit at the last measurement.
+    last_limit_bytes: u64,
+    /// The highest capacity since the limit last changed.
+    highest_capacity_bytes: u64,
 }
 
 impl MemoryMonitor {
@@ -55,7 +57,14 @@ impl MemoryMonitor {
         config: watch::Receiver<ServerConfig>,
         events: EventSender,
     ) -> Self {
-        let mut monitor = MemoryMonitor { frontend, status, config, events, earlier: (0, 0) };
+        let mut monitor = MemoryMonitor {
+            frontend,
+            status,
+            config,
+            events,
+            last_limit_bytes: 0,
+            highest_capacity_bytes: 0,
+        };
         monitor.update();
         monitor
     }
@@ -71,7 +80,8 @@ impl MemoryMonitor {
         }
     }
 
-    /// Reads only files of the kernel, so it waits for no disk.
+    /// Measures the tree and the used memory. `None` if there is no memory limit, or the usage is
+    /// unknown. Reads only files of the kernel, so it waits for no disk.
     fn measure(&self) -> Option<Measurement> {
         let configured = self.config.borrow().memory_limit_bytes;
         // Kubernetes can resize a running container.
@@ -83,10 +93,11 @@ impl MemoryMonitor {
     fn update(&mut self) {
         let measured = self.measure().map(|measured| {
             let Measurement { tree_bytes, used_bytes, limit_bytes } = measured;
-            if self.earlier.0 != limit_bytes {
-                self.earlier = (limit_bytes, 0);
+            if self.last_limit_bytes != limit_bytes {
+                self.last_limit_bytes = limit_bytes;
+                self.highest_capacity_bytes = 0;
             }
-            let capacity_bytes = measured.capacity_bytes(&mut self.earlier.1);
+            let capacity_bytes = measured.capacity_bytes(&mut self.highest_capacity_bytes);
             let is_low = is_near(tree_bytes, capacity_bytes);
             (MemoryStatus { used_bytes, limit_bytes, is_low }, capacity_bytes)
         });

@@ -77,7 +77,9 @@ impl Engine {
         self.sync_without_session(SyncOrigin::Move(marker))
     }
 
-    /// The frontend has closed the former connection, and its writes were prepared before this.
+    /// Moves a session to a new connection on a standalone server, and answers once the session's
+    /// earlier writes are applied. No marker is needed: the frontend has closed the former
+    /// connection, and its writes are already prepared.
     fn resume_without_ensemble(
         &mut self,
         origin: RevalidationOrigin,
@@ -100,6 +102,9 @@ impl Engine {
         })
     }
 
+    /// Closes a moved session's former connection, or asks its learner to, so that the new
+    /// connection can open before the marker commits. Returns [`Former::Unknown`] if the move must
+    /// wait for the marker.
     fn close_former_connection(
         &self,
         origin: RevalidationOrigin,
@@ -164,7 +169,8 @@ impl Engine {
         }
     }
 
-    /// The marker is applied.
+    /// Opens the connection that waits for `marker`, unless it has opened earlier. Call this when
+    /// the marker is applied.
     pub(super) fn complete_move(&mut self, marker: Zxid) {
         let waiting = self.state.service_mut().and_then(|service| service.moves.remove(&marker));
         if let Some(Move { origin, session, .. }) = waiting {

@@ -238,7 +238,8 @@ impl Engine {
         self.check_tree_size();
     }
 
-    /// The tree must not be locked.
+    /// Compares the tree's size with the voters' memory, and starts or ends the refusal of writes
+    /// that add data. The caller must not hold the tree's lock.
     pub(super) fn check_tree_size(&mut self) {
         self.shortages
             .check_tree(|| self.frontend.replica.read().tree.memory_bytes(), &self.status);

@@ -225,17 +225,17 @@ fn describe_damage(damage: &Damage, is_member: bool, data_dir: &Path) -> String 
     };
     let command =
         format!("`zabra accept-loss --after {last_intact} --data-dir {}`", data_dir.display());
-    let (state, condition, others) = if is_member {
-        (
-            "This member does not vote until a leader has synced it",
-            "the other members can't elect a leader",
-            ", unless another voter has them",
-        )
+    let state = if is_member {
+        "This member does not vote until a leader has synced it"
     } else {
-        ("This server does not serve", "you have no backup", "")
+        "This server does not serve"
     };
+    let condition =
+        if is_member { "the other members can't elect a leader" } else { "you have no backup" };
+    let exception = if is_member { ", unless another voter has them" } else { "" };
+
     // Advice must not give up data that may be intact.
-    let first = match problem {
+    let first_condition = match problem {
         StorageError::LogsWithoutSnapshot { .. } => return format!("{problem}. {state}"),
         StorageError::Undecodable { .. } => {
             return format!(
@@ -248,8 +248,8 @@ fn describe_damage(damage: &Damage, is_member: bool, data_dir: &Path) -> String 
         _ => "",
     };
     let mut advice = format!(
-        "{problem}. {state}. If {first}{condition}, {command} continues with the intact transactions. \
-         That loses {lost}{others}"
+        "{problem}. {state}. If {first_condition}{condition}, {command} continues with the intact transactions. \
+         That loses {lost}{exception}"
     );
     if let StorageError::LogGap { .. } = problem {
         advice += ". Instead, one start with snapshot.trust.empty=true keeps the transactions after the gap, \

@@ -29,6 +29,9 @@ pub(super) enum TreeState {
 }
 
 impl Engine {
+    /// Removes the logged transactions after `to`, which the leader does not have. With `reload`,
+    /// also reads the tree from the disk again. If the disk has no usable history afterwards, frees
+    /// the tree and tells the consensus.
     pub(super) fn truncate(&mut self, to: Zxid, reload: bool) -> Result<(), EngineError> {
         self.flush()?;
         warn!(%to, reload, "truncating the log: the leader does not have the later transactions");
@@ -64,6 +67,8 @@ impl Engine {
         Ok(())
     }
 
+    /// Replaces the tree and the data on disk with the snapshot that the leader has sent. Messages
+    /// to other members wait until the snapshot is durable.
     pub(super) fn install_snapshot(&mut self, zxid: Zxid) -> Result<(), EngineError> {
         self.flush()?;
         let received = self.mode.learner_mut().and_then(|learner| learner.received_snapshot.take());

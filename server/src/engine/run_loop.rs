@@ -229,10 +229,11 @@ impl Engine {
         }
         match event {
             EngineEvent::Submit(requests, _) => {
-                self.prefetch(requests.iter().map(|it| &it.request.body));
+                self.prefetch(requests.iter().map(|submitted| &submitted.request.body));
                 let mut requests = requests.into_iter();
                 loop {
                     let prepared = self.prepare_ordinary(requests.as_slice())?;
+                    // Skips the prepared requests. The next one needs the full path.
                     let Some(request) = requests.nth(prepared) else {
                         return Ok(());
                     };
@@ -318,7 +319,7 @@ impl Engine {
             PeerEvent::ElectionRefused { by } => self.step(Input::ElectionRefused { by }),
             PeerEvent::FromLearner { conn, messages } => {
                 // The consensus sees only its own messages.
-                if !messages.iter().all(|it| matches!(it, FromLearner::Zab(_))) {
+                if !messages.iter().all(|message| matches!(message, FromLearner::Zab(_))) {
                     self.step(Input::LearnerActive { conn })?;
                     self.prefetch(messages.iter().filter_map(|message| match message {
                         FromLearner::Request { body, .. } => Some(body),
@@ -381,11 +382,8 @@ impl Engine {
             PeerEvent::LeaderDisconnected { reason, .. } => {
                 warn!(reason, "the connection to the leader ended");
                 // A proxy closes the connections that it can't pass on.
-                if self
-                    .mode
-                    .member()
-                    .is_some_and(|member| member.peers.unanswered_links.keep_failing())
-                {
+                let member = self.mode.member();
+                if member.is_some_and(|member| member.peers.unanswered_links.keep_failing()) {
                     return self.step(Input::LeaderUnreachable { is_refused: true });
                 }
                 self.step(Input::LeaderDisconnected)

@@ -12,8 +12,8 @@ use zk_protocol::ids::ServerId;
 use zk_zab::wire::Resources;
 use zk_zab::{Batch, LearnerConn};
 
-/// Whether a tree is within a 32nd of a capacity. A refusal lasts that long, so that it does not end
-/// with every delete.
+/// Whether a tree fills at least 31/32 of a capacity. Writes stay refused until the tree is smaller
+/// than that, so that a single delete does not end the refusal.
 pub(super) fn is_near(tree_bytes: u64, capacity_bytes: u64) -> bool {
     tree_bytes >= capacity_bytes - capacity_bytes / 32
 }
@@ -89,12 +89,14 @@ impl Shortages {
             return;
         }
         let voters = self.voters(mode, me);
-        self.capacity = voters.iter().filter_map(|(id, it)| Some((it.capacity_bytes?, *id))).min();
-        let has_space = |id| voters.get(&id).is_some_and(|it| !it.is_disk_low);
+        self.capacity =
+            voters.iter().filter_map(|(id, voter)| Some((voter.capacity_bytes?, *id))).min();
+
+        let has_space = |id| voters.get(&id).is_some_and(|voter| !voter.is_disk_low);
         let has_quorum =
             mode.zab().is_some_and(|zab| zab.config().membership.is_quorum_of(has_space));
         let members: Vec<_> =
-            voters.iter().filter(|it| it.1.is_disk_low).map(|it| it.0.0).collect();
+            voters.iter().filter(|(_, voter)| voter.is_disk_low).map(|(id, _)| id.0).collect();
         let refuses = !has_quorum && !members.is_empty();
         match (self.refusal.is_for_disks, refuses) {
             (false, true) => error!(

@@ -64,7 +64,9 @@ impl SlowDisk {
         }
     }
 
-    /// Until the followers have answered, their disks may be just as slow.
+    /// How long an elected member's disk may take for a write before the member steps down. Until
+    /// the followers have answered, their disks may be just as slow, so the limit is then at least
+    /// `sync_limit`.
     fn elected_limit(&self, tick: Duration, sync_limit: Duration) -> Duration {
         let first = match self.followers {
             Followers::Took(took) => ELECTED_LIMIT_MIN.max(tick / 4).max(took * FOLLOWERS_FACTOR),
@@ -75,7 +77,8 @@ impl SlowDisk {
 }
 
 impl Engine {
-    /// Runs after each batch of events.
+    /// Closes held connections or steps down if the oldest unfinished write has exceeded a limit in
+    /// the module's table. Runs after each batch of events.
     pub(super) fn react_to_slow_disk(&mut self) -> Result<(), EngineError> {
         let Some(age) = self.disk.writing_since().map(|since| since.elapsed()) else {
             return Ok(());
@@ -86,7 +89,7 @@ impl Engine {
         }
         if self.limit_of_elected_member().is_some_and(|limit| age >= limit) {
             self.slow_disk.step_downs += 1;
-            let reason = "this member was elected, but its disk is slow or hangs: it votes again when the disk has finished its writes";
+            let reason = "this member was elected, but its disk is slow or hangs: the member steps down, and votes again when the disk has finished its writes";
             return self.step(Input::StepDown { reason });
         }
         if age > self.sessions.sync_limit() && self.commits_wait_for_own_disk() {
@@ -113,7 +116,9 @@ impl Engine {
         )
     }
 
-    /// With a successor, the followers are a quorum, and commit without this disk.
+    /// Whether this leader has proposals that only its own disk can commit, although the other
+    /// voters could elect another leader. If it has a successor, the followers are a quorum and
+    /// commit without this disk.
     fn commits_wait_for_own_disk(&self) -> bool {
         self.replaceable_leader().is_some_and(|zab| {
             let has_uncommitted = !zab.history().pending().is_empty();

@@ -62,7 +62,11 @@ impl StopHandle {
     /// Lets the server complete its writes, hand over leadership and end. Returns false while it
     /// reads its disk, which can't be cancelled: end the process then, the disk survives that.
     pub fn request(&self) -> bool {
-        self.0.get().inspect(|events| _ = events.send(EngineEvent::Shutdown)).is_some()
+        let Some(events) = self.0.get() else {
+            return false;
+        };
+        events.send(EngineEvent::Shutdown);
+        true
     }
 }
 

@@ -77,8 +77,9 @@ fn publish_role(status: &mut MemberStatus, zab: &Zab) {
 }
 
 fn has_same_learners(status: &MemberStatus, zab: &Zab) -> bool {
-    let published = status.learners.iter().map(|it| (it.id, it.role, it.synced));
-    published.eq(zab.learners().map(|it| (it.id, it.role, it.synced)))
+    let published =
+        status.learners.iter().map(|learner| (learner.id, learner.role, learner.synced));
+    published.eq(zab.learners().map(|learner| (learner.id, learner.role, learner.synced)))
 }
 
 fn publish_learners(

@@ -123,6 +123,8 @@ impl Engine {
         Ok(())
     }
 
+    /// Passes a client's write or sync on to be ordered, unless this server can answer the request
+    /// itself. A large write is followed by a sync, which holds the write's memory permit.
     fn submit(&mut self, request: WriteRequest) -> Result<(), EngineError> {
         let Request { session, op, .. } = request.request;
         // Its connection is being closed. The sync of such a connection holds the permit of its writes.
@@ -252,6 +254,8 @@ impl Engine {
         Ok(())
     }
 
+    /// Turns a request into the transaction `zxid`, and adds that to the next batch. `owner` is the
+    /// member through which the request came.
     fn prepare_at(&mut self, zxid: Zxid, db: &Database, request: &Request, owner: ServerId) {
         if self.writes.prepared.count() == 0 {
             self.writes.batch_time = zk_os::now();

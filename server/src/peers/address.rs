@@ -44,7 +44,8 @@ pub(super) async fn connect(
     // A configured IP address is never stale, while `seen` may be that of a NAT gateway.
     let is_fixed =
         to.host.parse::<IpAddr>().is_ok() && HostScope::of(&to.host) != HostScope::Wildcard;
-    if let Some(address) = seen.filter(|_| !is_fixed)
+    if !is_fixed
+        && let Some(address) = seen
         && let Ok(stream) =
             connect_to_any(&[(address, to.port).into()], RECENT_IP_TIMEOUT.min(limits.connect))
                 .await
@@ -198,7 +199,7 @@ mod tests {
     async fn an_address_that_does_not_answer_leaves_time_for_the_next_one() {
         let listeners = [0, BACKLOG]
             .map(|backlog| listen_on((Ipv4Addr::LOCALHOST, 0).into(), backlog).unwrap());
-        let addresses = listeners.each_ref().map(|it| it.local_addr().unwrap());
+        let addresses = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
         // The kernel drops further attempts while this one fills the backlog.
         let _waiting = TcpStream::connect(addresses[0]).await.unwrap();
         let stream = connect_to_any(&addresses, Duration::from_secs(4)).await;

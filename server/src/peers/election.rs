@@ -251,10 +251,10 @@ impl ElectionNet {
             let requested = peer.requested_dial.notified();
             let (address, seen) = {
                 let mut state = peer.state.lock();
-                let address = state.address.clone();
-                match address.filter(|_| state.connection == 0 && !state.sent) {
-                    Some(address) => (address, state.recent_ip()),
-                    None => {
+                let needs_connection = state.connection == 0 && !state.sent;
+                match state.address.clone() {
+                    Some(address) if needs_connection => (address, state.recent_ip()),
+                    _ => {
                         state.dialing = false;
                         return;
                     }
@@ -270,6 +270,7 @@ impl ElectionNet {
                 }
             };
             was_interrupted = false;
+
             if dialled.is_err()
                 && address.host.parse::<IpAddr>().is_err()
                 && let Some(ip) = self.fallback_ip(&peer)
@@ -280,6 +281,7 @@ impl ElectionNet {
                     dialled = Ok(());
                 }
             }
+
             if dialled.as_ref().is_err_and(is_refusal) {
                 (self.shared.sink)(PeerEvent::ElectionRefused { by: peer.id });
             }
@@ -339,12 +341,12 @@ impl ElectionNet {
     }
 
     async fn accept(self, listener: TcpListener) {
-        let mut nameless = BoundedTasks::new(UNIDENTIFIED_MAX);
+        let mut unidentified = BoundedTasks::new(UNIDENTIFIED_MAX);
         loop {
             match listener.accept().await {
                 Ok((stream, from)) => {
                     let net = self.clone();
-                    nameless
+                    unidentified
                         .spawn(from.ip(), async move {
                             if let Err(error) = net.receive_connection(stream, from).await {
                                 let refusals = &net.shared.security.refusals;
@@ -377,6 +379,7 @@ impl ElectionNet {
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         self.shared.security.check_login(&mut stream, limit).await?;
+
         if hello.id == self.shared.me {
             warn!(
                 %from,
@@ -388,6 +391,7 @@ impl ElectionNet {
         if !self.make_space_for(hello.id) {
             return Ok(());
         }
+
         let peer = self.get_or_add_peer(hello.id, None);
         // A peer in no configuration is dialled at the address that it announces.
         if !hello.id.is_unlisted()
@@ -399,6 +403,7 @@ impl ElectionNet {
             }
             peer.state.lock().address.get_or_insert(announced);
         }
+
         if hello.id < self.shared.me {
             // This member has the larger id: it closes the connection and dials back. The peer
             // only dials without a connection, so an older one is dead.
@@ -448,6 +453,7 @@ impl ElectionNet {
         state.connection = number;
         // Sends the last message again: the peer may have restarted.
         state.sent = false;
+
         let reader = self.clone().read_frames(Arc::clone(peer), number, read, used_recent_ip);
         let writer = write_latest(Arc::clone(peer), number, write);
         let is_identified = self.shared.me < peer.id
@@ -512,7 +518,7 @@ impl ElectionNet {
                 return;
             }
             let Ok(resolved) = resolved else { continue };
-            let resolved: Vec<_> = resolved.map(|it| it.ip().to_canonical()).collect();
+            let resolved: Vec<_> = resolved.map(|socket| socket.ip().to_canonical()).collect();
             if resolved.contains(&ip.to_canonical()) {
                 return;
             }

@@ -204,7 +204,7 @@ impl LeaderLink {
     pub fn without_address(runtime: &tokio::runtime::Handle, link: u64, sink: PeerSink) -> Self {
         let task = runtime.spawn(async move {
             sleep(UNKNOWN_ADDRESS_DELAY).await;
-            let reason = "its address is not in our configuration".to_owned();
+            let reason = "the leader's address is not in this member's configuration".to_owned();
             sink(PeerEvent::LeaderDisconnected { link, reason });
         });
         LeaderLink { outgoing: Arc::default(), task }
@@ -278,8 +278,8 @@ async fn dial(
 ) -> Result<(HostPort, PeerStream), (HostPort, HandshakeError)> {
     let (security, limit) = (&settings.security, settings.dial_timeout);
     let mut limits = DialLimits { connect: limit, other_steps: limit };
-    let (mut total_limit, mut refusal_limit) =
-        (settings.total_dial_timeout, settings.total_dial_timeout);
+    let mut total_limit = settings.total_dial_timeout;
+    let mut refusal_limit = settings.total_dial_timeout;
     let delay = destinations.first().map_or(Duration::ZERO, |leader| leader.delay);
     if settings.first_heartbeat_timeout.is_some() {
         limits.connect = limit.min(settings.heartbeat_timeout);
@@ -414,9 +414,13 @@ async fn read_all(
 
         let kilobytes = mem::take(&mut decoder.kilobytes);
         let snapshot_zxid = match messages.last() {
-            Some(&FromLeader::Zab(LeaderMessage::Snap { zxid })) => messages.pop().map(|_| zxid),
+            Some(&FromLeader::Zab(LeaderMessage::Snap { zxid })) => Some(zxid),
             _ => None,
         };
+        if snapshot_zxid.is_some() {
+            // The engine gets `SnapshotStarted` instead of this message.
+            messages.pop();
+        }
         if !messages.is_empty() {
             let read_ahead = settings.read_ahead.acquire(kilobytes).await?;
             sink(PeerEvent::FromLeader { link, messages, read_ahead });

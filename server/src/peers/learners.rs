@@ -68,7 +68,7 @@ enum Port {
 enum Disconnect {
     #[error(transparent)]
     Io(io::Error),
-    #[error("{queued} bytes are queued for it, more than the limit of {limit}")]
+    #[error("{queued} bytes are queued for this learner, more than the limit of {limit}")]
     QueueFull { queued: usize, limit: usize },
 }
 
@@ -107,7 +107,7 @@ impl Conn {
     /// Queues a message. Returns the number of queued bytes.
     fn push(&mut self, message: FromLeader) -> usize {
         if let FromLeader::Zab(LeaderMessage::Proposals(batch)) = &message
-            && batch.payloads().all(|(_, it)| it.len() <= COPIED_BYTES_MAX)
+            && batch.payloads().all(|(_, payload)| payload.len() <= COPIED_BYTES_MAX)
         {
             return self.queue.push_each(batch.payloads(), |(zxid, payload), out| {
                 write_proposal(zxid, payload, out);
@@ -398,17 +398,20 @@ impl LearnerNet {
             Refusals::log("a learner", address, "this member does not lead");
             return;
         }
+
         let introduction =
             timeout(self.shared.settings.handshake_timeout, read_learner_info(&mut read)).await;
         let Ok(Some(introduction)) = introduction else {
             Refusals::log("a learner", address, "it did not identify itself");
             return;
         };
+
         let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));
         let Introduction { member, role, dialect, message } = introduction;
         let dialect = self.shared.settings.dialect.common(dialect);
         let queue = Arc::new(SendQueue::for_learner(write, member));
         let closing = CancellationToken::new();
+
         let mut conns = self.shared.conns.lock();
         if conns.len() >= LEARNERS_MAX || !self.is_accepting(port) {
             info!(
@@ -418,12 +421,13 @@ impl LearnerNet {
             );
             return;
         }
+
         info!(%member, %address, conn = conn.0, %dialect, "a learner connected");
         (self.shared.sink)(PeerEvent::FromLearner { conn, messages: vec![message] });
         let received = Arc::default();
         let reader = tokio::spawn(self.clone().read(conn, read, Arc::clone(&received)));
         let writer = self.clone().write(conn, Arc::clone(&queue), closing.clone());
-        let mut conn_ends = Conn {
+        let mut connection = Conn {
             has_heartbeats: dialect.has(Capability::Heartbeats),
             role,
             heartbeat_timeout: None,
@@ -439,8 +443,8 @@ impl LearnerNet {
             last_zxid_sent: -1,
             received,
         };
-        conn_ends.keep_alive(self.heartbeat_timeout(&conns));
-        conns.insert(conn, conn_ends);
+        connection.keep_alive(self.heartbeat_timeout(&conns));
+        conns.insert(conn, connection);
     }
 
     async fn read(self, conn: LearnerConn, read: PeerReadHalf, received: Arc<Mutex<Received>>) {
@@ -456,7 +460,8 @@ impl LearnerNet {
                 Err(error) => break Disconnect::Io(error),
             };
             {
-                let is_request = |it: &&FromLearner| matches!(it, FromLearner::Request { .. });
+                let is_request =
+                    |message: &&FromLearner| matches!(message, FromLearner::Request { .. });
                 let mut received = received.lock();
                 received.packets += messages.len();
                 received.requests += messages.iter().filter(is_request).count();
@@ -532,7 +537,7 @@ impl LearnerNet {
         }
 
         let (chunks, mut received) = mpsc::channel::<Vec<u8>>(CHUNKS_MAX);
-        let making = tokio::task::spawn_blocking(move || {
+        let producer = tokio::task::spawn_blocking(move || {
             let mut out = io::BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(chunks));
             let zxid = transfer(&mut out)?;
             io::Write::flush(&mut out)?;
@@ -549,7 +554,7 @@ impl LearnerNet {
             }
         }
         write.flush().await?;
-        making.await.map_err(io::Error::other)?
+        producer.await.map_err(io::Error::other)?
     }
 
     fn progress_reporter(&self, conn: LearnerConn) -> ProgressReporter {

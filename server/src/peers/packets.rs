@@ -169,7 +169,9 @@ impl PacketReader {
 
         let packets = Bytes::from(mem::take(&mut self.fragments));
         if QuorumPacket::complete_len(&packets, self.data_max) < packets.len() {
-            return Err(invalid_data("invalid quorum packet: its fragments are no whole packets"));
+            return Err(invalid_data(
+                "invalid quorum packet: its fragments do not add up to whole packets",
+            ));
         }
         // Decoded identities take many times their bytes.
         if packets.len() - QuorumPacket::data_len(&packets) > 2 * IDENTITY_BYTES_MAX {

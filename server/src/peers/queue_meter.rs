@@ -37,7 +37,7 @@ impl QueueMeter {
 
     pub(super) fn count_sent(&mut self, bytes: usize) {
         if let Some(Marker { sample, packets, .. }) =
-            self.marker.take_if(|it| bytes > 0 && it.bytes_ahead <= bytes)
+            self.marker.take_if(|marker| bytes > 0 && marker.bytes_ahead <= bytes)
         {
             let (learner, waited) = (&self.learner, ms(sample.at.elapsed()));
             let weight = sample.weight.saturating_add((packets - 1) as u32);

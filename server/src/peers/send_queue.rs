@@ -94,7 +94,7 @@ struct State<W> {
     parts: VecDeque<Part>,
     /// Bytes in `rest`, `fragmented` and `parts`, and those that the task is sending.
     parts_bytes: usize,
-    /// The last of these.
+    /// The part of `parts_bytes` that the task is sending.
     sending_bytes: usize,
     /// The packets after `parts`.
     packets: Writer,
@@ -173,7 +173,7 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
     /// Queues a heartbeat ahead of all other packets, and otherwise as [`SendQueue::push`] does.
     pub(super) fn push_heartbeat(&self, heartbeat: &QuorumPacket) -> usize {
         let mut state = self.state.lock();
-        // One capability has both.
+        // A peer that knows heartbeats also knows fragments.
         state.allows_fragments = true;
         heartbeat.write(&mut state.heartbeats);
         state.queued_bytes() + state.heartbeats.len()

@@ -101,8 +101,9 @@ impl PeerSecurity {
         limit: Duration,
     ) -> Result<PeerStream, HandshakeError> {
         address::reduce_latency(&stream)?;
-        let Some(tls) = self.tls.as_ref().filter(|_| self.accepts_tls) else {
-            return Ok(PeerStream::plain(stream));
+        let tls = match &self.tls {
+            Some(tls) if self.accepts_tls => tls,
+            _ => return Ok(PeerStream::plain(stream)),
         };
         within(limit, async {
             if self.accepts_plain && !begins_with_handshake(&stream).await? {
@@ -129,8 +130,9 @@ impl PeerSecurity {
     ) -> Result<PeerStream, HandshakeError> {
         let limit = limits.other_steps;
         let stream = address::connect(to, recent_ip, limits).await.inspect(configure)?;
-        let Some(tls) = self.tls.as_ref().filter(|_| self.connects_with_tls) else {
-            return Ok(PeerStream::plain(stream));
+        let tls = match &self.tls {
+            Some(tls) if self.connects_with_tls => tls,
+            _ => return Ok(PeerStream::plain(stream)),
         };
         let address = stream.peer_addr()?.ip();
         let secured = match within(limit, tls.connect(buffered(stream), address)).await {
@@ -236,8 +238,7 @@ impl PeerStream {
 
 impl PeerReadHalf {
     fn new(socket: ReadSocket) -> Self {
-        let peeked = None;
-        PeerReadHalf { socket, peeked }
+        PeerReadHalf { socket, peeked: None }
     }
 
     /// Returns the next byte without consuming it; `None` at the end of the stream.

@@ -47,7 +47,7 @@ pub enum StorageError {
         found: &'static str,
     },
     /// The directory has no data, but a subdirectory has.
-    #[error("{} has no ZooKeeper data, but {} has; use that as dataDir or dataLogDir (on Kubernetes: spec.adopt), or move it out of {} to start empty", path.display(), found.display(), path.display())]
+    #[error("{} has no ZooKeeper data, but {} has; use that subdirectory as dataDir or dataLogDir (on Kubernetes: spec.adopt), or move it out of {} to start empty", path.display(), found.display(), path.display())]
     NestedData {
         /// dataDir or dataLogDir.
         path: PathBuf,

@@ -87,10 +87,10 @@ pub(crate) fn wait_for_status(member: &Server, holds: impl Fn(&Value) -> bool) -
 
 #[track_caller]
 fn wait_until_archived(member: &Server, zxid: Zxid) -> Value {
-    wait_for_status(member, |it| {
-        zxid_of(&it["restorable"]["until"]) >= Some(zxid)
-            && it["error"].is_null()
-            && it["lagSeconds"] == 0.0
+    wait_for_status(member, |status| {
+        zxid_of(&status["restorable"]["until"]) >= Some(zxid)
+            && status["error"].is_null()
+            && status["lagSeconds"] == 0.0
     })
 }
 
@@ -103,8 +103,8 @@ pub(crate) fn create_archived(member: &Server, path: &str) -> Zxid {
 
 #[track_caller]
 pub(crate) fn wait_for_error(member: &Server, reason: &str, text: &str) -> Value {
-    wait_for_status(member, |it| {
-        it["error"]["reason"] == reason && it["error"]["message"].to_string().contains(text)
+    wait_for_status(member, |status| {
+        status["error"]["reason"] == reason && status["error"]["message"].to_string().contains(text)
     })
 }
 
@@ -289,9 +289,10 @@ fn another_ensemble_neither_writes_to_an_archive_nor_expires_it() {
     let same_zxids = start(&s3, "S", expiry);
     let later_epoch = start(&s3, "S", &format!("{expiry}standaloneEnabled=false\n"));
     wait_for_error(&same_zxids.members[0], "ForeignArchive", "has later transactions");
-    for (other, text) in
-        [(same_zxids, "not in this ensemble's history"), (later_epoch, "has never had")]
-    {
+    for (other, text) in [
+        (same_zxids, "not in this ensemble's history"),
+        (later_epoch, "can't prove that the last archived"),
+    ] {
         for path in ["/a", "/b", "/c"] {
             create(&other.members[0], path);
         }
@@ -334,10 +335,12 @@ fn the_verification_finds_a_deleted_snapshot_and_the_transactions_of_a_copy() {
     let member = &owner.members[0];
     let assert_verification_fails = |backup: &str, text: &str| {
         assert_eq!(post(member, &format!("backup?name={backup}")), 200);
-        wait_for_status(member, |it| it["verification"]["error"].to_string().contains(text));
+        wait_for_status(member, |status| {
+            status["verification"]["error"].to_string().contains(text)
+        });
     };
     create_archived(member, "/start");
-    wait_for_status(member, |it| it["verification"].is_object());
+    wait_for_status(member, |status| status["verification"].is_object());
     create_archived(member, "/a");
     fs::remove_file(&files(&s3, "snapshots")[0]).unwrap();
     assert_verification_fails("first", "lifecycle rules");
@@ -362,11 +365,12 @@ fn a_damaged_segment_is_found_named_as_a_gap_and_followed_by_a_snapshot() {
     ensemble.members[0].kill();
     fs::write(files(&s3, "logs").pop().unwrap(), "damage").unwrap();
     ensemble.start_all().unwrap();
-    let status =
-        wait_for_status(&ensemble.members[0], |it| zxid_of(&it["newestSnapshot"]) == Some(last));
+    let status = wait_for_status(&ensemble.members[0], |status| {
+        zxid_of(&status["newestSnapshot"]) == Some(last)
+    });
     assert_eq!(zxid_of(&status["gaps"][0]["until"]), Some(last));
-    wait_for_status(&ensemble.members[0], |it| {
-        it["verification"].get("error") == Some(&Value::Null)
+    wait_for_status(&ensemble.members[0], |status| {
+        status["verification"].get("error") == Some(&Value::Null)
     });
     assert_eq!(open(&s3).catalog().damaged.len(), 1);
 }
@@ -389,10 +393,11 @@ fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
     create_archived(member, "/a");
     let last = create(member, "/b");
     assert_eq!(post(member, "backup?name=nightly"), 200);
-    let status = wait_for_status(member, |it| it["backups"][0]["state"] == "completed");
+    let status = wait_for_status(member, |status| status["backups"][0]["state"] == "completed");
     assert_eq!(zxid_of(&status["backups"][0]), Some(last));
     assert_eq!(post(member, "backup?name=nightly"), 200);
-    let later = wait_for_status(member, |it| zxid_of(&it["restorable"]["from"]) == Some(last));
+    let later =
+        wait_for_status(member, |status| zxid_of(&status["restorable"]["from"]) == Some(last));
     assert_eq!(later["backups"], status["backups"]);
     assert_eq!(["snapshots", "logs"].map(|dir| files(&s3, dir).len()), [1, 1]);
 
@@ -412,9 +417,9 @@ fn of_two_new_ensembles_with_equal_trees_only_the_owners_members_can_continue() 
         leader.wait_for_line(&["new sessions get keyed passwords"]).unwrap();
     }
     assert_eq!(post(&owner.members[0], "archive?active=true"), 200);
-    wait_for_status(&owner.members[1], |it| it["canContinue"] == true);
-    let status = wait_for_status(&other.members[0], |it| {
-        it["canContinue"] == true || it["error"]["reason"] == "ForeignArchive"
+    wait_for_status(&owner.members[1], |status| status["canContinue"] == true);
+    let status = wait_for_status(&other.members[0], |status| {
+        status["canContinue"] == true || status["error"]["reason"] == "ForeignArchive"
     });
     assert_eq!(status["canContinue"], false);
 }
@@ -431,7 +436,7 @@ fn an_empty_tree_without_a_key_proves_nothing() {
         client.ask(op::CLOSE_SESSION, b"").unwrap();
     }
     assert_eq!(post(&owner.members[0], "archive?active=true"), 200);
-    wait_for_error(&other.members[0], "ForeignArchive", "has never had");
+    wait_for_error(&other.members[0], "ForeignArchive", "can't prove that the last archived");
 }
 
 #[test]
@@ -458,8 +463,9 @@ fn a_backup_waits_for_a_sync_with_the_leader_which_may_be_apaches() {
     create_archived(member, "/start");
     leader.pause().unwrap();
     assert_eq!(post(member, "backup?name=b"), 200);
-    let is_completed = |it: &Value| it["backups"][0]["state"] == "completed";
-    let status = wait_for_status(member, |it| is_completed(it) || !it["error"].is_null());
+    let is_completed = |status: &Value| status["backups"][0]["state"] == "completed";
+    let status =
+        wait_for_status(member, |status| is_completed(status) || !status["error"].is_null());
     leader.resume().unwrap();
     assert!(!is_completed(&status));
     wait_for_status(member, is_completed);
@@ -472,7 +478,7 @@ fn stop_after_three_snapshots(s3: &S3) -> Ensemble {
     for index in 0..2 {
         create_archived(member, &format!("/{index}"));
         assert_eq!(post(member, &format!("backup?name={index}")), 200);
-        wait_for_status(member, |it| it["backups"][index]["state"] == "completed");
+        wait_for_status(member, |status| status["backups"][index]["state"] == "completed");
     }
     member.kill();
     ensemble
@@ -493,7 +499,7 @@ fn an_unreadable_base_stops_the_expiry_but_not_the_verification() {
     // A missing object ends the retries of the download, whose delays are random.
     ensemble.members[0].wait_for_line(&["Retrying"]).unwrap();
     fs::remove_file(&snapshots[1]).unwrap();
-    let status = wait_for_status(&ensemble.members[0], |it| it["verification"].is_object());
+    let status = wait_for_status(&ensemble.members[0], |status| status["verification"].is_object());
     assert_eq!(status["verification"]["error"], Value::Null);
     assert!(status["expiryError"].as_str().unwrap().starts_with("can't read"));
     assert!(snapshots[0].exists());
@@ -516,8 +522,8 @@ fn the_log_before_a_new_snapshot_and_the_base_of_an_expiry_are_verified() {
         fs::write(&damaged, "damage").unwrap();
         member.edit_config(|text| text + expiry).unwrap();
         ensemble.start_all().unwrap();
-        wait_for_status(&ensemble.members[0], |it| {
-            it["verification"].get("error") == Some(&Value::Null)
+        wait_for_status(&ensemble.members[0], |status| {
+            status["verification"].get("error") == Some(&Value::Null)
         });
         assert!(damaged.with_extension("damaged").exists(), "{dir}");
         assert!(snapshots[0].exists());

@@ -30,7 +30,9 @@ impl Archived {
         for round in 0..3 {
             if round > 0 {
                 assert_eq!(post(member, &format!("backup?name={round}")), 200);
-                wait_for_status(member, |it| it["backups"][round - 1]["state"] == "completed");
+                wait_for_status(member, |status| {
+                    status["backups"][round - 1]["state"] == "completed"
+                });
             }
             for name in ["a", "b"] {
                 create_archived(member, &format!("/{name}{round}"));
@@ -47,7 +49,7 @@ impl Archived {
         let before = fs::read(&heartbeat).ok();
         self.ensemble.start_all().unwrap();
         let status =
-            wait_for_status(&self.ensemble.members[0], |it| it["verification"].is_object());
+            wait_for_status(&self.ensemble.members[0], |status| status["verification"].is_object());
         wait_until("a heartbeat", PATIENCE, || fs::read(&heartbeat).ok() != before).unwrap();
         self.ensemble.members[0].kill();
         status
@@ -68,8 +70,8 @@ impl Archived {
 }
 
 fn sorted(dir: &Path) -> Vec<PathBuf> {
-    let mut files = Vec::from_iter(fs::read_dir(dir).unwrap().map(|it| it.unwrap().path()));
-    files.retain(|it| !name(it).contains('#'));
+    let mut files = Vec::from_iter(fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()));
+    files.retain(|file| !name(file).contains('#'));
     files.sort();
     files
 }
@@ -82,8 +84,8 @@ fn name(file: &Path) -> &str {
 fn the_deletion_or_truncation_of_any_object_fails_the_verification() {
     let archive = Archived::new("");
     let mut files =
-        ["logs", "snapshots", "sessions", "", ".."].map(|it| archive.files(it)).concat();
-    files.retain(|it| it.is_file());
+        ["logs", "snapshots", "sessions", "", ".."].map(|dir| archive.files(dir)).concat();
+    files.retain(|file| file.is_file());
     for file in files {
         assert!(archive.run("verify", 0).contains("no damage"));
         let content = fs::read(&file).unwrap();
@@ -99,13 +101,17 @@ fn the_deletion_or_truncation_of_any_object_fails_the_verification() {
 #[test]
 fn verify_lists_all_damage_and_the_moments_that_remain() {
     let archive = Archived::new("");
-    let [logs, snapshots, sessions] = ["logs", "snapshots", "sessions"].map(|it| archive.files(it));
+    let [logs, snapshots, sessions] =
+        ["logs", "snapshots", "sessions"].map(|dir| archive.files(dir));
     let damaged = [&snapshots[0], &snapshots[1], &logs[0], logs.last().unwrap(), &sessions[0]];
     for file in damaged {
         fs::write(file, "damage\n".repeat(1000)).unwrap();
     }
     let report: Value = archive.run("verify -o json", 1).parse().unwrap();
-    assert!(damaged.iter().all(|it| report["problems"].to_string().contains(name(it))), "{report}");
+    assert!(
+        damaged.iter().all(|file| report["problems"].to_string().contains(name(file))),
+        "{report}"
+    );
     assert_eq!(report["gaps"].as_array().unwrap().len(), 2, "{report}");
     for end in ["from", "to"] {
         let zxid = report["restorable"][0][end]["zxid"].as_str().unwrap();
@@ -140,7 +146,9 @@ fn an_encrypted_archive_is_read_without_an_intact_manifest() {
     let intact = fs::read_to_string(&manifest).unwrap();
     let other_history = intact.replace(name(&archive.history()), "0123456789abcdef");
     for content in [None, Some("{"), Some(&*other_history)] {
-        content.map_or_else(|| fs::remove_file(&manifest), |it| fs::write(&manifest, it)).unwrap();
+        content
+            .map_or_else(|| fs::remove_file(&manifest), |text| fs::write(&manifest, text))
+            .unwrap();
         assert!(archive.run("list --encryption-key-file key", 3).contains("\nrestorable "));
         assert!(archive.run("verify --encryption-key-file key", 1).contains("manifest.json"));
         for key in ["", " --encryption-key-file wrong", " --encryption-key-file missing"] {
@@ -169,7 +177,7 @@ fn a_member_proves_and_continues_a_history_without_a_manifest() {
     archive.ensemble.members[0].edit_config(|text| text + "archive.standby=true\n").unwrap();
     archive.ensemble.start_all().unwrap();
     let member = &mut archive.ensemble.members[0];
-    wait_for_status(member, |it| it["canContinue"] == true);
+    wait_for_status(member, |status| status["canContinue"] == true);
     member.kill();
     assert!(!manifest.exists());
     fs::remove_file(proof).unwrap();

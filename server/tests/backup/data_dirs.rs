@@ -276,7 +276,7 @@ fn a_damaged_snapshot_is_reported_and_an_older_one_is_used() {
     let list = succeeds(disk.path(), &format!("archive list {url} -o json"));
     let list: serde_json::Value = serde_json::from_str(&list).unwrap();
     let files = fs::read_dir(disk.path().join("archive")).unwrap().flatten();
-    let history = files.map(|it| it.path()).find(|it| it.is_dir()).unwrap();
+    let history = files.map(|entry| entry.path()).find(|path| path.is_dir()).unwrap();
     damage(&history.join(list["snapshots"][1]["name"].as_str().unwrap()));
     damage(&snapshot);
     assert!(exits(disk.path(), &verify, 1).contains("damaged"));
@@ -291,8 +291,8 @@ fn an_archive_with_a_marked_object_or_without_its_end_fails_the_verification() {
     disk.snapshot(0x1_0000_0003);
     disk.write(1, 4..=5, Fate::Logged);
     let [_, url] = disk.sources();
-    let files = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|it| it.unwrap().path());
-    let history = files(disk.path().join("archive")).find(|it| it.is_dir()).unwrap();
+    let files = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let history = files(disk.path().join("archive")).find(|path| path.is_dir()).unwrap();
     let mark_oldest = |dir| {
         let oldest = files(history.join(dir)).min().unwrap();
         fs::write(oldest.with_extension("damaged"), "").unwrap();
@@ -311,7 +311,7 @@ fn an_imported_archive_shows_the_loss_of_its_last_segment() {
     let disk = Disk::new();
     let [_, url] = disk.sources();
     let files = fs::read_dir(disk.path().join("archive")).unwrap().flatten();
-    let history = files.map(|it| it.path()).find(|it| it.is_dir()).unwrap();
+    let history = files.map(|entry| entry.path()).find(|path| path.is_dir()).unwrap();
     fs::remove_dir_all(history.join("logs")).unwrap();
     disk.refuses(&url, "latest", "gap after");
     exits(disk.path(), &format!("archive verify {url}"), 1);
@@ -379,9 +379,9 @@ fn init_reports_what_it_restored_and_refuses_a_late_correction() {
     disk.write(1, 4..=5, Fate::Logged);
     let ([_, url], dir) = (disk.sources(), disk.path());
     let files = fs::read_dir(dir.join("archive")).unwrap().flatten();
-    let history = files.map(|it| it.path()).find(|it| it.is_dir()).unwrap();
+    let history = files.map(|entry| entry.path()).find(|path| path.is_dir()).unwrap();
     let snapshots = fs::read_dir(history.join("snapshots")).unwrap().flatten();
-    damage(&snapshots.map(|it| it.path()).max().unwrap());
+    damage(&snapshots.map(|entry| entry.path()).max().unwrap());
     fs::write(dir.join("zoo.cfg"), "dataDir=new\nclientPort=1\n").unwrap();
     let init = |from: &str, at| {
         format!(

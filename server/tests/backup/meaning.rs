@@ -51,7 +51,10 @@ fn a_restored_node_has_no_version_that_a_later_write_gave_it() {
         assert_eq!(info.digest, Some((info.zxid, database.digest())));
         fs::remove_dir_all(new).unwrap();
         let stats = paths.map(|path| database.tree.get(path).unwrap().stat());
-        (stats.map(|it| (it.version, it.aversion)), text.contains("raised the versions of 3 nodes"))
+        (
+            stats.map(|stat| (stat.version, stat.aversion)),
+            text.contains("raised the versions of 3 nodes"),
+        )
     };
     let raised = ([(1, 0), (1, 0), (3, 0), (1, 2), (2, 0)], true);
     assert_eq!(restore("", 0), raised);
@@ -137,7 +140,7 @@ fn a_member_that_joins_with_an_empty_disk_reports_that_certificates_need_users()
     wait_until("the report", PATIENCE, || {
         member
             .admin_page("/member")
-            .is_some_and(|it| it.json().to_string().contains("users for its certificates"))
+            .is_some_and(|page| page.json().to_string().contains("users for its certificates"))
     })
     .unwrap();
 }

@@ -105,7 +105,7 @@ impl Workload {
         }
         let paths: Vec<_> = self.tree.keys().cloned().collect();
         let path = &paths[self.random.usize(..paths.len())];
-        let is_leaf = !paths.iter().any(|it| it.starts_with(&format!("{path}/")));
+        let is_leaf = !paths.iter().any(|other| other.starts_with(&format!("{path}/")));
         let node = self.tree.get_mut(path).unwrap();
         let op = match self.random.usize(..10) {
             0..4 if !node.is_ephemeral => {
@@ -167,9 +167,9 @@ impl Workload {
         let mut tree = self.states[index].tree.clone();
         tree.retain(|_, node| !node.is_ephemeral);
         for (path, node) in &mut tree {
-            let later = self.states[index..].iter().filter_map(|it| it.tree.get(path));
-            node.counter = later.map(|it| it.counter).max().unwrap();
-            let writes = self.states[index + 1..].iter().flat_map(|it| &it.writes);
+            let later = self.states[index..].iter().filter_map(|state| state.tree.get(path));
+            node.counter = later.map(|later_node| later_node.counter).max().unwrap();
+            let writes = self.states[index + 1..].iter().flat_map(|state| &state.writes);
             let above =
                 writes.filter(|(written, _)| written == path).map(|(_, version)| version + 1);
             node.version = above.fold(node.version, i32::max);

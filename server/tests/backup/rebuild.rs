@@ -117,7 +117,7 @@ fn an_ensemble_that_returns_after_its_rebuild_stops_archiving() {
     let new = started(bucket.path());
     member.resume().unwrap();
 
-    wait_for_error(member, "ForeignArchive", "was rebuilt from it");
+    wait_for_error(member, "ForeignArchive", "was rebuilt from this archive");
     create_archived(&new.members[0], "/more");
 }
 

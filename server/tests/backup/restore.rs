@@ -158,14 +158,20 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
         assert_eq!(read_members(&new.members[0]), "");
     }
     // Each restore raises the versions for the next one.
-    let content =
-        |tree: Tree| Vec::from_iter(tree.into_iter().map(|(path, it)| (path, it.data, it.reader)));
+    let content = |tree: Tree| {
+        Vec::from_iter(tree.into_iter().map(|(path, node)| (path, node.data, node.reader)))
+    };
     let member = &old.members[0];
     let target =
         format!("--server {} --admin 127.0.0.1:{} --user super", member.client, member.admin_port);
     for index in indexes {
         let at = moment(index);
-        succeeds(old.dir(), &format!("restore {target} --timeout 60 {ROOT} --at {at} --yes"));
+        let output =
+            run(old.dir(), &format!("restore {target} --timeout 60 {ROOT} --at {at} --yes"));
+        // A random moment may lie between two deletions.
+        let splits_series = String::from_utf8_lossy(&output.stderr)
+            .contains("in the middle of a series of deletions");
+        assert_eq!(output.status.code(), Some(if splits_series { 3 } else { 0 }), "{output:?}");
         assert_eq!(
             content(read_tree(member, 0)),
             content(workload.restored(index)),
@@ -180,18 +186,20 @@ fn a_restored_member_has_no_old_sessions_and_grows_to_three_new_members() {
     let s3 = S3::start().unwrap();
     let (old, archive, mut workload) = start_archived("SS", &s3);
     let new_key = ["new sessions get keyed passwords"];
-    wait_until("a key", PATIENCE, || old.members.iter().any(|it| it.log().contains(new_key[0])))
-        .unwrap();
+    wait_until("a key", PATIENCE, || {
+        old.members.iter().any(|member| member.log().contains(new_key[0]))
+    })
+    .unwrap();
     workload.run(30);
     wait_until_archived(&archive, workload.last_zxid());
     let mut new = configure(
         "SSS",
         "reconfigEnabled=true\nskipACL=yes\nstandaloneEnabled=false\ndb.autocreate=false\n",
     );
-    let line = |it: &Server| {
+    let line = |server: &Server| {
         format!(
             "server.{}=127.0.0.1:{}:{}:participant;{}",
-            it.id, it.quorum_port, it.election_port, it.client
+            server.id, server.quorum_port, server.election_port, server.client
         )
     };
     let lines: Vec<_> = new.members.iter().map(line).collect();

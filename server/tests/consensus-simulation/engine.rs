@@ -279,7 +279,7 @@ impl Simulation {
             Output::SearchLog { conn, end, log_from, .. } => {
                 let found = member.disk.entries_after(end, log_from);
                 let is_stuck = self.stuck_disks.contains(&id);
-                let found = found.map(|(before, _)| before).filter(|_| !is_stuck);
+                let found = if is_stuck { None } else { found.map(|(before, _)| before) };
                 let incarnation = member.incarnation;
                 let stall_ms =
                     SEARCH_STALL_MS.min(self.params.init_limit * self.params.tick_ms / 2);
@@ -311,7 +311,7 @@ impl Simulation {
                 member.history_unusable = false;
                 member.disk.install_snapshot(zxid, tree);
             }
-            Output::Deliver(batch) => batch.entries().for_each(|it| self.deliver(id, &it)),
+            Output::Deliver(batch) => batch.entries().for_each(|entry| self.deliver(id, &entry)),
             Output::ConfigsProposed(configs) => member.disk.write_proposed_configs(configs),
             // Members need no configuration to reach each other here.
             Output::ConfigReported(_) => {}
@@ -432,7 +432,7 @@ impl Simulation {
         member.serving = true;
         let zab = member.zab.as_ref().expect("the member is running");
         let epoch = zab.current_epoch();
-        let leader = member.leader.filter(|_| !member.accepts_learners);
+        let leader = if member.accepts_learners { None } else { member.leader };
         if leader.is_none() {
             member.leading_epoch = Some(epoch);
             self.counters.elections += 1;

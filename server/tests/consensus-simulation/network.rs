@@ -76,7 +76,7 @@ impl Endpoint {
         while let Some((at, Packet::FromLeader(LeaderMessage::Proposals(next)))) =
             self.incoming.front()
             && *at <= now
-            && entries.last().is_none_or(|it| it.zxid.next() == next.first())
+            && entries.last().is_none_or(|last| last.zxid.next() == next.first())
         {
             entries.extend(next.entries());
             self.incoming.pop_front();

@@ -35,7 +35,10 @@ impl Simulation {
             return self.schedule(retry, to, move |sim| sim.deliver_notification(from, to));
         }
         let notification = self.network.notifications.remove(&(from, to));
-        let Some(notification) = notification.filter(|_| !is_lost) else {
+        if is_lost {
+            return;
+        }
+        let Some(notification) = notification else {
             return;
         };
         let from = server_id(from);

@@ -20,7 +20,7 @@ impl Simulation {
         let (Some(zab), Some(epoch)) = (&member.zab, member.leading_epoch) else {
             return;
         };
-        let last = outputs.iter().rposition(|it| matches!(it, Output::Deliver(_)));
+        let last = outputs.iter().rposition(|output| matches!(output, Output::Deliver(_)));
         for (at, output) in outputs.iter().enumerate() {
             let Output::Deliver(batch) = output else {
                 continue;
@@ -30,7 +30,9 @@ impl Simulation {
                 continue;
             }
             let learners = zab.learners();
-            for follower in learners.filter(|it| it.synced && it.role == Role::Participant) {
+            for follower in
+                learners.filter(|learner| learner.synced && learner.role == Role::Participant)
+            {
                 let is_commit = |output: &Output| match output {
                     Output::ToLearner {
                         conn,
@@ -146,7 +148,10 @@ impl Simulation {
         self.input(id, input);
         let member = &self.members[id];
         let has_left = member.is_up() && member.ended_roles != ended_roles && !member.reconfigured;
-        if let Some(step) = step.filter(|_| has_left && !is_tampered) {
+        if let Some(step) = step
+            && has_left
+            && !is_tampered
+        {
             self.checker.reject(id, step, "it leaves its leader");
         }
     }

@@ -66,7 +66,7 @@ impl Simulation {
     ) -> Option<Config> {
         let Member { disk, serving, .. } = &self.members[id];
         let active = self.config_on_disk(id);
-        let proposed = disk.proposed_configs.last().filter(|_| !serving);
+        let proposed = if *serving { None } else { disk.proposed_configs.last() };
         // Until it serves, an Apache leader's tree may have an older configuration, or that of the
         // ensemble from which its data was copied.
         let is_unreliable = is_like_apache(conn) && !serving;
@@ -108,7 +108,7 @@ impl Simulation {
         let proposed = self.initialized().filter_map(proposed);
         let proposed = proposed.filter(|config| config.version > active.version);
         let mut configs = proposed.chain([&active]);
-        configs.any(|it| !it.membership.is_quorum(self.initialized().map(server_id)))
+        configs.any(|config| !config.membership.is_quorum(self.initialized().map(server_id)))
     }
 
     /// Whether the ensemble can't elect a leader although all members run:

@@ -185,7 +185,8 @@ async fn members_that_were_different_standalone_servers_get_the_leaders_data() {
         let client = connect(alone.connect_string()).await;
         create_with_retries(&client, path).await;
         alone.members[0].kill();
-        let [from, to] = [&alone.members[0], member].map(|it| it.dir.join("data/version-2"));
+        let [from, to] =
+            [&alone.members[0], member].map(|server| server.dir.join("data/version-2"));
         fs::rename(from, to).unwrap();
     }
     ensemble.start_all().unwrap();

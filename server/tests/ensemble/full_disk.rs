@@ -348,7 +348,7 @@ async fn a_server_deletes_no_more_history_while_its_file_system_has_not_freed_th
     }
     // Open files keep their space, as all deleted files do for a while on btrfs.
     let entries = fs::read_dir(disks[0].path().join("version-2")).unwrap();
-    let _open: Vec<_> = entries.map(|it| File::open(it.unwrap().path())).collect();
+    let _open: Vec<_> = entries.map(|entry| File::open(entry.unwrap().path())).collect();
     let stat = rustix::fs::statvfs(disks[0].path()).unwrap();
     let ballast = vec![0; (stat.f_bavail * stat.f_frsize - DISK_BYTES * 18 / 100) as usize];
     fs::write(disks[0].path().join("ballast"), ballast).unwrap();

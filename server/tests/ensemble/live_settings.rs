@@ -74,7 +74,7 @@ fn live_keys_apply_to_open_sessions_and_return_to_their_defaults() {
     server.wait_for_line(&["exceed limit.b.bytesPerSecond"]).unwrap();
 
     swap_config(server, &format!("{original}\nlogLevel=loud\n"));
-    let settings = wait_for_field(server, "settings", |it| it["problem"].is_string());
+    let settings = wait_for_field(server, "settings", |settings| settings["problem"].is_string());
     assert!(settings["problem"].as_str().unwrap().contains("logLevel: `loud` must be"));
     assert_eq!(settings["live"]["maxClientCnxns"], "1");
     assert!(connect(server).is_err());

@@ -39,7 +39,7 @@ async fn a_member_with_a_wrong_password_or_without_a_login_is_refused_by_name() 
     for member in &mut ensemble.members {
         member.start().unwrap();
     }
-    for refusal in ["wrong password for user `member`", "it did not log in"] {
+    for refusal in ["wrong password for user `member`", "the other member did not log in"] {
         ensemble.members[..2].iter_mut().for_each(|member| member.wait_until_it_serves().unwrap());
         for log in ["refused a", r#""memberLogin","scheme":"sasl""#] {
             let line = [log, "127.0.0.1", refusal];

@@ -20,7 +20,7 @@ async fn writes_that_add_data_are_refused_before_one_voter_reaches_its_memory_li
     };
     limit(1);
     wait_for_refusal(true);
-    assert_eq!(wait_for_field(small, "memory", |it| it["low"] == true)["limitBytes"], 1);
+    assert_eq!(wait_for_field(small, "memory", |memory| memory["low"] == true)["limitBytes"], 1);
     assert_eq!(leader.metric("zk_memory_refusing_writes"), Ok(1));
     assert!(doctor(leader).contains("memory limit"));
     limit(LIMIT_BYTES);

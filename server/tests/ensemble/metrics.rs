@@ -26,7 +26,7 @@ fn connect(server: &Server) -> Client {
 fn wait_for_value(port: MetricsPort, series: &str, range: impl RangeBounds<f64>) {
     let mut last = None;
     let reached = wait_until(series, PATIENCE, || {
-        last = port.scrape().ok().and_then(|mut it| it.values.remove(series));
+        last = port.scrape().ok().and_then(|mut scrape| scrape.values.remove(series));
         last.is_some_and(|value| range.contains(&value))
     });
     assert!(reached.is_ok(), "{series} is {last:?}");

@@ -105,7 +105,7 @@ fn a_member_does_not_start_with_fewer_open_files_than_strangers_can_take() {
     let mut ensemble = configure("S", "");
     ensemble.members[0].wrapper = ["prlimit", "--nofile=256:256"].map(Into::into).into();
     assert!(ensemble.start_all().is_err());
-    assert!(ensemble.members[0].log().contains("raise it to at least 1024"));
+    assert!(ensemble.members[0].log().contains("raise the limit to at least 1024"));
 }
 
 #[test]

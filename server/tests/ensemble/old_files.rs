@@ -32,7 +32,7 @@ pub(crate) fn doctor(member: &Server) -> String {
 /// Flips a bit of `text` in place.
 fn damage(path: &Path, text: &str) {
     let bytes = fs::read(path).unwrap();
-    let at = bytes.windows(text.len()).position(|it| it == text.as_bytes()).unwrap() + 1;
+    let at = bytes.windows(text.len()).position(|window| window == text.as_bytes()).unwrap() + 1;
     let file = File::options().write(true).open(path).unwrap();
     file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
 }

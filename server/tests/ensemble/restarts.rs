@@ -48,7 +48,7 @@ async fn restart_each_under_load(config: &str) -> Ensemble {
 async fn a_rolling_restart_under_load_leaves_the_history_of_each_member_whole() {
     let mut ensemble = restart_each_under_load("").await;
     let undo_from =
-        |member| wait_for_disk(member, |it| it["undoFrom"].is_object())["undoFrom"].take();
+        |member| wait_for_disk(member, |disk| disk["undoFrom"].is_object())["undoFrom"].take();
     let reported = Vec::from_iter(ensemble.members.iter().map(undo_from));
     assert_eq!(count_gaps(&mut ensemble), [0; 3]);
     assert!(reported.iter().all(|from| from["zxid"] == "0x0"), "{reported:?}");

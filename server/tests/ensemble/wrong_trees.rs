@@ -169,7 +169,7 @@ fn stopped_with_wrong_tree(wrong: usize) -> Ensemble {
     create(&ensemble.members[0], "/lost");
     for member in &ensemble.members {
         let read = || inspect(&member.dir.join("data"), &member.dir.join("logs")).ok().flatten();
-        let is_logged = || read().is_some_and(|it| it.tree.get("/lost").is_some());
+        let is_logged = || read().is_some_and(|database| database.tree.get("/lost").is_some());
         harness::wait_until("the node on disk", PATIENCE, is_logged).unwrap();
     }
     // Otherwise the remaining members could begin another epoch.

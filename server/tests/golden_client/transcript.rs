@@ -126,7 +126,8 @@ impl Setup {
                 self.passwords.push((name.to_owned(), password.to_owned()));
             }
             "ports" => {
-                let numbers: Vec<u16> = value.split(' ').map(|it| it.parse().unwrap()).collect();
+                let numbers: Vec<u16> =
+                    value.split(' ').map(|number| number.parse().unwrap()).collect();
                 let [id, ports @ ..] = <[u16; 4]>::try_from(numbers).unwrap();
                 self.ports.push(ports);
                 assert_eq!(usize::from(id), self.ports.len(), "members are in order");

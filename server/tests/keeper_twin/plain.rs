@@ -71,9 +71,10 @@ fn translate(twin: &mut Side, earlier: &[Part], (path, operation): Part, is_mult
     }
 }
 
-fn fields(it: Stat) -> Vec<i64> {
-    let counters = [it.version, it.cversion, it.aversion, it.data_length, it.num_children];
-    let others = [it.czxid, it.mzxid, it.pzxid, it.ctime, it.mtime, it.ephemeral_owner];
+fn fields(stat: Stat) -> Vec<i64> {
+    let counters =
+        [stat.version, stat.cversion, stat.aversion, stat.data_length, stat.num_children];
+    let others = [stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime, stat.ephemeral_owner];
     counters.into_iter().map(i64::from).chain(others).collect()
 }
 
@@ -113,12 +114,13 @@ fn read(user: &mut Session, (path, operation): Part) -> Answer {
     let mut children = Vec::new();
     for mut child in user.read(op::GET_CHILDREN2, path, false)?.children {
         if filter != 0 || with_stat || with_data {
-            let own_path = PATHS.into_iter().find(|it| *it == format!("{path}/{}", child.name));
+            let own_path =
+                PATHS.into_iter().find(|known| *known == format!("{path}/{}", child.name));
             let node = user.read(op::GET_DATA, own_path.unwrap(), false)?;
             if matches!((filter, node.stat.unwrap().ephemeral_owner != 0), (1, true) | (2, false)) {
                 continue;
             }
-            child.stat = node.stat.filter(|_| with_stat);
+            child.stat = if with_stat { node.stat } else { None };
             child.data = with_data.then(|| node.text.into_bytes());
         }
         children.push(child);

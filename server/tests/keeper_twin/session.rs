@@ -138,7 +138,8 @@ impl Side {
 
     pub(super) fn normalize(&mut self, mut answers: Vec<Answer>) -> Vec<Answer> {
         for value in answers.iter_mut().flatten() {
-            for stat in value.children.iter_mut().flat_map(|it| &mut it.stat).chain(&mut value.stat)
+            for stat in
+                value.children.iter_mut().flat_map(|child| &mut child.stat).chain(&mut value.stat)
             {
                 (stat.ctime, stat.mtime) = (0, 0);
                 for id in
@@ -159,8 +160,12 @@ impl Side {
         let requests: Vec<_> =
             nodes.flat_map(|path| reads.map(|read| Request::single((path, read)))).collect();
         requests.iter().for_each(|request| self.owner.send(request));
-        let answers: Vec<_> = requests.iter().flat_map(|it| self.owner.receive(it)).collect();
-        assert!(answers.iter().all(|it| matches!(it, Ok(_) | Err(code::NO_NODE))), "{answers:?}");
+        let answers: Vec<_> =
+            requests.iter().flat_map(|request| self.owner.receive(request)).collect();
+        assert!(
+            answers.iter().all(|answer| matches!(answer, Ok(_) | Err(code::NO_NODE))),
+            "{answers:?}"
+        );
         self.normalize(answers)
     }
 }

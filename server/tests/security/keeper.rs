@@ -107,7 +107,7 @@ fn the_audit_log_has_refused_extensions_also_from_long_reads() {
     let client = &mut connect(&server);
     for (parent, children) in [("/few", 1), ("/many", 5000)] {
         let paths: Vec<_> = (0..children).map(|number| format!("{parent}/{number}")).collect();
-        let paths: Vec<_> = [parent].into_iter().chain(paths.iter().map(|it| &**it)).collect();
+        let paths: Vec<_> = [parent].into_iter().chain(paths.iter().map(|path| &**path)).collect();
         assert!(ensure_all(client, &paths));
         assert_eq!(error(client, list(LIST_WITH_DATA, 0), parent), code::OK);
         assert_eq!(error(client, Operation::SetAcl { permissions: 0 }, paths[1]), code::OK);

@@ -63,7 +63,7 @@ fn expect_cause(server: &Ensemble, cause: &str) {
 
 fn wait_for_report(server: &Ensemble, holds: impl Fn(&Value) -> bool) {
     let has_changed =
-        || server.members[0].admin_page("/member").is_some_and(|it| holds(&it.json()));
+        || server.members[0].admin_page("/member").is_some_and(|page| holds(&page.json()));
     wait_until("a change of /member", PATIENCE, has_changed).unwrap();
 }
 
@@ -327,7 +327,7 @@ mod full {
         assert_eq!(send(&mut connect(&server), &used), code::OK);
         expect_refusal(&server, &used, "replayed login of alice@EXAMPLE.COM");
         let mut renamed = used.clone();
-        renamed[used.windows(9).position(|it| it == b"localhost").unwrap()] = b'L';
+        renamed[used.windows(9).position(|window| window == b"localhost").unwrap()] = b'L';
         expect_refusal(&server, &renamed, "replayed login");
         expect_refusal(
             &server,
@@ -368,7 +368,7 @@ mod full {
 
         kdc.administer(&["ktadd", "-k", "server.keytab", "-norandkey", SERVICE]).unwrap();
         wait_for_report(&server, |report| report["kerberos"]["keys"][3]["version"] == 3);
-        assert_eq!([&old[0], &new].map(|it| send(&mut connect(&server), it)), [code::OK; 2]);
+        assert_eq!([&old[0], &new].map(|token| send(&mut connect(&server), token)), [code::OK; 2]);
         fs::rename(new_keytab, kdc.path("server.keytab")).unwrap();
         wait_for_report(&server, |report| report["kerberos"]["keys"][0]["version"] == 3);
         expect_refusal(&server, &old[1], "version 2 and the keytab has 3; the client needs");
@@ -410,7 +410,9 @@ mod full {
         ] {
             let [ours, apaches] = ["S", "J"].map(|layout| {
                 let server = start_in(&kdc, layout, config);
-                principals.map(|it| kdc.log_in_with_kazoo(&[], it, &address(&server)).unwrap())
+                principals.map(|principal| {
+                    kdc.log_in_with_kazoo(&[], principal, &address(&server)).unwrap()
+                })
             });
             assert_eq!(ours, apaches, "{config}");
         }
@@ -422,7 +424,7 @@ mod full {
     fn an_ensemble_with_kerberos_between_members_moves_here() {
         let kdc = start_realm(REALM, &[]);
         let lines = ["serverRequire", "learnerRequire", "enable"]
-            .map(|it| format!("quorum.auth.{it}Sasl=true\n"));
+            .map(|prefix| format!("quorum.auth.{prefix}Sasl=true\n"));
         let mut ensemble = start_in(&kdc, "JJJ", &lines.concat());
         ensemble.restart_each_with(&lines[0], "").unwrap();
         ensemble.restart_each_with(&lines[1], "").unwrap();

@@ -25,7 +25,9 @@ pub(crate) fn start_with_files(config: &str, write_files: impl FnOnce(&Path)) ->
     let server = &mut ensemble.members[0];
     write_files(&server.dir);
     let jaas = config.lines().find(|line| line.starts_with("java.security"));
-    if let Some(jaas) = jaas.filter(|_| server.is_java()) {
+    if let Some(jaas) = jaas
+        && server.is_java()
+    {
         // Java reads this from system properties alone.
         let jaas = jaas.replace("DIR", &server.dir.display().to_string());
         server.options.push(format!("-D{jaas}"));

@@ -180,7 +180,8 @@ fn strangers_that_hold_connections_and_sessions_lock_out_no_login() {
     let authority = Authority::new("authority");
     let stores = "ssl.keyStore.location=DIR/key.pem\nssl.trustStore.location=DIR/trust.pem";
     let config = format!("{FEW_SESSIONS}\nmaxCnxns=96\nclient.portUnification=true\n{stores}");
-    let ensemble = share(start("S", &config, |it| authority.write_stores(&it.dir).unwrap()));
+    let ensemble =
+        share(start("S", &config, |server| authority.write_stores(&server.dir).unwrap()));
     let member = &ensemble.members[0];
     let mut held = Vec::new();
     for _ in 0..40 {
@@ -189,7 +190,9 @@ fn strangers_that_hold_connections_and_sessions_lock_out_no_login() {
         held.push(in_handshake);
         let connect = || Client::connect(member.client, &long_session());
         held.extend(connect().map(|silent| silent.stream));
-        held.extend(connect().and_then(|mut it| it.ask(op::WHO_AM_I, &[]).map(|_| it.stream)));
+        held.extend(
+            connect().and_then(|mut client| client.ask(op::WHO_AM_I, &[]).map(|_| client.stream)),
+        );
     }
     // The strangers have the tenant's own address, so they yield only once they have stalled.
     let connect = || Client::connect(member.client, &long_session()).ok();
@@ -206,7 +209,8 @@ fn strangers_that_hold_connections_and_sessions_lock_out_no_login() {
 fn the_rates_of_a_tenant_apply_to_its_open_connections_and_to_no_others() {
     let ensemble = start_shared("S", "");
     let member = &ensemble.members[0];
-    let [mut a, mut a2, mut b] = ["a.app", "a.app", "b.app"].map(|it| tenant(member, it).unwrap());
+    let [mut a, mut a2, mut b] =
+        ["a.app", "a.app", "b.app"].map(|user| tenant(member, user).unwrap());
     for rate in [r#"{"requestsPerSecond":1}"#, r#"{"bytesPerSecond":1}"#] {
         set_limits_of_a(member, rate);
         assert_eq!(a.request(op::MULTI_READ, &multi_read(A)).error, code::OK);

@@ -64,8 +64,9 @@ fn watch(client: &mut Client, path: &str) -> i32 {
 /// The paths of the events so far.
 fn events(client: &mut Client) -> Vec<String> {
     client.send(op::SYNC, &Encoder::default().string("/").0).unwrap();
-    let events =
-        std::iter::from_fn(|| Some(client.receive().unwrap()).filter(|it| it.xid == xid::EVENT));
+    let events = std::iter::from_fn(|| {
+        Some(client.receive().unwrap()).filter(|reply| reply.xid == xid::EVENT)
+    });
     events.map(|event| Decoder(&event.body[8..]).string().unwrap()).collect()
 }
 

@@ -156,7 +156,7 @@ fn a_configuration_with_missing_or_invalid_stores_is_refused_in_one_line() {
         ),
         (
             &format!("{stores}ssl.keyStore.location=DIR/trust.pem"),
-            "DIR/trust.pem: there is no private key with its certificate in it",
+            "DIR/trust.pem: the file has no private key with a certificate",
         ),
         (
             &format!("{stores}ssl.keyStore.location=DIR/key.bin"),

@@ -102,7 +102,8 @@ fn restart_only_annotates_pods_and_waits_until_each_is_replaced_and_ready() {
     assert!(text.contains("1/3 done: demo-1 has no node (about "), "{text}");
     assert_eq!(parse(&cluster.read("pods")), pods("nnn"));
     let calls = cluster.read("calls");
-    let writes = calls.lines().filter(|it| !it.starts_with("get") && !it.starts_with("config"));
+    let writes =
+        calls.lines().filter(|call| !call.starts_with("get") && !call.starts_with("config"));
     let writes = Vec::from_iter(writes.filter_map(|call| call.split(" --").next()));
     assert_eq!(writes, [format!("annotate pods demo-1 demo-2 demo-0 {ANNOTATION}=yes")]);
     assert!(!calls.contains("secret"), "{calls}");

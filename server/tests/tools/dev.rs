@@ -100,7 +100,7 @@ fn the_tools_write_and_undo_without_options_and_the_data_survives_a_restart() {
     let mut user = Developer::new();
     let dev = start_dev(user.dev());
     let outputs: Vec<_> = suggestions(&dev)[..3].iter().map(|line| user.sh(line)).collect();
-    let (_, advice) = outputs[2].split_once("--before").unwrap();
+    let (_, advice) = outputs[2].split_once("--at ").unwrap();
     let zxid = advice.split_whitespace().last().unwrap();
     user.sh(&(suggestions(&dev)[3].replace("ZXID", zxid) + " --yes"));
     assert!(user.succeed("top --once").contains("leader"));

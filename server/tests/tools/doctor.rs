@@ -237,7 +237,7 @@ fn a_member_that_lags_then_stops_and_then_a_lost_quorum_are_found() {
 #[test]
 fn standalone_servers_that_should_be_an_ensemble_are_found() {
     let ensembles = [start("S", ""), start("S", "")];
-    let names = ensembles.each_ref().map(|it| name(&it.members[0]));
+    let names = ensembles.each_ref().map(|ensemble| name(&ensemble.members[0]));
     let mut command = doctor_of("--admin", names.join(","));
     assert_finds(&mut command, "quorum", "error: Several servers lead");
 }

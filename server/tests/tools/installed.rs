@@ -16,7 +16,7 @@ pub(super) fn wait_for_persons(data_dir: &Path, count: usize) -> Vec<String> {
     let read = || {
         let files = fs::read_dir(data_dir.join("sessions")).ok()?;
         let text: String =
-            files.map(|it| fs::read_to_string(it.unwrap().path()).unwrap()).collect();
+            files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
         let mut entries: Vec<JournalEntry> = text.lines().flat_map(serde_json::from_str).collect();
         entries.sort_by_key(|entry| entry.after);
         (entries.len() >= count).then_some(entries)

@@ -64,7 +64,7 @@ fn name_one_among_500(limit: &str, inspect: impl FnOnce(&mut Terminal)) -> f64 {
     let mut culprit = connect(0);
     let mut others: Vec<_> = thread::scope(|scope| {
         let logins = Vec::from_iter((1..500).map(|number| scope.spawn(move || connect(number))));
-        logins.into_iter().map(|it| it.join().unwrap()).collect()
+        logins.into_iter().map(|login| login.join().unwrap()).collect()
     });
     create_all(&mut culprit, &["/jobs", "/jobs/queue", "/status"]);
     // After a write of its own, each member has these nodes.

@@ -58,6 +58,10 @@ fn last_change(ensemble: &Ensemble) -> String {
     zk_json(ensemble, "history / --limit=1")[0]["zxid"].as_str().unwrap().to_owned()
 }
 
+fn preceding(zxid: &str) -> String {
+    format!("{:#x}", zk_tools::arguments::zxid(zxid).unwrap().0 - 1)
+}
+
 /// The first restore that follows `advice` in a tool's output, as a person would paste it.
 #[track_caller]
 fn advised(output: &str, advice: &str) -> Command {
@@ -160,8 +164,8 @@ fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
 
     let history = zk(&ensemble, "history /");
     assert_has(&history, "deleted 4 nodes of /app");
-    let (_, zxid) = history.split_once(" /app --before ").unwrap();
-    let restore = format!("restore --yes / --before {}", zxid.lines().next().unwrap());
+    let (_, zxid) = history.split_once(" /app --at ").unwrap();
+    let restore = format!("restore --yes / --at {}", zxid.lines().next().unwrap());
     let dry_run = zk(&ensemble, &restore.replace("--yes", "--dry-run"));
     assert_has(&dry_run, "create 2 nodes, change 2 nodes, delete 2 nodes");
     assert_has(&exit_with(2, &mut command(&ensemble, &restore.replace("--yes", ""))), "add --yes");
@@ -179,6 +183,44 @@ fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
     assert_has(&zk(&ensemble, &restore), "nothing to restore");
     succeed(&mut advised(&restored, "To undo it"));
     assert_eq!(script(&ensemble, "export /"), after);
+}
+
+#[test]
+fn a_restore_into_the_middle_of_a_deleteall_fails_and_names_the_zxid_that_undoes_all_of_it() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a; create /a/1; create /a/2 old; set /a/2 new");
+    let overwrite = last_change(&ensemble);
+    let before = script(&ensemble, "export /a");
+    let deleted = zk_json(&ensemble, "shell deleteall /a");
+    let changes = zk_json(&ensemble, "history /a --limit=3");
+    let [first, second, last] =
+        [0, 1, 2].map(|index: usize| changes[index]["zxid"].as_str().unwrap());
+    let restore = |zxid: &str| command(&ensemble, &format!("restore --yes /a --at {zxid}"));
+
+    // Both tools print the same option with the same zxid.
+    let right = format!("--at {}", preceding(first));
+    for undo in [&deleted[0]["undo"], &changes[3]["summary"]["accidents"][0]["undo"]] {
+        assert!(undo.as_str().unwrap().ends_with(&right), "{undo} lacks {right}");
+    }
+
+    let advice = format!("use {right}\n");
+    assert_has(&exit_with(4, &mut restore(last)), &advice);
+    for zxid in [second, first] {
+        let output = exit_with(3, &mut restore(zxid));
+        assert_has(&output, &format!("{zxid} is in the middle of a series of deletions"));
+        assert_has(&output, &advice);
+    }
+    let deleted_second = changes[1]["path"].as_str().unwrap();
+    assert_eq!(script(&ensemble, "ls -R /a"), format!("/a\n{deleted_second}\n"));
+
+    let output = succeed(&mut restore(&preceding(first)));
+    assert!(!output.contains("use --at"), "{output}");
+    assert_eq!(script(&ensemble, "export /a"), before);
+
+    // The last good transaction often is an overwrite, so that is only a note.
+    let output = succeed(&mut restore(&overwrite));
+    assert_has(&output, &format!("note: transaction {overwrite} itself changed /a/2"));
+    assert_has(&output, &format!("use --at {}\n", preceding(&overwrite)));
 }
 
 #[test]
@@ -294,8 +336,9 @@ fn history_names_the_clients_of_all_members_and_any_disk_can_restore() {
     }
     client.create("/a/child", b"", create_mode::PERSISTENT).unwrap();
     let lines = zk_json(&ensemble, "history /a --node-only");
-    let summary =
-        |it: &Value| json!([it["client"]["identities"], it["before"]["data"], it["after"]["data"]]);
+    let summary = |line: &Value| {
+        json!([line["client"]["identities"], line["before"]["data"], line["after"]["data"]])
+    };
     assert_eq!(
         Value::from_iter(lines[..lines.len() - 1].iter().map(summary)),
         json!([[[], null, "one"], [["digest:bob\x1b"], "one", "two\x1b"]])
@@ -355,11 +398,11 @@ fn a_damaged_snapshot_is_replaced_by_an_older_one() {
     script(&ensemble, "create /a-node");
     let snapshot = take_snapshot(&ensemble.members[0]);
     let mut bytes = fs::read(&snapshot).unwrap();
-    let name = bytes.windows(6).position(|it| it == b"a-node").unwrap();
+    let name = bytes.windows(6).position(|window| window == b"a-node").unwrap();
     bytes[name] = b'b';
     fs::write(snapshot, bytes).unwrap();
     script(&ensemble, "delete /a-node");
-    zk(&ensemble, &format!("restore --yes / --before {}", last_change(&ensemble)));
+    zk(&ensemble, &format!("restore --yes / --at {}", preceding(&last_change(&ensemble))));
     assert_eq!(script(&ensemble, "ls /"), "[a-node, zookeeper]\n");
 }
 
@@ -389,7 +432,7 @@ fn mistakes_are_explained() {
         ("/a --at 2001-01-01T00:00:00Z", 4, "begins only at"),
         ("/a --at 2999-01-01T00:00:00Z", 2, "in the future"),
         ("/a --at 0x7700000007", 4, "no transaction"),
-        ("/a --before 0x7700000001", 4, "no transaction"),
+        ("/a --at 0x7700000001", 4, "no transaction"),
         ("/a --at 0x7700000000", 4, "no transaction"),
         ("/typo --at latest", 4, "check the path"),
         ("/a", 2, "--at"),
@@ -462,7 +505,7 @@ fn a_gap_is_what_no_disk_has_and_shows_the_result_of_its_changes() {
         take_snapshot(member);
         let path = wait_for("the log", PATIENCE, || member.find_log_with(NAME)).unwrap();
         let bytes = fs::read(&path).unwrap();
-        let at = bytes.windows(NAME.len()).position(|it| it == NAME).unwrap() as u64;
+        let at = bytes.windows(NAME.len()).position(|window| window == NAME).unwrap() as u64;
         let log = fs::File::options().write(true).open(path).unwrap();
         log.write_all_at(b"?", at).unwrap();
         records.push((log, at));
@@ -495,9 +538,9 @@ fn a_kind_that_an_ephemeral_child_preserves_is_a_failure() {
 fn a_restore_does_not_write_to_another_ensemble() {
     let [ensemble, other] = [(); 2].map(|()| start_with("S", ""));
     let right = make_mistake(&ensemble, "create /a", "delete /a");
-    let [from, to] = [&ensemble, &other].map(|it| it.members[0].client.to_string());
+    let [from, to] = [&ensemble, &other].map(|ensemble| ensemble.members[0].client.to_string());
     let mut wrong = Command::new(right.get_program());
-    wrong.args(right.get_args().map(|it| it.to_str().unwrap().replace(&from, &to)));
+    wrong.args(right.get_args().map(|argument| argument.to_str().unwrap().replace(&from, &to)));
     wrong.arg("--yes").env("ZOOKEEPER_PASSWORD", "change-me");
     assert_has(&exit_with(2, &mut wrong), "the same ensemble");
     assert_eq!(script(&other, "ls /"), "[zookeeper]\n");
@@ -526,7 +569,7 @@ fn many_conflicts_do_not_flood_the_log() {
     let restore = make_mistake(&ensemble, "create /a", &"create -s /a/;".repeat(200));
     assert_eq!(confirm_after(&ensemble, restore, "deleteall /a"), Some(0));
     let files = fs::read_dir(ensemble.members[0].dir.join("data/version-2")).unwrap();
-    let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+    let bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
     // Sending all remaining steps after each conflict takes 240 KB alone.
     assert!(bytes < 200_000, "{bytes}");
 }
@@ -555,7 +598,7 @@ fn a_deletion_continues_across_other_writes_and_the_start_of_the_list() {
     let first = changes[1]["zxid"].as_str().unwrap();
     for since in ["0x0", first] {
         let history = zk(&ensemble, &format!("history / --since {since}"));
-        assert_has(&history, &format!("/a --before {first}\n"));
+        assert_has(&history, &format!("/a --at {}\n", preceding(first)));
     }
     assert_has(
         &exit_with(4, &mut command(&ensemble, &format!("history /b --until {first}"))),
@@ -573,7 +616,7 @@ fn digest_names_neither_forge_columns_nor_fill_the_journal() {
     }
     let history = zk(&ensemble, "history /9");
     let files = fs::read_dir(ensemble.members[0].dir.join("data/sessions")).unwrap();
-    let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+    let bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
     assert!(bytes < 1500, "{bytes}");
     assert_has(&history, r"digest:0\u{40}b\u{20}c\u{2c}");
 }
@@ -646,7 +689,9 @@ fn lost_replies_and_a_killed_leader_neither_end_a_restore_nor_repeat_a_write() {
     proxy.set_nonblocking(true).unwrap();
     let (servers, address) = (ensemble.connect_string(), proxy.local_addr().unwrap().to_string());
     let mut restore = Command::new(PROGRAM);
-    restore.args(direct.get_args().map(|it| it.to_str().unwrap().replace(&servers, &address)));
+    restore.args(
+        direct.get_args().map(|argument| argument.to_str().unwrap().replace(&servers, &address)),
+    );
     restore.arg("--yes").env("ZOOKEEPER_PASSWORD", "change-me").stdout(Stdio::piped());
     let (mut restore, mut multis) = (restore.spawn().unwrap(), 0);
     let mut relay = |mut tool: TcpStream| -> Option<()> {
@@ -751,18 +796,24 @@ fn a_small_accident_is_offered_before_the_work_of_jobs() {
     script(&ensemble, "set /app/config bad");
     logs[51..].chunks(1).for_each(|path| delete("cron", path));
     let history = zk(&ensemble, "history /app");
-    assert_has(&history, "/app/schema --before");
+    assert_has(&history, "/app/schema --at");
     let summary = zk_json(&ensemble, "history /app").pop().unwrap();
-    let offers =
-        summary["summary"]["accidents"].as_array().unwrap().iter().map(|it| it["path"].clone());
+    let offers = summary["summary"]["accidents"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|accident| accident["path"].clone());
     assert_eq!(
         Value::from_iter(offers),
         json!(["/app/config", "/app/schema", "/app/logs", "/app/logs/57", "/app/logs/56"])
     );
     succeed(&mut advised(&history, "digest:bob@127.0.0.1 deleted /app/schema"));
     assert_eq!(script(&ensemble, "ls -R /app"), "/app\n/app/config\n/app/logs\n/app/schema\n");
-    assert_has(&history, "of /app/logs (may be an application's routine)");
-    assert_has(&zk(&ensemble, "history /app"), "(may be undone: /app/schema exists again)");
+    assert_has(&history, "of /app/logs (perhaps an application's normal work)");
+    assert_has(
+        &zk(&ensemble, "history /app"),
+        "(perhaps already undone: /app/schema exists again)",
+    );
 }
 
 #[test]
@@ -771,7 +822,7 @@ fn get_reads_an_old_value() {
     script(&ensemble, "create /a one; set /a two");
     let second = last_change(&ensemble);
     script(&ensemble, "delete /a");
-    assert_eq!(zk(&ensemble, &format!("get /a --before {second}")), "one");
+    assert_eq!(zk(&ensemble, &format!("get /a --at {}", preceding(&second))), "one");
     let node = &zk_json(&ensemble, &format!("get /a --at {second}"))[0];
     assert_eq!(json!([node["data"], node["version"]]), json!(["two", 1]));
     assert_has(&exit_with(4, &mut command(&ensemble, "get /a")), "did not exist at");

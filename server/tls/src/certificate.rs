@@ -137,6 +137,8 @@ pub(crate) fn fingerprint(certificate: &[u8]) -> String {
 fn split_der_value(der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (_tag, rest) = der.split_first()?;
     let (first, rest) = rest.split_first()?;
+    // A byte below 0x80 is the length. Otherwise its low bits count the bytes that contain the
+    // length.
     if *first < 0x80 {
         return rest.split_at_checked(usize::from(*first));
     }

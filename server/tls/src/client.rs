@@ -64,6 +64,7 @@ impl TlsClient {
     }
 }
 
+/// Reads a store. It is PEM unless the file's suffix is `jks`, `p12` or `pfx`.
 fn read(path: &Path, password: &str) -> Result<Store, TlsError> {
     let kind = match path.extension().and_then(|extension| extension.to_str()) {
         Some("jks" | "p12" | "pfx") => StoreKind::JksOrPkcs12,

@@ -45,7 +45,7 @@ pub enum TlsError {
     #[error("no trust store is configured (trustStore.location)")]
     NoTrustStore,
     /// The key store has no private key.
-    #[error("{}: there is no private key with its certificate in it", path.display())]
+    #[error("{}: the file has no private key with a certificate", path.display())]
     NoKey {
         /// The file.
         path: PathBuf,
@@ -69,7 +69,7 @@ pub enum TlsError {
         expired: jiff::Timestamp,
     },
     /// The trust store contains no usable certificate.
-    #[error("{}: there is no trusted certificate in it", path.display())]
+    #[error("{}: the file has no trusted certificate", path.display())]
     NoTrustedCertificate {
         /// The file.
         path: PathBuf,
@@ -124,7 +124,7 @@ pub enum HandshakeError {
         address: IpAddr,
     },
     /// A member did not log in.
-    #[error("it did not log in, which quorum.auth.serverRequireSasl asks for")]
+    #[error("the other member did not log in, but quorum.auth.serverRequireSasl requires a login")]
     NoLogin,
     /// A member's login failed.
     #[error("its login failed: {0}")]

@@ -55,6 +55,7 @@ impl Material {
         Ok(Material { versions: suites::versions(files, &provider), provider, keys, trust })
     }
 
+    /// Describes the first key's certificate and the trusted certificates.
     fn report(&self) -> CertificateReport {
         let own = self.keys.first().and_then(|key| key.cert.first());
         let parts = own.and_then(Certificate::parse);
@@ -79,7 +80,8 @@ pub(crate) struct Reloaded<T> {
     seen: Mutex<FileVersions>,
 }
 
-/// Identity, size and time of each file. Kubernetes replaces the files of a Secret together.
+/// Inode, size and modification time (seconds, nanoseconds) of each file; `None` for one that is
+/// missing or inaccessible. Kubernetes replaces the files of a Secret together.
 type FileVersions = Vec<Option<(u64, u64, i64, i64)>>;
 
 impl<T> fmt::Debug for Reloaded<T> {
@@ -148,6 +150,7 @@ impl<T> Reloaded<T> {
         }
     }
 
+    /// Reloads the files if any has changed since the last check, and logs the result for `port`.
     fn reload_if_changed(&self, port: &'static str) {
         let versions = file_versions(&self.files);
         if mem::replace(&mut *self.seen.lock(), versions.clone()) == versions {
@@ -192,6 +195,7 @@ fn read_keys(
     identities.into_iter().map(certified).collect()
 }
 
+/// Loads a private key, and checks that it belongs to the first certificate of its chain.
 fn certified_key(
     path: &Path,
     Identity { key, chain }: Identity,

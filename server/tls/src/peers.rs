@@ -116,6 +116,8 @@ impl PeerTls {
         self.checked(stream.into(), to)
     }
 
+    /// Returns the stream if the other side has shown a certificate. With `verify_hosts`, that
+    /// certificate must name a member's host or `address`.
     fn checked<S>(
         &self,
         stream: TlsStream<S>,
@@ -155,7 +157,8 @@ pub fn names_host(certificate: &CertificateDer<'_>, host: &str) -> bool {
             .unwrap_or(false)
 }
 
-/// A wildcard stands for the first label. Source: `ZKHostnameVerifier.java` matchIdentityStrict.
+/// Whether a certificate's common name is for `host`. A wildcard stands for the first label.
+/// Source: `ZKHostnameVerifier.java` matchIdentityStrict.
 fn matches_host(common_name: &str, host: &str) -> bool {
     match (common_name.strip_prefix("*."), host.split_once('.')) {
         (Some(domain), Some((_, own))) => {

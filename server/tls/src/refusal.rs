@@ -25,6 +25,7 @@ pub(crate) async fn explain_refusal<T>(
     REFUSAL.scope(Cell::new(None), handshake.map_err(explain)).await
 }
 
+/// Records why the certificate was refused, for the [`explain_refusal`] that runs this handshake.
 pub(crate) fn set_handshake_error(certificate: &CertificateDer<'_>, error: &Error) {
     use CertificateError::{
         Expired, ExpiredContext, NotValidYet, NotValidYetContext, UnknownIssuer,
@@ -50,7 +51,8 @@ pub(crate) fn set_handshake_error(certificate: &CertificateDer<'_>, error: &Erro
     let _outside_of_a_handshake = REFUSAL.try_with(|slot| slot.set(Some(refusal)));
 }
 
-/// An untrusted client chooses the names in its certificate.
+/// Shortens a name and removes its control characters, for the log: an untrusted client chooses the
+/// names in its certificate.
 fn printable(name: &str) -> String {
     let letters = name.chars().filter(|letter| !letter.is_control());
     letters.take(NAME_CHARS_MAX).collect()

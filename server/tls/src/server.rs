@@ -90,9 +90,11 @@ impl TlsServer {
         let shown = stream.get_ref().1.peer_certificates();
         let certificate = shown.and_then(<[_]>::first);
         let parsed = certificate.and_then(Certificate::parse);
-        let (subject, serial) = parsed.map(|it| (it.subject(), it.serial().to_vec())).unzip();
-        if let (true, Some(certificate), Some(subject)) =
-            (self.verify_client_host, certificate, &subject)
+        let (subject, serial) =
+            parsed.map(|parsed| (parsed.subject(), parsed.serial().to_vec())).unzip();
+        if self.verify_client_host
+            && let Some(certificate) = certificate
+            && let Some(subject) = &subject
         {
             check_host(certificate, subject, peer)?;
         }

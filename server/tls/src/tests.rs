@@ -503,7 +503,7 @@ fn errors_about_unusable_stores_name_the_file() {
     assert!(error.contains("does not belong to the certificate of `CN=other`"), "{error}");
     files.write("key.pem", &PemIdentity { key: String::new(), chain: other.chain });
     let error = TlsServer::new(files.side()).unwrap_err().to_string();
-    assert!(error.contains("key.pem: there is no private key"), "{error}");
+    assert!(error.contains("key.pem: the file has no private key"), "{error}");
 }
 
 /// A member's handshakes, with a certificate that `issue` makes from the authority.

@@ -123,9 +123,9 @@ impl TrustStore {
             return Err(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into());
         };
         let mut algorithms = algorithms.iter();
-        let good = algorithms
+        let is_valid = algorithms
             .any(|algorithm| is_valid_signature(*algorithm, parts, message, signed.signature()));
-        if good {
+        if is_valid {
             Ok(HandshakeSignatureValid::assertion())
         } else {
             Err(CertificateError::BadSignature.into())

@@ -58,7 +58,7 @@ fn complete() -> Result<(), Failure> {
     let words: Vec<_> = env::args_os().skip(1).collect();
     let mut words: Vec<_> = words.iter().filter_map(|word| word.to_str()).collect();
     let last = words.pop().unwrap_or_default();
-    let lines = candidates(Plugin::command(), &words, last).into_iter().map(|it| it + "\n");
+    let lines = candidates(Plugin::command(), &words, last).into_iter().map(|word| word + "\n");
     print(&lines.collect::<String>())
 }
 

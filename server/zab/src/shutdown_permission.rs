@@ -102,8 +102,8 @@ impl ShutdownPermissions {
         if !membership.is_quorum(others) {
             return Verdict::Exempt(Exemption::TooFewVoters);
         }
-        let known = |request: &StopRequest| now.saturating_sub(request.last_asked) < REQUEST_TTL;
-        self.requests.retain(|_, request| known(request));
+
+        self.requests.retain(|_, request| now.saturating_sub(request.last_asked) < REQUEST_TTL);
         for (id, ago) in earlier {
             if membership.is_voter(*id) && !present.serving.contains(id) && *ago < REQUEST_TTL {
                 self.requests.entry(*id).or_insert(StopRequest {
@@ -113,6 +113,7 @@ impl ShutdownPermissions {
                 });
             }
         }
+
         let staying: BTreeSet<ServerId> = present
             .serving
             .iter()
@@ -128,6 +129,7 @@ impl ShutdownPermissions {
             disconnected: false,
         };
         self.requests.insert(member, asking);
+
         if are_all_stopping {
             Verdict::Exempt(Exemption::AllStopping)
         } else if has_quorum {

@@ -108,7 +108,8 @@ impl Generator<'_> {
         let mut words = WORDS;
         self.random.shuffle(&mut words);
         let (used, unused) = words.split_at(self.random.usize(1..WORDS.len()));
-        let key = shape.as_object().and_then(|it| it.iter().find(|(_, shape)| *shape == KEY));
+        let key =
+            shape.as_object().and_then(|fields| fields.iter().find(|(_, shape)| *shape == KEY));
         let key = key.map(|(name, _)| name.as_str());
         if shape.is_object() && key.is_none() {
             return used.iter().map(|_| self.map(shape)).collect();

@@ -116,10 +116,11 @@ impl<'a> Adoption<'a> {
     pub(super) fn status(self, plan: &Plan) -> AdoptionStatus {
         let obstacles = self.obstacles(plan);
         let plan_id = self.way_back().map(|way_back| way_back.plan_id.clone());
-        let approved = self.cluster.spec.adopt.as_ref().and_then(|it| it.approved_plan.clone());
-        let was_holding = self.observed.status.iter().flat_map(|it| &it.adoption).any(|it| {
-            it.phase == AdoptionPhase::Holding && self.moved_members() == self.observed.pods.len()
-        });
+        let approved =
+            self.cluster.spec.adopt.as_ref().and_then(|adopt| adopt.approved_plan.clone());
+        let previous = self.observed.status.as_ref().and_then(|status| status.adoption.as_ref());
+        let was_holding = previous.is_some_and(|previous| previous.phase == AdoptionPhase::Holding)
+            && self.moved_members() == self.observed.pods.len();
         let phase = match self.goal {
             _ if plan_id.is_none() => AdoptionPhase::Finished,
             _ if !obstacles.is_empty() => AdoptionPhase::Refused,
@@ -129,11 +130,9 @@ impl<'a> Adoption<'a> {
             _ if was_holding || self.has_moved_in(plan) => AdoptionPhase::Holding,
             _ => AdoptionPhase::MovingIn,
         };
-        let members = self.cluster.members.iter().filter(|_| plan_id.is_some()).filter_map(|it| {
-            let report = self.observed.report(it.id).filter(|report| report.serving)?;
-            Some(format!("{}: server {}, version {}", it.pod, it.id, report.version))
-        });
-        let members = section("Members", &members.collect::<Vec<_>>());
+
+        let members = if plan_id.is_some() { self.describe_serving_members() } else { Vec::new() };
+        let members = section("Members", &members);
         let messages: Vec<String> =
             obstacles.iter().map(|obstacle| obstacle.message.clone()).collect();
         let apache_pods = self.observed.pods.iter().filter(|(_, pod)| pod.runs_apache());
@@ -149,6 +148,16 @@ impl<'a> Adoption<'a> {
         }
     }
 
+    /// One line of the plan for each member that serves.
+    fn describe_serving_members(self) -> Vec<String> {
+        let describe = |member: &ClusterMember| {
+            let report = self.observed.report(member.id).filter(|report| report.serving)?;
+            Some(format!("{}: server {}, version {}", member.pod, member.id, report.version))
+        };
+        self.cluster.members.iter().filter_map(describe).collect()
+    }
+
+    /// What a revert needs. None once the adoption is finished.
     fn way_back(self) -> Option<&'a WayBack> {
         self.record.inheritance.way_back.as_ref()
     }
@@ -256,6 +265,7 @@ impl<'a> Adoption<'a> {
         })
     }
 
+    /// The next step of a revert.
     fn step_back(self) -> Step {
         let is_deleted = !self.set()["metadata"]["deletionTimestamp"].is_null();
         match self.observed.objects.voter_set() {
@@ -267,6 +277,7 @@ impl<'a> Adoption<'a> {
         }
     }
 
+    /// The record without the way back. It keeps the choice of `accessLists`, which outlasts `spec.adopt`.
     fn final_record(self) -> Record {
         let mut inheritance = self.record.inheritance.clone();
         if inheritance.way_back.take().is_some_and(|way_back| way_back.skips_acl) {
@@ -326,7 +337,8 @@ impl<'a> Adoption<'a> {
                 _ => false,
             };
             let live = self.source.objects.get(object);
-            is_needed && live.is_none_or(|it| foreign_owner(self.cluster, &it.metadata).is_none())
+            is_needed
+                && live.is_none_or(|live| foreign_owner(self.cluster, &live.metadata).is_none())
         })
     }
 
@@ -339,6 +351,7 @@ impl<'a> Adoption<'a> {
         SourcePatch::new(&self.source.objects, &set, patch)
     }
 
+    /// What a person has to resolve before the adoption can move towards its goal.
     fn obstacles(self, plan: &Plan) -> Vec<Obstacle> {
         use ObstacleReason::*;
         let Self { cluster, source, record, .. } = self;
@@ -371,9 +384,9 @@ impl<'a> Adoption<'a> {
 
         if way_back.skips_acl && cluster.spec.adopt.iter().all(|adopt| adopt.access_lists.is_none())
         {
-            let message = "it checks no access lists (skipACL=yes): set spec.adopt.accessLists to Enforce to \
-                 check them from Finish on, or to Ignore if clients use nodes that their access \
-                 lists forbid";
+            let message = "the source checks no access lists (skipACL=yes): set spec.adopt.accessLists to \
+                 Enforce to check them from Finish on, or to Ignore if clients use nodes that \
+                 their access lists forbid";
             all.extend(obstacles(SpecConflict, [message.to_owned()]));
         }
         // Once the members' Secret has the source's certificates, it keeps them through any problem.
@@ -381,16 +394,21 @@ impl<'a> Adoption<'a> {
             all.extend(obstacles(CertificateUnavailable, plan.certificate_problems().cloned()));
         }
         if !source.has_begun {
-            let taken = plan
-                .foreign
-                .iter()
-                .map(|object| format!("the cluster needs the name of {object}: rename it"));
+            let taken = plan.foreign.iter().map(|object| {
+                format!(
+                    "the cluster needs the name of {object} for an object of its own: rename \
+                     the existing object"
+                )
+            });
             all.extend(obstacles(NameConflict, taken));
             let missing =
                 plan.unavailable_passwords.iter().map(|password| format!("provide {password}"));
             all.extend(obstacles(PasswordUnavailable, missing));
             let differing = self.users_with_other_passwords().map(|User { name, .. }| {
-                format!("remove {name} from spec.auth.users: it has another password there than in the source")
+                format!(
+                    "remove {name} from spec.auth.users: the spec and the source give this user \
+                     different passwords"
+                )
             });
             all.extend(obstacles(SpecConflict, differing));
             let absent =
@@ -415,7 +433,8 @@ impl<'a> Adoption<'a> {
     /// Why a member of the source is not fit to begin with.
     fn absence(self, ensemble: &Ensemble, member: &ClusterMember) -> Option<String> {
         let pod = &member.pod;
-        let revision = self.observed.objects.voter_set().and_then(|it| it.update_revision.as_ref());
+        let revision =
+            self.observed.objects.voter_set().and_then(|set| set.update_revision.as_ref());
         Some(match self.observed.reports.get(&member.id)? {
             Err(error) => format!("the state of {pod} is unknown: {error}"),
             Ok(_) if !ensemble.serving.contains(&member.id) => {
@@ -430,7 +449,7 @@ impl<'a> Adoption<'a> {
         })
     }
 
-    /// None if the record is stored.
+    /// The Secret with this record. None if the record is stored already.
     fn secret_to_write(self, record: &Record) -> Option<DesiredObject> {
         let mut secret = adoption_secret(self.cluster, to_json(record).to_string());
         let (body, live) = (secret.body.as_ref()?, self.source.secret.as_ref());
@@ -440,9 +459,14 @@ impl<'a> Adoption<'a> {
         })
     }
 
-    /// None once the source's managers are stopped.
+    /// Freezes the source's StatefulSet, and waits until no manager undoes that. None once the source's
+    /// managers are stopped.
     fn stop_managers(self) -> Option<Step> {
-        self.observed.objects.voter_set().filter(|set| set.runs_apache())?;
+        let has_source_set = self.observed.objects.voter_set().is_some_and(|set| set.runs_apache());
+        if !has_source_set {
+            return None;
+        }
+
         let now = self.observed.now;
         let age = self.frozen_at().map(|time| now.duration_since(time));
         let is_frozen = self.set()["spec"]["updateStrategy"]["type"] == "OnDelete";
@@ -453,7 +477,8 @@ impl<'a> Adoption<'a> {
         (!is_frozen || may_run).then_some(Step::AwaitManagers)
     }
 
-    /// Once the cluster has its StatefulSet, people may change these objects again.
+    /// The patches that protect the source's objects from their managers. None once the cluster has
+    /// its StatefulSet, because people may change these objects again from then on.
     fn preparations(self) -> Option<Vec<SourcePatch>> {
         if self.has_own_set() {
             return None;
@@ -466,13 +491,14 @@ impl<'a> Adoption<'a> {
     /// Adds or removes the labels by which the cluster's StatefulSet selects its pods.
     fn pod_labels(self, are_wanted: bool) -> impl Iterator<Item = SourcePatch> {
         let labels = selector_labels(self.cluster, Some(Role::Participant)).into_iter();
-        let labels: Value = labels.map(|(key, it)| (key, are_wanted.then_some(it))).collect();
+        let labels: Value = labels.map(|(key, value)| (key, are_wanted.then_some(value))).collect();
         let (objects, patch) = (&self.source.objects, json!({"metadata": {"labels": labels}}));
-        let pods = objects.keys().filter(|it| it.0 == SourceKind::Pod);
+        let pods = objects.keys().filter(|object| object.0 == SourceKind::Pod);
         pods.filter_map(move |pod| SourcePatch::new(objects, pod, &patch))
     }
 
-    /// In the end, it replaces the interim StatefulSet by the original one.
+    /// Replaces the next pod by Apache's. After the last one, it replaces the interim StatefulSet by
+    /// the original one.
     fn return_pods(self, plan: &mut Plan) -> Action {
         let observed = self.observed;
         let missing = pods_not_serving(observed, plan);
@@ -496,15 +522,18 @@ impl<'a> Adoption<'a> {
         if !self.way_back()?.reconfig_enabled || !cluster.is_ephemeral() {
             return None;
         }
+
         let own = cluster.members.iter().filter_map(|member| {
             let pod = observed.pods.get(&member.pod).filter(|pod| !pod.runs_apache())?;
-            Some((pod.ip.as_ref()?, observed.report(member.id).filter(|it| it.serving)?))
+            Some((pod.ip.as_ref()?, observed.report(member.id).filter(|report| report.serving)?))
         });
         let (ip, report) = own.max_by_key(|(_, report)| report.last_zxid)?;
+
         let counted_from = report.config_version.max(report.last_zxid.epoch().start());
         let setting = &json!(record.inheritance.defaults.config)["commitLogCount"];
-        let cached = setting.as_str().and_then(|it| it.parse().ok()).unwrap_or(0);
-        (report.last_zxid.0.saturating_sub(counted_from.0) <= COMMIT_LOG_COUNT_MIN.max(cached))
+        let cached = setting.as_str().and_then(|text| text.parse().ok()).unwrap_or(0);
+        let transactions_since = report.last_zxid.0.saturating_sub(counted_from.0);
+        (transactions_since <= COMMIT_LOG_COUNT_MIN.max(cached))
             .then(|| Action::PadHistory(ip.clone()))
     }
 
@@ -528,41 +557,55 @@ impl<'a> Adoption<'a> {
         DesiredObject { kind: VOTERS, name, body: Some(body), existing }
     }
 
+    /// The next patches that give the source's objects their former content. None if all have it.
     fn undo_edits(self) -> Option<Vec<SourcePatch>> {
+        let undone = self.record.edits.iter().filter_map(|edit| self.undo_edit(edit));
+        if_any(undone.chain(self.pod_labels(false)))
+            .or_else(|| if_any(self.restore_field_managers()))
+    }
+
+    /// None if the edit is undone, or if its object is deleted.
+    fn undo_edit(self, edit: &Edit) -> Option<SourcePatch> {
         let objects = &self.source.objects;
-        let lasting = || objects.iter().filter(|(_, it)| it.metadata.deletion_timestamp.is_none());
+        let lasting =
+            || objects.iter().filter(|(_, live)| live.metadata.deletion_timestamp.is_none());
+        if !lasting().any(|(object, _)| *object == edit.object) {
+            return None;
+        }
+
+        let mut undo = edit.undo.clone();
+        // Kubernetes deletes an object whose owners are gone.
         let exists =
-            |owner: &Value| lasting().any(|(_, it)| it.json["metadata"]["uid"] == owner["uid"]);
-        let undo = |edit: &Edit| {
-            lasting().find(|(object, _)| **object == edit.object)?;
-            let mut undo = edit.undo.clone();
-            // Kubernetes deletes an object whose owners are gone.
-            if undo["metadata"]["ownerReferences"]
-                .as_array()
-                .is_some_and(|it| !it.iter().any(exists))
-            {
-                undo["metadata"].as_object_mut()?.remove("ownerReferences");
-            }
-            SourcePatch::new(objects, &edit.object, &undo)
-        };
-        // Otherwise the next server-side apply, such as Helm's, would conflict with the operator.
-        let restore_field_managers = || {
-            let mut current = self.set()["metadata"]["managedFields"].as_array()?.iter();
-            current.find(|entry| entry["manager"] == CREATION_MANAGER)?;
-            let recorded = self.record.stateful_set["metadata"]["managedFields"].as_array()?.iter();
-            let recorded: Vec<_> =
-                recorded.filter(|it| it["manager"] != CREATION_MANAGER).collect();
-            recorded.first()?;
-            self.patch_set(&json!({"metadata": {"managedFields": recorded}}))
-        };
-        if_any(self.record.edits.iter().filter_map(undo).chain(self.pod_labels(false)))
-            .or_else(|| if_any(restore_field_managers()))
+            |owner: &Value| lasting().any(|(_, live)| live.json["metadata"]["uid"] == owner["uid"]);
+        let owners = undo["metadata"]["ownerReferences"].as_array();
+        if owners.is_some_and(|owners| !owners.iter().any(exists)) {
+            undo["metadata"].as_object_mut()?.remove("ownerReferences");
+        }
+        SourcePatch::new(objects, &edit.object, &undo)
+    }
+
+    /// Gives the StatefulSet its recorded field managers. Otherwise the next server-side apply, such as
+    /// Helm's, would conflict with the operator.
+    fn restore_field_managers(self) -> Option<SourcePatch> {
+        let is_operator = |entry: &Value| entry["manager"] == CREATION_MANAGER;
+        let current = self.set()["metadata"]["managedFields"].as_array()?;
+        if !current.iter().any(is_operator) {
+            return None;
+        }
+
+        let recorded = self.record.stateful_set["metadata"]["managedFields"].as_array()?;
+        let others: Vec<&Value> = recorded.iter().filter(|entry| !is_operator(entry)).collect();
+        if others.is_empty() {
+            return None;
+        }
+        self.patch_set(&json!({"metadata": {"managedFields": others}}))
     }
 
     /// The record comes last: without it, the adoption has not begun.
     fn delete_own_objects(self) -> Action {
         let own = self.observed.objects.live.iter().filter(|(kind, _)| **kind != VOTERS);
-        let record = self.source.secret.iter().map(|it| (Kind::AdoptionSecret, &it.metadata));
+        let record =
+            self.source.secret.iter().map(|secret| (Kind::AdoptionSecret, &secret.metadata));
         let deletion = |(kind, metadata): (Kind, _)| DesiredObject {
             kind,
             name: kind.name(&self.cluster.name),
@@ -570,7 +613,7 @@ impl<'a> Adoption<'a> {
             existing: Some(ObjectVersion::of(metadata)),
         };
         Action::Apply(
-            own.map(|(kind, it)| (*kind, &it.metadata)).chain(record).map(deletion).collect(),
+            own.map(|(kind, live)| (*kind, &live.metadata)).chain(record).map(deletion).collect(),
         )
     }
 }
@@ -616,15 +659,22 @@ fn conflicts(
         ),
     ];
     let fields = fields.into_iter().filter(|(is_set, _)| *is_set);
-    let mut conflicts: Vec<String> =
-        fields.map(|(_, it)| format!("remove spec.{it} until the adoption is finished")).collect();
+    let mut conflicts: Vec<String> = fields
+        .map(|(_, field)| format!("remove spec.{field} until the adoption is finished"))
+        .collect();
     if i32::from(cluster.voters.count) != source.replicas {
         let replicas = source.replicas;
-        conflicts.push(format!("set spec.replicas to {replicas} until the adoption is finished, also in a resource that \
-             this one follows"));
+        conflicts.push(format!(
+            "set spec.replicas to {replicas} until the adoption is finished. If this \
+             ZooKeeperCluster is generated from another resource, set the number there, too"
+        ));
     }
     if cluster.is_ephemeral() != (storage.type_ == Some(StorageType::Ephemeral)) {
-        conflicts.push("create this resource again without spec.storage.type".to_owned());
+        conflicts.push(
+            "create this resource again without spec.storage.type: the type differs from the \
+             source's storage, and cannot be changed"
+                .to_owned(),
+        );
     }
     conflicts
 }

@@ -292,7 +292,7 @@ impl<'a> Execution<'a> {
             let zxid = loop {
                 match self.read(slot) {
                     Ok(frame) if frame.starts_with(&SYNC_XID.to_be_bytes()) => {
-                        break header(&mut Decoder(&frame)).map_or(0, |(_, zxid, _)| zxid);
+                        break header(&mut Decoder(&frame)).map_or(0, |header| header.zxid);
                     }
                     Ok(frame) => self.record(at, slot, Received::Event(frame)),
                     Err(end) => return self.record(at, slot, end),
@@ -346,7 +346,7 @@ impl<'a> Execution<'a> {
                 Ok(frame) => frame,
                 Err(end) => return self.record(at, slot, end),
             };
-            let (xid, zxid, error) = header(&mut Decoder(&frame)).unwrap_or_default();
+            let Header { xid, zxid, error } = header(&mut Decoder(&frame)).unwrap_or_default();
             if xid == xid::EVENT {
                 self.record(at, slot, Received::Event(frame));
                 continue;
@@ -407,7 +407,14 @@ fn closes_connection(op: i32, error: i32) -> bool {
     }
 }
 
-/// The xid, zxid and error code of a reply or an event.
-pub(crate) fn header(input: &mut Decoder<'_>) -> io::Result<(i32, i64, i32)> {
-    Ok((input.int()?, input.long()?, input.int()?))
+/// The start of a reply or an event.
+#[derive(Default)]
+pub(crate) struct Header {
+    pub(crate) xid: i32,
+    pub(crate) zxid: i64,
+    pub(crate) error: i32,
+}
+
+pub(crate) fn header(input: &mut Decoder<'_>) -> io::Result<Header> {
+    Ok(Header { xid: input.int()?, zxid: input.long()?, error: input.int()? })
 }

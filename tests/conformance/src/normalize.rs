@@ -5,7 +5,7 @@
 //! are verified. These lists have the order of hash tables in Java and are sorted: children,
 //! ephemeral nodes, a connection's identities, and access lists, which `auth` fills with them.
 
-use crate::execution::{Entry, Received, SLOTS, header, write_zxid};
+use crate::execution::{Entry, Header, Received, SLOTS, header, write_zxid};
 use crate::request::quote;
 use harness::Decoder;
 use harness::wire::op;
@@ -38,7 +38,7 @@ impl Normalizer {
         for entry in logs.iter().copied().flatten() {
             match &entry.received {
                 Received::Reply { op, frame } => {
-                    let Ok((_, zxid, error)) = header(&mut Decoder(frame)) else {
+                    let Ok(Header { zxid, error, .. }) = header(&mut Decoder(frame)) else {
                         continue;
                     };
                     if zxid > 0 && first.is_none_or(|first| (entry.step, zxid) < first) {
@@ -112,7 +112,7 @@ impl Normalizer {
             let close = match &entry.received {
                 Received::Event(frame) => header(&mut Decoder(frame))
                     .ok()
-                    .map(|(_, zxid, _)| zxid)
+                    .map(|header| header.zxid)
                     .filter(|zxid| self.closes.contains(zxid)),
                 _ => None,
             };
@@ -154,7 +154,7 @@ impl Normalizer {
 
     fn event(&self, frame: &[u8]) -> io::Result<String> {
         let mut input = Decoder(frame);
-        let (xid, zxid, error) = header(&mut input)?;
+        let Header { xid, zxid, error } = header(&mut input)?;
         let (kind, state) = (input.int()?, input.int()?);
         Ok(format!(
             "event xid={xid} {} err={error} type={kind} state={state} {} {}",
@@ -166,7 +166,7 @@ impl Normalizer {
 
     fn reply(&mut self, op: i32, frame: &[u8]) -> io::Result<String> {
         let mut input = Decoder(frame);
-        let (xid, zxid, error) = header(&mut input)?;
+        let Header { xid, zxid, error } = header(&mut input)?;
         let mut record = input;
         let body = match self.body(op, error, &mut record) {
             Ok(body) if record.0.is_empty() => body,

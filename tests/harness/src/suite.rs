@@ -21,6 +21,6 @@ pub fn run(arguments: &Arguments, needs: &str, trials: Vec<Trial>) -> ExitCode {
     if !arguments.list && !is_requested(arguments) {
         println!("\nthese tests need {needs}: cargo xtask test");
     }
-    let ignored = trials.into_iter().map(|it| it.with_ignored_flag(true));
+    let ignored = trials.into_iter().map(|trial| trial.with_ignored_flag(true));
     libtest_mimic::run(arguments, ignored.collect()).exit_code()
 }

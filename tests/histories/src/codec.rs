@@ -215,7 +215,7 @@ fn check_lists(
         let (children, _) = keeper::read_list(kind, input)?;
         for (part, result) in ops.iter().zip(results) {
             let path = Register { group, node: part.node() }.path();
-            let child = children.iter().find(|it| path.rsplit('/').next() == Some(&it.name));
+            let child = children.iter().find(|child| path.rsplit('/').next() == Some(&child.name));
             let expected = match result {
                 OpResult::Value(..) if kind == FILTERED_LIST => Some((None, None)),
                 OpResult::Value(value, stat) => {
@@ -223,7 +223,7 @@ fn check_lists(
                 }
                 _ => None,
             };
-            if child.map(|it| (it.data.clone(), it.stat)) != expected {
+            if child.map(|child| (child.data.clone(), child.stat)) != expected {
                 return Err(io::Error::other(format!(
                     "{path} is {result:?}, but listed as {child:?}"
                 )));

@@ -340,12 +340,15 @@ impl History {
         let is_extension = |op: &MicroOp| {
             matches!(op, MicroOp::CreateIfNotExists { .. } | MicroOp::CheckStat { .. })
         };
-        let requests = self.operations().filter(|it| it.succeeded()).map(|it| &it.request);
-        requests
-            .filter(
-                |it| matches!(it, Request::Registers { ops, .. } if ops.iter().any(is_extension)),
-            )
-            .count()
+        let requests = self
+            .operations()
+            .filter(|operation| operation.succeeded())
+            .map(|operation| &operation.request);
+        let has_extension = |request: &&Request| match request {
+            Request::Registers { ops, .. } => ops.iter().any(is_extension),
+            _ => false,
+        };
+        requests.filter(has_extension).count()
     }
 
     /// Counts the replies whose epoch is later than that of the last write on their connection, and

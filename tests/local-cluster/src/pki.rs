@@ -14,8 +14,14 @@ use serde_json::json;
 use crate::addresses::{Addresses, NODES};
 use crate::command;
 
-/// The clients of the API server: name, user and group.
-fn clients() -> Vec<(String, String, &'static str)> {
+/// A client of the API server.
+struct ApiClient {
+    name: String,
+    user: String,
+    group: &'static str,
+}
+
+fn clients() -> Vec<ApiClient> {
     let mut clients: Vec<_> = [
         ("admin", "admin", "system:masters"),
         ("controller-manager", "system:kube-controller-manager", "system:masters"),
@@ -23,12 +29,13 @@ fn clients() -> Vec<(String, String, &'static str)> {
         ("proxy", "system:kube-proxy", "system:node-proxier"),
         ("dns", "system:coredns", ""),
     ]
-    .map(|(name, user, group)| (name.to_owned(), user.to_owned(), group))
+    .map(|(name, user, group)| ApiClient { name: name.to_owned(), user: user.to_owned(), group })
     .into();
-    clients
-        .extend((1..=NODES).map(|node| {
-            (format!("node{node}"), format!("system:node:node{node}"), "system:nodes")
-        }));
+    clients.extend((1..=NODES).map(|node| ApiClient {
+        name: format!("node{node}"),
+        user: format!("system:node:node{node}"),
+        group: "system:nodes",
+    }));
     clients
 }
 
@@ -68,11 +75,11 @@ impl Pki {
         let authority = fs::read(self.dir.join("ca.crt"))?;
         let server = format!("https://{}:6443", addresses.control());
         let mut tokens = String::new();
-        for (client, user, group) in clients() {
+        for ApiClient { name, user, group } in clients() {
             let token = command::output(Command::new("openssl").args(["rand", "-hex", "24"]))?;
             let token = token.trim();
-            tokens.push_str(&format!("{token},{user},{client},\"{group}\"\n"));
-            let path = self.kubeconfig(&client);
+            tokens.push_str(&format!("{token},{user},{name},\"{group}\"\n"));
+            let path = self.kubeconfig(&name);
             self.write(&path, &kubeconfig(&server, &authority, token))?;
         }
         self.write("tokens.csv", &tokens)?;
@@ -165,8 +172,8 @@ mod tests {
     fn every_node_has_its_own_identity() {
         let nodes: Vec<String> = clients()
             .into_iter()
-            .filter(|client| client.2 == "system:nodes")
-            .map(|client| client.1)
+            .filter(|client| client.group == "system:nodes")
+            .map(|client| client.user)
             .collect();
         assert_eq!(nodes, ["system:node:node1", "system:node:node2", "system:node:node3"]);
     }

@@ -61,8 +61,9 @@ pub fn ensure_installed(
     progress: &Progress,
     prerequisites: &[Prerequisite],
 ) -> Result<()> {
-    let missing = || prerequisites.iter().filter(|it| it.is_missing());
-    let mut packages: Vec<&str> = missing().filter_map(|it| it.package).collect();
+    let missing = || prerequisites.iter().filter(|prerequisite| prerequisite.is_missing());
+    let mut packages: Vec<&str> =
+        missing().filter_map(|prerequisite| prerequisite.package).collect();
     packages.sort_unstable();
     packages.dedup();
     if !packages.is_empty() && can_install_packages() {

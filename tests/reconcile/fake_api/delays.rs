@@ -128,8 +128,8 @@ impl State {
     /// What the StatefulSet's status is derived from: it changes with each pod's existence and readiness.
     fn summary(&self) -> Vec<Option<Value>> {
         let status = |path: &str| Some(&self.objects.get(path)?["status"]);
-        let pods =
-            (0..PODS_MAX).map(|ordinal| status(&pod_path(ordinal)).map(|it| &it["conditions"]));
+        let pods = (0..PODS_MAX)
+            .map(|ordinal| status(&pod_path(ordinal)).map(|pod_status| &pod_status["conditions"]));
         pods.chain([status(STATEFUL_SET)]).map(Option::<&Value>::cloned).collect()
     }
 

@@ -142,7 +142,7 @@ impl State {
             .copied()
             .filter(|id| running.contains(id) && !self.ensemble.empty_disks.contains(id))
             .collect();
-        let successor = synced.last().copied().filter(|_| self.delays.is_none());
+        let successor = if self.delays.is_none() { synced.last().copied() } else { None };
         let leader = self.ensemble.leader.filter(|leader| synced.contains(leader)).or(successor);
         if leader.is_none() || synced.len() <= voters.len() / 2 {
             return (BTreeSet::new(), None);
@@ -178,8 +178,12 @@ impl State {
     }
 
     pub(super) fn run_stateful_set_controller(&mut self) {
-        let pods: BTreeSet<_> =
-            self.objects.keys().filter(|it| it.contains("/pods/")).map(|it| index_of(it)).collect();
+        let pods: BTreeSet<_> = self
+            .objects
+            .keys()
+            .filter(|path| path.contains("/pods/"))
+            .map(|path| index_of(path))
+            .collect();
         // Kubernetes keeps a deleted claim as long as its pod.
         self.objects.retain(|path, object| {
             !path.contains("claims/")
@@ -398,7 +402,8 @@ impl State {
     /// The kubelet's report about a pod whose server, if it runs, passes or fails its readiness probe.
     pub(super) fn pod_status(&self, ordinal: u64, pod: &Value, is_ready: bool) -> Value {
         let is_pending = self.delays.as_ref().is_some_and(|delays| delays.is_pending(ordinal));
-        let is_starting = self.delays.as_ref().is_some_and(|it| it.is_starting(server_id(ordinal)));
+        let is_starting =
+            self.delays.as_ref().is_some_and(|delays| delays.is_starting(server_id(ordinal)));
         let mut statuses = Vec::new();
         for container in pod["spec"]["containers"].as_array().into_iter().flatten() {
             let is_server = statuses.is_empty();
@@ -547,7 +552,7 @@ impl State {
         Ok(MemberReport {
             server_id: reported(id),
             state: match leader {
-                _ if self.delays.as_ref().is_some_and(|it| it.is_starting(id)) => {
+                _ if self.delays.as_ref().is_some_and(|delays| delays.is_starting(id)) => {
                     MemberState::Starting
                 }
                 Some(leader) if leader == id => MemberState::Leading,
@@ -598,7 +603,7 @@ impl State {
             memory: self
                 .memories
                 .get(&id)
-                .map(|it| Deserialize::deserialize(it).expect("a valid report")),
+                .map(|memory| Deserialize::deserialize(memory).expect("a valid report")),
             settings: self.settings(id),
             kerberos: self.kerberos(id),
             password_logins: ensemble.password_logins.clone(),
@@ -628,21 +633,28 @@ impl State {
     }
 
     fn kerberos(&self, id: u8) -> Option<KerberosReport> {
-        let file = self.data(&path("secrets", "demo-auth"), "keytab");
-        let file = STANDARD.decode(file.filter(|_| !self.without_keytab.contains(&id))?).ok()?;
-        let keys =
-            zk_kerberos::Keytab::parse(&file, "*").ok()?.entries.into_iter().map(|it| KeyReport {
-                principal: it.principal.to_string(),
-                version: it.version,
-                cipher: it.cipher.to_string(),
-                supported: it.cipher.is_supported(),
-            });
+        if self.without_keytab.contains(&id) {
+            return None;
+        }
+        let file = self.data(&path("secrets", "demo-auth"), "keytab")?;
+        let file = STANDARD.decode(file).ok()?;
+        let keys = zk_kerberos::Keytab::parse(&file, "*").ok()?.entries.into_iter().map(|entry| {
+            KeyReport {
+                principal: entry.principal.to_string(),
+                version: entry.version,
+                cipher: entry.cipher.to_string(),
+                supported: entry.cipher.is_supported(),
+            }
+        });
         Some(KerberosReport { keys: keys.collect(), ..KerberosReport::default() })
     }
 
     fn settings(&self, id: u8) -> SettingsReport {
-        let current =
-            self.data(CONFIG_MAP, "zoo.cfg").filter(|_| !self.old_config_maps.contains(&id));
+        let current = if self.old_config_maps.contains(&id) {
+            None
+        } else {
+            self.data(CONFIG_MAP, "zoo.cfg")
+        };
         let config = current.unwrap_or(&self.ensemble.initial_config[&id]);
         let problem = config.contains("=invalid").then(|| "a value is invalid".to_owned());
         let config = if problem.is_some() { &self.ensemble.initial_config[&id] } else { config };
@@ -664,8 +676,10 @@ impl State {
     ) -> Result<(), EnsembleError> {
         self.accept_admin_request()?;
         let id = self.running().into_iter().find(|id| pod_ip(*id) == ip);
-        let id = id.filter(|_| !self.refuses_archive_commands);
-        let id = id.ok_or_else(|| EnsembleError::Refused("HTTP 500".to_owned()))?;
+        let id = match id {
+            Some(id) if !self.refuses_archive_commands => id,
+            _ => return Err(EnsembleError::Refused("HTTP 500".to_owned())),
+        };
         self.assert_planned(&Write::Archiver(ServerId(id)));
         self.writes.push(format!("archive {command:?} {id}"));
         let (report, first) = (self.archivers.entry(id).or_default(), first_transaction());

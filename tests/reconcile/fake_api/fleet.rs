@@ -122,7 +122,8 @@ impl Server {
         let body = String::from_utf8_lossy(body)
             .replace(&format!(r#""namespace":"fleet-{index}""#), r#""namespace":"default""#);
         let body = serde_json::from_str(&body).unwrap_or_default();
-        let content_type = request.headers.get("content-type").and_then(|it| it.to_str().ok());
+        let content_type =
+            request.headers.get("content-type").and_then(|value| value.to_str().ok());
         let handle = |cluster: &TestCluster| {
             cluster.state().handle(&request.method, &uri, content_type.unwrap_or_default(), &body)
         };
@@ -136,7 +137,7 @@ impl Server {
     fn is_selected(&self, selection: &Selection, index: usize, path: &str) -> bool {
         let has_label = || !self.ensembles[index].labels[path][LABEL_CLUSTER].is_null();
         path.starts_with(&selection.prefix)
-            && selection.has_label.is_none_or(|it| it == has_label())
+            && selection.has_label.is_none_or(|is_wanted| is_wanted == has_label())
     }
 
     /// The object as a watch reports it, and whether it exists.
@@ -307,7 +308,8 @@ impl Fleet {
         let body = body.collect().await.expect("a body in memory").to_bytes();
         self.delay_request().await;
         let selection = unmeasured(|| Selection::of(&request));
-        let (status, chunks) = match selection.and_then(|it| Some((it.watch?, it))) {
+        let watch = selection.and_then(|selection| Some((selection.watch?, selection)));
+        let (status, chunks) = match watch {
             Some(((position, duration), selection)) => {
                 self.with(|server| server.requests.push((None, Method::GET)));
                 let events = stream::unfold((self, selection, position), next_event);
@@ -342,7 +344,7 @@ impl Fleet {
         command: impl FnOnce(&FakeApi, &str) -> Option<Result<T, EnsembleError>> + Send + 'a,
     ) -> BoxFuture<'a, Result<T, EnsembleError>> {
         let answer =
-            self.ask(address, |api, ip| Some(command(api, ip)?.map_err(|it| it.to_string())));
+            self.ask(address, |api, ip| Some(command(api, ip)?.map_err(|error| error.to_string())));
         answer.map(|answer| answer.map_err(EnsembleError::Refused)).boxed()
     }
 }

@@ -343,13 +343,13 @@ impl State {
                 .map(|(_, object)| object)
                 .collect();
             let number = |key: &str| {
-                query.split('&').find_map(|it| it.strip_prefix(key)?.parse::<usize>().ok())
+                query.split('&').find_map(|pair| pair.strip_prefix(key)?.parse::<usize>().ok())
             };
             let (start, limit) = (number("continue=").unwrap_or(0), number("limit="));
             assert!(limit.is_some() || !path.ends_with("/zookeeperusers"), "teams can pad these");
             let next = limit.map(|limit| start + limit).filter(|next| *next < items.len());
             let list = json!({
-                "metadata": {"resourceVersion": "1", "continue": next.map(|it| it.to_string())},
+                "metadata": {"resourceVersion": "1", "continue": next.map(|next| next.to_string())},
                 "items": items[start..next.unwrap_or(items.len())],
             });
             return (StatusCode::OK, list);
@@ -383,8 +383,8 @@ impl State {
             return failure(StatusCode::CONFLICT);
         }
         self.writes.push(format!("create {path}"));
-        if let Some(index) =
-            index_of(path).filter(|_| path.contains("/pods/") || path.contains("claims/"))
+        if let Some(index) = index_of(path)
+            && (path.contains("/pods/") || path.contains("claims/"))
         {
             self.create_for_set(path, index);
             return (StatusCode::CREATED, body.clone());

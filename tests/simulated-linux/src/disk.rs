@@ -202,7 +202,9 @@ impl Disk {
     fn used_bytes(&self, inode: Inode) -> u64 {
         match &self.nodes[inode] {
             Node::File(file) => blocks(file.cached.len()),
-            Node::Directory(it) => it.cached.values().map(|inode| self.used_bytes(*inode)).sum(),
+            Node::Directory(directory) => {
+                directory.cached.values().map(|inode| self.used_bytes(*inode)).sum()
+            }
         }
     }
 
@@ -247,17 +249,18 @@ impl Disk {
         let result = self.check_failure(Access::Sync);
         match (&mut self.nodes[inode], result) {
             (Node::File(file), Ok(())) => file.persist(|| true),
-            (Node::File(file), _) => file.unsynced.retain(|it| matches!(it, FileChange::Length(_))),
-            (_, Ok(())) => {
-                self.persist_entries(|change| change.iter().any(|(it, ..)| *it == inode))
+            (Node::File(file), _) => {
+                file.unsynced.retain(|change| matches!(change, FileChange::Length(_)))
             }
+            (_, Ok(())) => self
+                .persist_entries(|change| change.iter().any(|(directory, ..)| *directory == inode)),
             _ => {}
         }
         result
     }
 
     fn check_failure(&mut self, access: Access) -> Result {
-        self.faults.fails.take_if(|it| *it == access).map_or(Ok(()), |_| Err(libc::EIO))
+        self.faults.fails.take_if(|failing| *failing == access).map_or(Ok(()), |_| Err(libc::EIO))
     }
 
     /// Drops a file from the page cache, unless it has changes to write.
@@ -275,8 +278,10 @@ impl Disk {
         let mut persisted = Vec::new();
         for index in (0..self.unsynced.len()).rev() {
             let change = &self.unsynced[index];
-            if change.iter().any(|(it, ..)| directories.contains(it)) || is_chosen(change) {
-                directories.extend(change.iter().map(|(it, ..)| *it));
+            if change.iter().any(|(directory, ..)| directories.contains(directory))
+                || is_chosen(change)
+            {
+                directories.extend(change.iter().map(|(directory, ..)| *directory));
                 persisted.push(self.unsynced.remove(index));
             }
         }

@@ -186,10 +186,11 @@ impl Kernel {
     }
 
     fn listener(&self, host: HostId, port: u16) -> Option<Fd> {
-        let listens = |it: &Socket| matches!(it.state, State::Listening(_));
+        let listens = |socket: &Socket| matches!(socket.state, State::Listening(_));
         let mut sockets = self.network.sockets.iter();
-        let found =
-            sockets.find(|(_, it)| it.host == host && it.local.port() == port && listens(it));
+        let found = sockets.find(|(_, socket)| {
+            socket.host == host && socket.local.port() == port && listens(socket)
+        });
         found.map(|(fd, _)| *fd)
     }
 
@@ -271,8 +272,10 @@ impl Kernel {
 
     /// Wakes a writer that waits for space, if there is some.
     fn announce_space(&mut self, fd: Fd) {
-        let has_space = self.network.sockets.get(&fd).is_some_and(|it| self.free_bytes(it) > 0);
-        if has_space && self.socket(fd).is_ok_and(|it| std::mem::take(&mut it.wants_space)) {
+        let has_space =
+            self.network.sockets.get(&fd).is_some_and(|socket| self.free_bytes(socket) > 0);
+        if has_space && self.socket(fd).is_ok_and(|socket| std::mem::take(&mut socket.wants_space))
+        {
             self.notify(fd);
         }
     }
@@ -507,9 +510,10 @@ impl Kernel {
     }
 
     pub(crate) fn reset_connections(&mut self, host: HostId, other: HostId) {
-        let between = |it: &Socket| it.host == host && it.remote_host() == other;
-        let sockets = self.network.sockets.iter().filter(|(_, it)| between(it));
-        let pairs: Vec<_> = sockets.filter_map(|(fd, it)| Some((*fd, it.peer?.0))).collect();
+        let between = |socket: &Socket| socket.host == host && socket.remote_host() == other;
+        let sockets = self.network.sockets.iter().filter(|(_, socket)| between(socket));
+        let pairs: Vec<_> =
+            sockets.filter_map(|(fd, socket)| Some((*fd, socket.peer?.0))).collect();
         for (fd, peer) in pairs {
             self.break_connection(fd, libc::ECONNRESET);
             if let Ok(peer) = self.socket(peer) {

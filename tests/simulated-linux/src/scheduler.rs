@@ -256,7 +256,7 @@ impl Kernel {
     /// Its threads never run again, and its memory is never freed.
     pub(crate) fn end_process(&mut self, process: ProcessId) {
         self.processes[process].has_ended = true;
-        let own = self.descriptors.iter().filter(|(_, it)| it.process == process);
+        let own = self.descriptors.iter().filter(|(_, descriptor)| descriptor.process == process);
         for fd in own.map(|(fd, _)| *fd).collect::<Vec<_>>() {
             self.close(fd);
         }

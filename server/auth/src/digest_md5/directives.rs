@@ -54,6 +54,7 @@ impl Directives {
     }
 }
 
+/// Parses a value with or without quotes. Returns it without escapes, and the input after it.
 fn parse_value(input: &[u8]) -> Result<(Vec<u8>, &[u8]), Malformed> {
     let Some(quoted) = input.strip_prefix(b"\"") else {
         let end = input.iter().position(|b| !is_token(*b));

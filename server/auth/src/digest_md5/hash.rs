@@ -58,8 +58,9 @@ impl Login<'_> {
         hex(&all.finalize())
     }
 
-    /// Uses Latin-1 if it can represent the text, even if the client uses UTF-8. Otherwise uses
-    /// UTF-8 or, like the JDK, replaces characters with `?`.
+    /// The bytes that are hashed for a name, realm or password. They are Latin-1 if that can
+    /// represent the text, even if the client uses UTF-8. Otherwise they are UTF-8; for a client
+    /// without UTF-8, characters are replaced with `?`, as in the JDK.
     fn encode(&self, text: &str) -> Vec<u8> {
         let latin1 = |c: char| u8::try_from(u32::from(c)).ok();
         if self.utf8 && text.chars().any(|c| latin1(c).is_none()) {

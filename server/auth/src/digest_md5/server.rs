@@ -95,7 +95,8 @@ impl Exchange {
         }
     }
 
-    /// Identical to the challenge of the JDK's server.
+    /// The server's first message, with the realm and the nonce. It is identical to that of the
+    /// JDK's server.
     fn challenge(&self) -> Vec<u8> {
         let mut out = Vec::new();
         append_quoted(&mut out, "realm", self.realm.host.as_bytes());
@@ -105,13 +106,15 @@ impl Exchange {
         out
     }
 
+    /// Verifies the client's response to the challenge: first its directives, then its proof of the
+    /// password. Returns [`Reply::Authenticated`] with the server's own proof.
     fn check(&self, users: &Users, message: &[u8]) -> Result<Reply, LoginError> {
         if message.len() > MESSAGE_BYTES_MAX {
             return Err(LoginError::Malformed("is too long"));
         }
-        let said = Directives::parse(message)
+        let directives = Directives::parse(message)
             .map_err(|_| LoginError::Malformed("is not a list of directives"))?;
-        let utf8 = match said.get("charset") {
+        let utf8 = match directives.get("charset") {
             None => false,
             Some(charset) if charset.eq_ignore_ascii_case(b"utf-8") => true,
             Some(_) => return Err(LoginError::Unsupported("another charset than utf-8")),
@@ -123,29 +126,30 @@ impl Exchange {
                 bytes.iter().copied().map(char::from).collect()
             }
         };
-        let name = said.get("username").map(text).unwrap_or_default();
+        let name = directives.get("username").map(text).unwrap_or_default();
         if name.is_empty() {
             return Err(LoginError::Malformed("has no username"));
         }
-        if said.get("realm") != Some(self.realm.host.as_bytes()) {
+        if directives.get("realm") != Some(self.realm.host.as_bytes()) {
             return Err(LoginError::Unsupported("another realm"));
         }
-        if said.get("nonce") != Some(self.nonce.as_bytes()) {
+        if directives.get("nonce") != Some(self.nonce.as_bytes()) {
             return Err(LoginError::WrongChallenge);
         }
         // Each nonce is valid once, so that a recorded response can't be replayed.
-        if said.get("nc").is_some_and(|count| count != b"00000001") {
+        if directives.get("nc").is_some_and(|count| count != b"00000001") {
             return Err(LoginError::WrongChallenge);
         }
-        let cnonce = said.get("cnonce").ok_or(LoginError::Malformed("has no cnonce"))?;
-        if said.get("qop").is_some_and(|qop| qop != b"auth") {
+        let cnonce = directives.get("cnonce").ok_or(LoginError::Malformed("has no cnonce"))?;
+        if directives.get("qop").is_some_and(|qop| qop != b"auth") {
             return Err(LoginError::Unsupported("a security layer"));
         }
-        let uri = said.get("digest-uri").unwrap_or_default();
+        let uri = directives.get("digest-uri").unwrap_or_default();
         if !uri.eq_ignore_ascii_case(self.realm.digest_uri().as_bytes()) {
             return Err(LoginError::Unsupported("another service"));
         }
-        let response = said.get("response").ok_or(LoginError::Malformed("has no response"))?;
+        let response =
+            directives.get("response").ok_or(LoginError::Malformed("has no response"))?;
         let Some(password) = users.password(&name) else {
             return Err(LoginError::UnknownUser(name));
         };
@@ -162,7 +166,7 @@ impl Exchange {
             cnonce,
             nonce_count: b"00000001",
             digest_uri: uri,
-            authzid: said.get("authzid"),
+            authzid: directives.get("authzid"),
         };
         if !is_equal(login.response_value(Side::Client).as_bytes(), response) {
             return Err(LoginError::WrongPassword(name));

@@ -115,7 +115,8 @@ impl Session {
         relative(&self.root, path)
     }
 
-    /// Sends a request. `subject` is for the error.
+    /// Sends a request, and decodes the body of its reply with `read`. `subject` becomes
+    /// [`RequestError::path`] if the request fails.
     pub async fn request<T>(
         &self,
         op: OpCode,
@@ -207,7 +208,8 @@ impl Session {
         created.await.map(drop)
     }
 
-    /// Returns the path of the new node.
+    /// Creates a node of any mode, and returns its path, which includes the number of a sequential
+    /// node. Pass `ttl_ms` only for the modes with a time to live.
     pub async fn create_as(
         &self,
         mode: CreateMode,
@@ -299,8 +301,9 @@ pub fn read_data(reply: &mut Reader<'_>) -> Result<(Option<Vec<u8>>, Stat), Jute
     Ok((reply.buffer_or_null()?.map(Vec::from), Stat::read(reply)?))
 }
 
-/// Reads the reply to a multi. Returns the index and the error of the operation that failed. No
-/// operation was applied then.
+/// Reads the reply to a multi. Returns `None` if it succeeded. Otherwise no operation was applied,
+/// and the result is the index and the error of the one that failed. A reply without results, or a
+/// refusal without an error, counts as a marshalling error.
 pub fn read_multi_error(reply: &mut Reader<'_>) -> Result<Option<(usize, ErrorCode)>, JuteError> {
     for index in 0.. {
         let header = MultiHeader::read(reply)?;

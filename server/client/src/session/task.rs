@@ -16,6 +16,7 @@ use zk_protocol::ids::Xid;
 use zk_protocol::jute::JuteError;
 
 const SET_WATCHES_XID: Xid = Xid(-8);
+/// Reserved for the closeSession of a dropped session. Other requests have lower numbers.
 const LAST_XID: Xid = Xid(i32::MAX);
 const RECONNECT_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -31,7 +32,8 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Runs until the session is closed or dropped.
+    /// Serves the requests in `queue`, and reconnects after each lost connection, until the session
+    /// is closed or dropped. If the session expires and is not replaced, all further requests fail.
     pub(super) async fn run<C: Connector>(
         mut self,
         mut connector: C,
@@ -70,7 +72,9 @@ impl State {
         drop(self.events.send(event));
     }
 
-    /// Returns an error if the connection is lost, which fails all requests that were sent on it.
+    /// Runs one connection: restores the watches, sends requests and pings, and handles replies.
+    /// Returns `Ok` once the server has answered a closeSession. Returns an error if the connection
+    /// is lost, which fails all unanswered requests that were sent on it.
     async fn serve(
         &mut self,
         stream: impl AsyncRead + AsyncWrite,
@@ -124,7 +128,8 @@ impl State {
         }
     }
 
-    /// Handles a reply or an event. Returns the type of the request that a reply answers.
+    /// Handles a reply or an event. Returns the type of the request in `sent` that the frame
+    /// answers, or `None` if there is none, as for events and pings.
     fn receive(
         &mut self,
         frame: &[u8],

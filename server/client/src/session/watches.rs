@@ -31,7 +31,7 @@ pub(super) struct Watches {
 }
 
 impl Watches {
-    /// In the order of `SetWatches2`.
+    /// All sets of watched paths with their kinds, in the order of the lists in `SetWatches2`.
     fn lists(&mut self) -> [(WatchKind, &mut BTreeSet<String>); 5] {
         [
             (WatchKind::Data, &mut self.data),
@@ -42,7 +42,8 @@ impl Watches {
         ]
     }
 
-    /// Records the effect of a request that the server has answered with `code`.
+    /// Adds or removes the watch of a request that the server has answered with `code`. `body` is
+    /// the body of the request. Other requests change nothing.
     pub(super) fn record(
         &mut self,
         op: OpCode,
@@ -57,6 +58,7 @@ impl Watches {
             (OpCode::GET_DATA | OpCode::EXISTS, ErrorCode::OK) if body.boolean()? => &mut self.data,
             (OpCode::EXISTS, ErrorCode::NO_NODE) if body.boolean()? => &mut self.missing,
             (OpCode::GET_CHILDREN2, ErrorCode::OK) if body.boolean()? => &mut self.children,
+            // Mode 0 is a persistent watch, and 1 a recursive one. Source: `AddWatchMode.java`.
             (OpCode::ADD_WATCH, ErrorCode::OK) if body.int()? == 0 => &mut self.persistent,
             (OpCode::ADD_WATCH, ErrorCode::OK) => &mut self.recursive,
             (OpCode::REMOVE_WATCHES, ErrorCode::OK) => {
@@ -94,7 +96,8 @@ impl Watches {
         }
     }
 
-    /// One `SetWatches2` for each watch, so that no request exceeds the server's limit.
+    /// The bodies of the `SetWatches2` requests that restore all watches. Each has only one watch,
+    /// so that no request exceeds the server's limit.
     pub(super) fn requests(&mut self, last_zxid: Zxid) -> Vec<Vec<u8>> {
         let lists = self.lists();
         let mut requests = Vec::new();

@@ -16,7 +16,7 @@ const COMMIT_LOG_COUNT_MIN: usize = 500;
 /// Warns about the settings that have an effect here, but none on Apache's server. A configuration
 /// may have had them for years.
 pub(super) fn warn_of_dormant_settings(
-    s: &mut RawSettings,
+    settings: &mut RawSettings,
     config: &ServerConfig,
     keys: &[KeyInfo],
 ) {
@@ -25,17 +25,20 @@ pub(super) fn warn_of_dormant_settings(
             || keys.iter().any(|info| info.only_here && info.name == key)
     };
     let mut warnings = Vec::new();
-    for (key, setting) in s.known().filter(|(key, _)| !is_ours(key)) {
-        if let Some(need) = missing_form(key, setting).or_else(|| unmet_condition(key, s, config)) {
-            let problem =
-                format!("takes effect here, but Apache's server ignores it: it needs {need}");
+    for (key, setting) in settings.known().filter(|(key, _)| !is_ours(key)) {
+        if let Some(need) =
+            missing_form(key, setting).or_else(|| unmet_condition(key, settings, config))
+        {
+            let problem = format!(
+                "takes effect here, but Apache's server ignores it: that server needs {need}"
+            );
             warnings.push(setting.wrong(problem).to_string());
         }
     }
-    s.warnings.append(&mut warnings);
+    settings.warnings.append(&mut warnings);
 }
 
-/// The form in which Apache's server reads the key, unless the setting has such a form.
+/// How the key must be set for Apache's server to read it. `None` if the setting needs no warning.
 fn missing_form(key: &str, setting: &Setting) -> Option<String> {
     let (is_bare, is_file_key) = (is_among(key, BARE_PROPERTIES), is_among(key, FILE_KEYS));
     let has_prefix = setting.key != key;
@@ -52,11 +55,12 @@ fn missing_form(key: &str, setting: &Setting) -> Option<String> {
 }
 
 /// What Apache's server needs to use the key's value, if the configuration lacks it.
-fn unmet_condition(key: &str, s: &RawSettings, config: &ServerConfig) -> Option<String> {
-    let has_netty = || s.value("serverCnxnFactory").is_some_and(|class| class.contains("Netty"));
+fn unmet_condition(key: &str, settings: &RawSettings, config: &ServerConfig) -> Option<String> {
+    let has_netty =
+        || settings.value("serverCnxnFactory").is_some_and(|class| class.contains("Netty"));
     match key {
         // Source: `AdminServerFactory.java`.
-        "admin.enableServer" if !config.admin.enabled && s.value(key) != Some("false") => {
+        "admin.enableServer" if !config.admin.enabled && settings.value(key) != Some("false") => {
             Some("`false` in lower case".into())
         }
         "client.portUnification" if config.tls.client_port_unification && !has_netty() => {

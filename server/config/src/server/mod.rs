@@ -166,71 +166,80 @@ impl ServerConfig {
     }
 }
 
+/// Reads and checks all sections. `file` is zoo.cfg; `None` for the built-in standalone server.
 pub(crate) fn build(
-    mut settings: RawSettings,
+    mut raw: RawSettings,
     need: IdNeed,
     file: Option<&Path>,
 ) -> Result<ServerConfig> {
-    let s = &mut settings;
-    let mut config = ServerConfig::read(s)?;
+    let settings = &mut raw;
+    let mut config = ServerConfig::read(settings)?;
     config.file = file.map(Path::to_owned);
     if config.data_dir.as_os_str().is_empty() {
-        return Err(s.wrong("dataDir", "must name the directory of the data"));
+        return Err(settings.wrong("dataDir", "must name the directory of the data"));
     }
     if config.data_log_dir.as_os_str().is_empty() {
         config.data_log_dir.clone_from(&config.data_dir);
     }
-    config.quorum = quorum::read(s)?;
-    config.client = client::read(s, config.tick_time_ms)?;
-    config.storage = storage::read(s)?;
-    config.purge = storage::read_purge(s)?;
-    config.container = ContainerConfig::read(s)?;
-    config.admin = admin::read(s)?;
-    config.metrics = admin::read_metrics(s)?;
-    config.archive = ArchiveConfig::read(s)?;
-    config.audit = AuditConfig::read(s)?;
-    let listed = dynamic::ensemble(s, file, config.quorum.multi_address_enabled)?;
+
+    config.quorum = quorum::read(settings)?;
+    config.client = client::read(settings, config.tick_time_ms)?;
+    config.storage = storage::read(settings)?;
+    config.purge = storage::read_purge(settings)?;
+    config.container = ContainerConfig::read(settings)?;
+    config.admin = admin::read(settings)?;
+    config.metrics = admin::read_metrics(settings)?;
+    config.archive = ArchiveConfig::read(settings)?;
+    config.audit = AuditConfig::read(settings)?;
+
+    let listed = dynamic::ensemble(settings, file, config.quorum.multi_address_enabled)?;
     config.ensemble = listed.ensemble;
     if config.reconfig_enabled {
         config.proposed_ensembles = listed.proposed?;
     }
     config.dynamic = listed.dynamic;
     config.has_static_members = !listed.seed.members.is_empty();
-    if let Some(ignored) = listed.ignored.filter(|_| config.reconfig_enabled) {
+    if config.reconfig_enabled
+        && let Some(ignored) = listed.ignored
+    {
         let problem = format!(
             "zoo.cfg does not name {}, so this member forgets any `reconfig`; if zoo.cfg is \
              generated or read-only, set dynamicConfigFile={}",
             ignored.display(),
             ignored.with_extension("").display()
         );
-        s.warn("reconfigEnabled", problem);
+        settings.warn("reconfigEnabled", problem);
     }
-    check_ensemble(s, &config)?;
+
+    check_ensemble(settings, &config)?;
     if need == IdNeed::Required {
-        config.server_id = read_server_id(s, &config)?;
-        find_own_member(s, &mut config, &listed.seed)?;
+        config.server_id = read_server_id(settings, &config)?;
+        find_own_member(settings, &mut config, &listed.seed)?;
     }
+
     let secure_port = config.client.secure_address.is_some();
-    config.tls = tls::read(s, secure_port)?;
-    config.peer_tls = tls::read_peers(s, &config.admin)?;
+    config.tls = tls::read(settings, secure_port)?;
+    config.peer_tls = tls::read_peers(settings, &config.admin)?;
     let lists_tls = config.ensemble.members.values().any(|member| member.secure_client.is_some());
     let has_tls = secure_port || lists_tls || config.tls.client_port_unification;
     let exposure = Exposure {
         host: config.own.as_ref().map(|own| own.address().host.as_str()),
         accepts_plaintext: config.client.address.is_some() && !config.client.require_tls,
     };
-    (config.auth, config.peer_auth) = auth::read(s, has_tls, exposure)?;
+    (config.auth, config.peer_auth) = auth::read(settings, has_tls, exposure)?;
+
     let keys = all_keys();
-    config.unknown_keys = ignored::check(s, &keys)?;
+    config.unknown_keys = ignored::check(settings, &keys)?;
     // These warnings are about members, and an unlisted observer is none.
     if !config.is_unlisted() {
         if file.is_some() {
-            dormant::warn_of_dormant_settings(s, &config, &keys);
+            dormant::warn_of_dormant_settings(settings, &config, &keys);
         }
-        warn(s, &config);
+        warn_of_unusual_settings(settings, &config);
     }
-    config.properties = settings.without_secrets();
-    config.warnings = settings.warnings;
+
+    config.properties = raw.without_secrets();
+    config.warnings = raw.warnings;
     Ok(config)
 }
 
@@ -259,18 +268,20 @@ pub(crate) fn all_keys() -> Vec<KeyInfo> {
     sections().into_iter().flat_map(|(_, keys)| keys).collect()
 }
 
-/// Source: `QuorumPeerConfig.java` parseDynamicConfig and checkValidity.
-fn check_ensemble(s: &RawSettings, config: &ServerConfig) -> Result<()> {
+/// Fails if the numbers of voters and observers contradict `standaloneEnabled`, or if an ensemble
+/// lacks `initLimit` or `syncLimit`. Source: `QuorumPeerConfig.java` parseDynamicConfig and
+/// checkValidity.
+fn check_ensemble(settings: &RawSettings, config: &ServerConfig) -> Result<()> {
     let voters = config.ensemble.voters().count();
     let observers = config.ensemble.observers().count();
     if voters == 0 && !config.standalone_enabled {
-        return Err(s.wrong(
+        return Err(settings.wrong(
             "standaloneEnabled",
             "is false, so the list needs at least one server.N with a vote",
         ));
     }
     if voters <= 1 && config.standalone_enabled && observers > 0 {
-        return Err(s.invalid(
+        return Err(settings.invalid(
             "observers need an ensemble of at least two voters, or standaloneEnabled=false",
         ));
     }
@@ -280,21 +291,22 @@ fn check_ensemble(s: &RawSettings, config: &ServerConfig) -> Result<()> {
             ("syncLimit", config.quorum.sync_limit_ticks),
         ] {
             if ticks == 0 {
-                return Err(s.wrong(key, "must be set in an ensemble, in ticks"));
+                return Err(settings.wrong(key, "must be set in an ensemble, in ticks"));
             }
         }
     }
     Ok(())
 }
 
-/// The content of `myid`. Source: `QuorumPeerConfig.java` setupMyId.
-fn read_server_id(s: &RawSettings, config: &ServerConfig) -> Result<Option<ServerId>> {
+/// The id in `myid`. `None` for a standalone server without that file. Source:
+/// `QuorumPeerConfig.java` setupMyId.
+fn read_server_id(settings: &RawSettings, config: &ServerConfig) -> Result<Option<ServerId>> {
     let path = config.data_dir.join("myid");
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             if config.is_distributed() {
-                return Err(s.invalid(format!(
+                return Err(settings.invalid(format!(
                     "{} is missing; it must contain the number of this member (zabra init writes it)",
                     path.display()
                 )));
@@ -315,7 +327,11 @@ fn read_server_id(s: &RawSettings, config: &ServerConfig) -> Result<Option<Serve
 
 /// Finds this server in the list, and from there its client address and role.
 /// Source: `QuorumPeerConfig.java` setupClientPort, setupPeerType; `QuorumPeer.java` start.
-fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemble) -> Result<()> {
+fn find_own_member(
+    settings: &mut RawSettings,
+    config: &mut ServerConfig,
+    seed: &Ensemble,
+) -> Result<()> {
     let Some(id) = config.server_id else {
         return Ok(());
     };
@@ -323,6 +339,7 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
     if id.is_unlisted() && distributed && config.quorum.peer_type == Role::Observer {
         return Ok(());
     }
+
     let own = config.ensemble.members.get(&id);
     let next = config.proposed_ensembles.iter().rev().find_map(|next| next.members.get(&id));
     config.own = own.or(next).or_else(|| seed.members.get(&id)).cloned();
@@ -331,12 +348,13 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
         config.dynamic.lists_own_wildcard = true;
         config.quorum.listen_on_all_ips = true;
     }
+
     if own.is_none() && distributed && config.reconfig_enabled && config.own.is_some() {
         // Either the member was removed, or a reconfiguration that adds it is in progress and may
         // need its vote. Java's server refuses to start, so such a reconfiguration never completes.
-        s.warnings.push(format!(
-            "{}: server.{id} is not in the configuration {:x}; it follows without a vote until it is added",
-            s.file().display(),
+        settings.warnings.push(format!(
+            "{}: server.{id} is not in the configuration {:x}; this server follows without a vote until it is added",
+            settings.file().display(),
             config.ensemble.version
         ));
         // The active configuration lacks its client address and role.
@@ -351,10 +369,11 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
         }
         return Ok(());
     }
+
     let Some(member) = config.ensemble.members.get_mut(&id) else {
         if distributed {
             let known = config.ensemble.members.keys().map(ServerId::to_string);
-            return Err(s.invalid(format!(
+            return Err(settings.invalid(format!(
                 "{} contains {id}, but there is no server.{id}; the list has {}",
                 config.data_dir.join("myid").display(),
                 known.collect::<Vec<_>>().join(", ")
@@ -370,27 +389,29 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
             && let Some(own) = own.replace(listed.clone())
             && contradicts(&own, listed)
         {
-            return Err(s.wrong(key, format!("{own} differs from {listed} in server.{id}")));
+            return Err(settings.wrong(key, format!("{own} differs from {listed} in server.{id}")));
         }
     }
     if member.client.is_none() {
         member.client.clone_from(&config.client.address);
         member.client_from_static = member.client.is_some();
     }
+
     // Many lists name observers whose zoo.cfg has no `peerType`; only a contradiction is worth a
     // warning.
     let listed = member.role;
     if listed != config.quorum.peer_type && config.quorum.peer_type == Role::Observer {
         let problem =
             format!("is observer, but server.{id} is a {listed}; the list takes precedence");
-        s.warn("peerType", problem);
+        settings.warn("peerType", problem);
     }
     config.quorum.peer_type = listed;
     Ok(())
 }
 
-/// Whether the address in zoo.cfg differs from the one in the list. Java resolves names first, so a
-/// name may equal any host that opens the port no wider.
+/// Whether the client address in zoo.cfg (`own`) conflicts with the one in `server.N` (`listed`). A
+/// wildcard in zoo.cfg fits every host. Java resolves names first, but this crate does not. So a
+/// name counts as equal unless the listed host would open the port to more networks.
 fn contradicts(own: &HostPort, listed: &HostPort) -> bool {
     let is_wildcard = |address: &HostPort| HostScope::of(&address.host) == HostScope::Wildcard;
     let hosts_differ = match [own, listed].map(|address| address.host.parse::<IpAddr>()) {
@@ -401,9 +422,9 @@ fn contradicts(own: &HostPort, listed: &HostPort) -> bool {
 }
 
 /// Warns about configurations that are valid but unusual.
-fn warn(s: &mut RawSettings, config: &ServerConfig) {
-    let file = s.file().display().to_string();
-    let mut warn = |problem: String| s.warnings.push(format!("{file}: {problem}"));
+fn warn_of_unusual_settings(settings: &mut RawSettings, config: &ServerConfig) {
+    let file = settings.file().display().to_string();
+    let mut warn = |problem: String| settings.warnings.push(format!("{file}: {problem}"));
     let voters = config.ensemble.voters().count();
     if config.is_distributed() && voters == 2 {
         warn("with two voters, the ensemble stops when either fails; use three".to_owned());
@@ -423,10 +444,11 @@ fn warn(s: &mut RawSettings, config: &ServerConfig) {
     if config.ensemble.members.values().any(|member| member.secure_client.is_some()) {
         warn("Apache's server before 3.10 can't read a list with a secure port in server.N; beside such members, use secureClientPort".to_owned());
     }
-    if let Some(local) = config.ensemble.voter_with_local_host().filter(|_| config.reconfig_enabled)
+    if config.reconfig_enabled
+        && let Some(local) = config.ensemble.voter_with_local_host()
     {
         warn(format!(
-            "server.{}: other machines can't reach it at {}, so a `reconfig` must replace this host; to listen on all addresses, set quorumListenOnAllIPs=true",
+            "server.{}: other machines can't reach that member at {}, so a `reconfig` must replace this host; to listen on all addresses, set quorumListenOnAllIPs=true",
             local.id,
             local.address().host
         ));

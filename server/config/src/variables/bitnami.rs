@@ -26,7 +26,7 @@ const KEYS: [(&str, &str, &str); 13] = [
 /// The first of [`KEYS`] are the official image's variables too.
 const SHARED_KEYS: usize = 5;
 
-/// The same for variables that are `yes` or `no`.
+/// Variables that are `yes` or `no`, each with its key and its default.
 const FLAGS: [(&str, &str, bool); 3] = [
     ("ZOO_RECONFIG_ENABLED", "reconfigEnabled", false),
     ("ZOO_LISTEN_ALLIPS_ENABLED", "quorumListenOnAllIPs", false),
@@ -62,6 +62,7 @@ pub(super) fn find_sign(environment: &Environment) -> Option<String> {
     })
 }
 
+/// The configuration that Bitnami's image would make from these variables.
 pub(super) fn generate(environment: &Environment) -> Result<Generated> {
     let variables = &Variables(environment);
     let mut generated = Generated::on_volume(environment, DATA_DIR);
@@ -93,6 +94,7 @@ pub(super) fn generate(environment: &Environment) -> Result<Generated> {
     Ok(generated)
 }
 
+/// The server id for a new disk and, if logins are enabled, the users to whom `/` is restricted.
 pub(super) fn first_start(environment: &Environment) -> Result<FirstStart> {
     let variables = Variables(environment);
     let has_logins = variables.flag("ZOO_ENABLE_AUTH", false)?;
@@ -131,6 +133,8 @@ fn add_tls(variables: &Variables, generated: &mut Generated) -> Result<()> {
     Ok(())
 }
 
+/// Sets the keys of a key store and a trust store. `names` is the prefix of the variables, such as
+/// `ZOO_TLS_CLIENT`, and `keys` is the prefix in zoo.cfg, such as `ssl`.
 fn add_stores(variables: &Variables, names: &str, keys: &str, to: &mut Generated) -> Result<()> {
     for (store_name, store_key) in [("KEYSTORE", "keyStore"), ("TRUSTSTORE", "trustStore")] {
         for (name, key) in [("FILE", "location"), ("PASSWORD", "password"), ("TYPE", "type")] {
@@ -141,6 +145,7 @@ fn add_stores(variables: &Variables, names: &str, keys: &str, to: &mut Generated
     Ok(())
 }
 
+/// Adds the keys and the JAAS file for the enabled logins of clients and of members.
 fn add_logins(variables: &Variables, generated: &mut Generated) -> Result<()> {
     let mut jaas = String::new();
     if variables.flag("ZOO_ENABLE_AUTH", false)? {
@@ -170,7 +175,8 @@ fn add_logins(variables: &Variables, generated: &mut Generated) -> Result<()> {
 struct Variables<'a>(&'a Environment);
 
 impl Variables<'_> {
-    /// `NAME_FILE` names a file with the value, and takes precedence.
+    /// The value of a variable, if it is set. `NAME_FILE` names a file with the value, and takes
+    /// precedence.
     fn get(&self, name: &str) -> Result<Option<String>> {
         let file_name = format!("{name}_FILE");
         let Some(path) = self.0.get(&file_name) else {

@@ -49,6 +49,8 @@ pub(super) fn find_sign(environment: &Environment) -> Option<String> {
     })
 }
 
+/// The configuration that Confluent's image would make from these variables. Fails without a client
+/// port, or if the data was left behind in an anonymous volume.
 pub(super) fn generate(environment: &Environment) -> Result<Generated, VariableError> {
     let port = "ZOOKEEPER_CLIENT_PORT";
     if environment.get(port).or(environment.get("ZOOKEEPER_SECURE_CLIENT_PORT")).is_none() {

@@ -79,7 +79,8 @@ impl Environment {
         self.variables.keys().find(|name| matches(name) && self.get(name).is_some()).cloned()
     }
 
-    /// `ZOO_DATA_LOG_DIR`. The image with a shell presets it, which counts only with a volume there.
+    /// The directory in `ZOO_DATA_LOG_DIR`. The image with a shell presets it to `/datalog`, so
+    /// that value counts only if a volume is mounted there.
     fn log_dir(&self) -> Option<&str> {
         let dir = self.get("ZOO_DATA_LOG_DIR");
         dir.filter(|dir| *dir != official::LOG_VOLUME || self.is_on_volume(dir))
@@ -113,13 +114,16 @@ impl Image {
     /// # Errors
     /// [`VariableError::TwoImages`].
     pub fn detect(environment: &Environment) -> Result<Self, VariableError> {
+        // A sign of an image is a variable or a volume, described for the error message.
         let volume = |dir: &str| {
-            let is_sign = official::data_dir(environment) == OWN_VOLUME;
-            (is_sign && environment.is_on_volume(dir)).then(|| format!("the volume at {dir}"))
+            let has_default_data_dir = official::data_dir(environment) == OWN_VOLUME;
+            (has_default_data_dir && environment.is_on_volume(dir))
+                .then(|| format!("the volume at {dir}"))
         };
         let official_data =
             environment.has_data_in_own_volume.then(|| format!("the data in {OWN_VOLUME}"));
         let foreign_volume = volume(bitnami::DATA_DIR).or(volume(confluent::DATA_DIR));
+
         let signs = [
             (
                 Image::Official,
@@ -128,11 +132,13 @@ impl Image {
             (Image::Bitnami, bitnami::find_sign(environment).or(volume(bitnami::DATA_DIR))),
             (Image::Confluent, confluent::find_sign(environment).or(volume(confluent::DATA_DIR))),
         ];
+
         let mut signs = signs.into_iter().filter_map(|(image, sign)| Some((image, sign?)));
         match (signs.next(), signs.next()) {
             (Some(first), Some(second)) => Err(VariableError::TwoImages { first, second }),
             (Some((image, _)), None) => Ok(image),
-            // Many files for other images have it too, so it decides only by itself.
+            // Deployments of other images often set this variable too, so it counts only without
+            // any other sign.
             (None, _) if environment.get("ALLOW_ANONYMOUS_LOGIN").is_some() => Ok(Image::Bitnami),
             (None, _) => Ok(Image::Official),
         }
@@ -251,8 +257,8 @@ impl Generated {
         text
     }
 
-    /// Starts with the image's `data_dir`, unless its data would be lost with the container. Then the
-    /// directories are the official image's.
+    /// A new configuration with its data in `data_dir`, if that is on a volume. Otherwise the data
+    /// would be lost with the container, so the official image's directories are used.
     fn on_volume(environment: &Environment, data_dir: &str) -> Self {
         if environment.is_on_volume(data_dir) {
             return Generated { data_dir: data_dir.into(), ..Generated::default() };

@@ -43,6 +43,7 @@ pub(super) fn find_sign(environment: &Environment) -> Option<String> {
     })
 }
 
+/// The configuration that the official image would make from these variables.
 pub(super) fn generate(environment: &Environment) -> Generated {
     let mut generated =
         Generated { data_dir: data_dir(environment).into(), ..Generated::default() };

@@ -52,18 +52,16 @@ impl EventWork {
     ) -> bool {
         let mut of_namespace = namespace.map(|namespace| namespace.event_costs.lock());
         let all = of_namespace.as_deref_mut().unwrap_or(&mut self.others);
-        add(&mut own.at_once, &mut all.at_once, self.lock_number, work.units)
-            && (work.rated_units == 0
-                || add(
-                    &mut own.per_second,
-                    &mut all.per_second,
-                    self.second_number,
-                    work.rated_units,
-                ))
+        if !add(&mut own.at_once, &mut all.at_once, self.lock_number, work.units) {
+            return false;
+        }
+        work.rated_units == 0
+            || add(&mut own.per_second, &mut all.per_second, self.second_number, work.rated_units)
     }
 }
 
-/// Returns whether the connection may continue.
+/// Adds `units` to the connection's `own` cost in this period, and to the cost of `all` connections with
+/// the same budget. Returns whether the connection may continue.
 #[inline]
 fn add(own: &mut PeriodCost, all: &mut PeriodCost, period: u64, units: usize) -> bool {
     if all.period != period {

@@ -129,19 +129,25 @@ impl<'a> ReadBudget<'a> {
             self.nodes_left = 0;
             return Err(Wait::NextTurn);
         }
-        let permit = self.permit.take().or_else(|| self.try_acquire(share));
-        self.needs_permit = permit.is_none();
-        self.permit = permit;
+
+        if self.permit.is_none() {
+            self.permit = self.try_acquire(share);
+        }
+        self.needs_permit = self.permit.is_none();
         if self.needs_permit {
             return Err(Wait::Semaphore);
         }
         Ok(false)
     }
 
+    /// Takes a permit of the connection's namespace, if it has one, and then a permit of this member.
     fn try_acquire(&self, share: Option<&Arc<Share>>) -> Option<Permits> {
-        let acquire = |usual: &Arc<Semaphore>, urgent: &Arc<Semaphore>| {
-            let mut allowed = [usual].into_iter().chain(self.is_urgent.then_some(urgent));
-            allowed.find_map(|permits| Arc::clone(permits).try_acquire_owned().ok())
+        let acquire = |usual: &Arc<Semaphore>, urgent: &Arc<Semaphore>| match Arc::clone(usual)
+            .try_acquire_owned()
+        {
+            Ok(permit) => Some(permit),
+            Err(_) if self.is_urgent => Arc::clone(urgent).try_acquire_owned().ok(),
+            Err(_) => None,
         };
         let namespace = match share.map(|share| &share.namespace) {
             Some(namespace) => Some(acquire(&namespace.long_read, &namespace.urgent_long_read)?),

@@ -159,6 +159,7 @@ impl MemoryLimit {
         if state.input.is_partial {
             state.add_progress(input.len().saturating_sub(state.input.received_bytes));
         }
+
         // A connection is closed for an invalid length, which may be 2 GiB.
         let is_open = state.is_open();
         let (kept, rest) = (&mut state.input, &input[consumed..]);
@@ -174,6 +175,7 @@ impl MemoryLimit {
                 wait = Some(Wait::Memory);
             }
         }
+
         // Otherwise the client waits for the server, not the server for the client.
         state.input.is_partial = wait.is_none() && !rest.is_empty();
         state.input.wait = wait;
@@ -198,7 +200,7 @@ impl MemoryLimit {
         }
     }
 
-    /// The same, if the limit is exceeded.
+    /// Like [`Self::free`], for a caller that has locked the registry. Acts only if the limit is exceeded.
     pub(crate) fn free_for_events(&self, registry: &Registry) {
         if self.held_bytes() > self.bytes_max() && self.try_start_check() {
             self.free_now(registry);
@@ -209,22 +211,26 @@ impl MemoryLimit {
         let (mut namespaces, mut candidates) = (BTreeMap::new(), Vec::new());
         for connection in registry.all() {
             match connection.lock().share().map(|share| Arc::clone(&share.namespace)) {
-                Some(it) => {
-                    namespaces.entry(it.name.clone()).or_insert((it, Vec::new())).1.push(connection)
+                Some(namespace) => {
+                    let entry = namespaces.entry(namespace.name.clone());
+                    let (_, connections) = entry.or_insert((namespace, Vec::new()));
+                    connections.push(connection);
                 }
                 None => candidates.push(connection),
             }
         }
+
         let held = |namespace: &Namespace| namespace.used.of(Budget::Memory);
-        // Three quarters of it are a namespace's share.
+        // Memory is scarce from three quarters of this limit on, which is a namespace's share.
         let namespace_bytes_max = self.bytes_max() / 3;
         for (namespace, connections) in namespaces.values() {
             self.close_stalled(connections, || held(namespace), namespace_bytes_max);
             self.close_deadlocked(connections.iter().copied(), namespace_bytes_max);
         }
+
         // A namespace loses no connection because another one holds far more.
-        let most = namespaces.values().map(|(it, _)| held(it)).max().unwrap_or(0);
-        let heavy = namespaces.into_values().filter(|(it, _)| held(it) >= most / 2);
+        let most = namespaces.values().map(|(namespace, _)| held(namespace)).max().unwrap_or(0);
+        let heavy = namespaces.into_values().filter(|(namespace, _)| held(namespace) >= most / 2);
         candidates.extend(heavy.flat_map(|(_, connections)| connections));
         self.close_stalled(&candidates, || self.held_bytes(), self.bytes_max());
         self.close_deadlocked(registry.all(), self.bytes_max());
@@ -246,11 +252,12 @@ impl MemoryLimit {
             let state = connection.lock();
             let bytes = state.stalled_bytes();
             let since = now.saturating_duration_since(state.account.stalled_since);
-            let counts = state.close_reason().is_none() && bytes > 0 && since >= STALL_TIMEOUT;
-            counts.then(|| (since.as_millis() * bytes as u128, connection))
+            let is_stalled = state.close_reason().is_none() && bytes > 0 && since >= STALL_TIMEOUT;
+            is_stalled.then(|| (since.as_millis() * bytes as u128, connection))
         });
         let mut stalled: Vec<(u128, &Arc<Connection>)> = stalled.collect();
         stalled.sort_unstable_by_key(|(weight, _)| Reverse(*weight));
+
         for (_, connection) in stalled {
             if held_bytes() <= bytes_max / 2 {
                 return;
@@ -258,7 +265,7 @@ impl MemoryLimit {
             let state = connection.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
                 bytes = state.stalled_bytes(), connectionMemoryMaxBytes = self.bytes_max(),
-                "closing a client's connection: it reads or sends too slowly or waits for its rate, and others need the memory");
+                "closing a client's connection: connectionMemoryMaxBytes is nearly used up, and this client holds memory while it reads slowly, sends slowly or is delayed by a rate limit");
             self.close_for_memory(connection, state, CloseReason::SlowReader);
         }
     }
@@ -280,6 +287,7 @@ impl MemoryLimit {
         if waiting_bytes < scarce_from(bytes_max) {
             return;
         }
+
         waiting.sort_unstable_by_key(|(bytes, _)| *bytes);
         while waiting_bytes > bytes_max / 2
             && let Some((bytes, connection)) = waiting.pop()
@@ -288,7 +296,7 @@ impl MemoryLimit {
             let state = connection.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
                 bytes, connectionMemoryMaxBytes = self.bytes_max(),
-                "closing a client's connection: waiting requests hold the memory that they wait for");
+                "closing a client's connection: requests that wait for memory have nearly used up connectionMemoryMaxBytes themselves, so none of them could continue");
             self.close_for_memory(connection, state, CloseReason::Overloaded);
         }
     }
@@ -306,6 +314,7 @@ impl MemoryLimit {
     }
 }
 
+/// The number of held bytes from which memory is scarce.
 fn scarce_from(bytes_max: usize) -> usize {
     bytes_max / 4 * 3
 }
@@ -320,8 +329,10 @@ pub(crate) fn is_isolated(db: &Database, auth: &[Id], path: &str) -> bool {
 pub(crate) fn has_long_reply(db: &Database, auth: &[Id], op: OpCode, body: &[u8]) -> bool {
     match op {
         op if op.is_node_read() => NodeRead::read(op, &mut Reader::new(body)).is_ok_and(|read| {
-            let node = db.tree.get(&read.path).filter(|_| !is_isolated(db, auth, &read.path));
-            node.is_some_and(|node| subtract_result(SMALL_BYTES, read.query, &node).is_none())
+            db.tree.get(&read.path).is_some_and(|node| {
+                !is_isolated(db, auth, &read.path)
+                    && subtract_result(SMALL_BYTES, read.query, &node).is_none()
+            })
         }),
         OpCode::MULTI_READ | OpCode::GET_EPHEMERALS | OpCode::GET_ACL => true,
         _ => false,
@@ -331,8 +342,8 @@ pub(crate) fn has_long_reply(db: &Database, auth: &[Id], op: OpCode, body: &[u8]
 /// What a list counts whatever its result is, so that a limit on bytes also limits the work.
 pub(crate) fn list_base_bytes(query: Query, node: &NodeRef<'_>) -> usize {
     const CHECKED_CHILD_BYTES: usize = 32;
-    node.num_children()
-        * if query.reads_children() { CHECKED_CHILD_BYTES } else { size_of::<i32>() }
+    let child_bytes = if query.reads_children() { CHECKED_CHILD_BYTES } else { size_of::<i32>() };
+    node.num_children() * child_bytes
 }
 
 /// What is left of `bytes` after the node's data or list. `None` if that is longer.

@@ -57,6 +57,7 @@ impl Newcomers {
         let fair_count = 2 * counts[&new.0] + ADDRESS_MARGIN;
         let candidates = self.0.iter().filter_map(|(&(address, conn), stage)| {
             let (count, is_idle) = (counts[&address], stage.is_idle(now));
+            // The busiest address yields first, then an idle connection, then the oldest one.
             let rank = (count, is_idle, Reverse(conn));
             (is_idle || count > fair_count).then_some((rank, (address, conn)))
         });

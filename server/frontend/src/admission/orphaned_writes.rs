@@ -47,6 +47,8 @@ impl OrphanedWrites {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let of_namespace = state.share().map(|share| &share.namespace.orphaned_bytes);
         let counters = of_namespace.into_iter().chain([&self.bytes]);
-        counters.filter_map(|it| Arc::clone(it).try_acquire_many_owned(bytes).ok()).collect()
+        counters
+            .filter_map(|counter| Arc::clone(counter).try_acquire_many_owned(bytes).ok())
+            .collect()
     }
 }

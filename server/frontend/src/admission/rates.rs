@@ -70,6 +70,7 @@ fn operations_in(root: &str, ClientRequest { op, body, .. }: ClientRequest<'_>) 
         true => SetWatches::paths_in(body).filter(|path| is_same_or_below(path, root)).count(),
         false => paths_in_request(op, body).filter(|path| is_same_or_below(path, root)).count(),
     };
+    // Against a rate of the whole tree, a request without a path counts too.
     covered.max(usize::from(root == "/"))
 }
 
@@ -118,10 +119,10 @@ impl RateLimits {
 
     /// Replaces the limits. The caller must then clear the buckets of all connections.
     pub(super) fn set_limits(&self, limits: &[Limit]) {
-        let limits = limits.iter();
-        let rates = limits.filter(|it| it.requests_per_second.or(it.bytes_per_second).is_some());
-        let rates =
-            rates.map(|limit| RateLimit { limit: limit.clone(), shared: RateBuckets::default() });
+        let rates = limits
+            .iter()
+            .filter(|limit| limit.requests_per_second.is_some() || limit.bytes_per_second.is_some())
+            .map(|limit| RateLimit { limit: limit.clone(), shared: RateBuckets::default() });
         let mut all = self.all.write();
         *all = rates.collect();
         self.has_any.store(!all.is_empty(), Relaxed);
@@ -158,7 +159,8 @@ impl RateLimits {
         }
         if let RateCheck::Waiting { root, until_ns } = check {
             // A change of the rate ends its debt early.
-            let (now_ns, mut has_debt) = (self.now_ns(), false);
+            let now_ns = self.now_ns();
+            let mut has_debt = false;
             visit_rates(&self.all.read(), connection, state, |scope, rate| {
                 has_debt |= *scope.root() == **root && rate.buckets.debt(now_ns).is_some();
             });

@@ -60,7 +60,7 @@ struct Owner {
     id: Id,
     /// `None` unless the login was by Kerberos.
     principal: Option<Box<str>>,
-    /// Of the credentials that it was checked against.
+    /// The generation of the credentials that the login was checked against.
     generation: Option<u32>,
 }
 
@@ -128,7 +128,7 @@ impl Shares {
             return;
         }
         drop(state);
-        report(&displaced, "too many connections have not logged in yet");
+        report_closing(&displaced, "too many connections have not logged in yet");
         displaced.close(CloseReason::TooManyConnections);
         // A task in its TLS handshake would not notice the close.
         if let Some(task) = displaced.limits.task.get() {
@@ -165,13 +165,17 @@ impl Shares {
             state.account.set_share(None);
             return;
         }
+
         let login = match Principal::of(state.identities.all()) {
             Principal::Superuser => None,
             // The client has logged in by Kerberos before the tenants changed, or before there were any.
             Principal::Tenant(_)
                 if state.identities.has_outdated_tenant(self.tenants().as_deref()) =>
             {
-                report(connection, "its tenant does not stand for its Kerberos principal");
+                report_closing(
+                    connection,
+                    "the client is logged in as a tenant that does not list the client's Kerberos principal",
+                );
                 return state.abort(CloseReason::AuthFailed);
             }
             Principal::Tenant(tenant) => Some(tenant),
@@ -179,6 +183,7 @@ impl Shares {
             Principal::Anonymous => Some(ANONYMOUS),
         };
         state.account.set_share(login.map(|login| self.table.lock().share(login)));
+
         let may_still_log_in = login == Some(ANONYMOUS) && state.standing == Standing::Newcomer;
         if !may_still_log_in && !self.try_admit(connection, state) {
             self.refuse(connection, state);
@@ -196,7 +201,7 @@ impl Shares {
     ) -> bool {
         let may_continue = matches!(op, OpCode::AUTH | OpCode::SASL | OpCode::CLOSE_SESSION)
             || self.try_admit(connection, state)
-            // A client may send one during its login.
+            // A client may send a ping during its login.
             || op == OpCode::PING;
         if !may_continue {
             self.refuse(connection, state);
@@ -204,6 +209,8 @@ impl Shares {
         may_continue
     }
 
+    /// Counts the session against its share, and records the session's login. Returns false, and
+    /// changes nothing, if the share has too many sessions.
     fn try_admit(&self, connection: &Connection, state: &mut ConnState) -> bool {
         let sessions_max = match state.standing {
             // Sharing an ensemble closes no connection.
@@ -214,10 +221,12 @@ impl Shares {
             Standing::Newcomer | Standing::Admitted => self.sessions_max.load(Relaxed),
         };
         let mut table = self.table.lock();
-        if state.share().is_some_and(|it| !table.count_session(state.session.id, it, sessions_max))
+        if let Some(share) = state.share()
+            && !table.count_session(state.session.id, share, sessions_max)
         {
             return false;
         }
+
         table.newcomers.remove((connection.peer.ip(), connection.id));
         if let Some(id) = login_of(state.identities.all()) {
             let owners = table.owners.entry(state.session.id).or_default();
@@ -235,13 +244,17 @@ impl Shares {
     }
 
     fn refuse(&self, connection: &Connection, state: &mut ConnState) {
-        report(connection, "its login has used its share of the sessions");
+        report_closing(
+            connection,
+            "the client's login has used up its share of this member's sessions",
+        );
         state.abort(CloseReason::TooManyConnections);
     }
 
     /// Forgets a connection that has ended.
     pub(crate) fn remove(&self, connection: &Connection, state: &ConnState, db: &Database) {
-        let (session, mut table) = (state.session.id, self.table.lock());
+        let session = state.session.id;
+        let mut table = self.table.lock();
         table.newcomers.remove((connection.peer.ip(), connection.id));
         // No transaction ends a local session.
         if !db.sessions().contains_key(&session)
@@ -350,7 +363,7 @@ impl Table {
     /// Counts the logins that have settings or are in use, and forgets the others.
     fn divide_reserve(&mut self) {
         let has_settings =
-            |it: Tenant<'_>| self.tenants.as_ref().and_then(|all| all.get(it)).is_some();
+            |tenant: Tenant<'_>| self.tenants.as_ref().and_then(|all| all.get(tenant)).is_some();
         self.shares.retain(|namespace, by_name| {
             by_name.retain(|name, share| {
                 Arc::strong_count(share) > 1 || has_settings(Tenant { namespace, name })
@@ -382,7 +395,7 @@ impl Table {
     }
 }
 
-fn report(connection: &Connection, reason: &str) {
+fn report_closing(connection: &Connection, reason: &str) {
     METRICS.connections_over_limit.add(1);
     tracing::warn!(peer = %connection.peer, "closing a client's connection: {reason}");
 }

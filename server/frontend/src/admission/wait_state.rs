@@ -100,7 +100,9 @@ impl PermitSlot {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> bool {
-        let Some(Poll::Ready(permit)) = self.requested.as_mut().map(|it| it.poll_unpin(cx)) else {
+        let Some(Poll::Ready(permit)) =
+            self.requested.as_mut().map(|request| request.poll_unpin(cx))
+        else {
             return false;
         };
         // The semaphores are never closed.

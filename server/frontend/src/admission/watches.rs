@@ -19,11 +19,12 @@ use zk_tree::{WatcherType, Watches};
 /// The memory of a session's first few watches.
 const FEW_WATCHES_BYTES: usize = 4 << 10;
 
-/// A connection's watches exceed the limit with this name.
+/// A connection's watches exceed a limit. The text completes the warning "the client's watches exceed …".
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WatchesFull(pub(crate) &'static str);
 
-const SUBTREE_IS_FULL: WatchesFull = WatchesFull("a key limit.NAME.watchesPerSession");
+const SUBTREE_IS_FULL: WatchesFull =
+    WatchesFull("the number allowed in a subtree (the setting limit.NAME.watchesPerSession)");
 
 /// The limits on the watches of one connection.
 pub(crate) struct WatchLimits<'a> {
@@ -78,7 +79,7 @@ impl WatchLimits<'_> {
         if let Some(share) = self.share {
             let uncharged = bytes + watches.uncharged_bytes(self.conn, &**share);
             if !share.allows(Budget::Watches, uncharged, bytes_max) {
-                return Err(WatchesFull("its login's share of watchMaxBytes"));
+                return Err(WatchesFull("the share of watchMaxBytes that one login may use"));
             }
             // What other logins take of the reserve must not stop this one.
             bytes_max = with_reserve;

@@ -72,9 +72,11 @@ impl WriteWindow {
         let drain_time = DRAIN_TIME + sample.disk_time * DISK_TIMES;
         let bytes = finished.wrapping_sub(sample.finished_bytes) as f64
             * drain_time.div_duration_f64(elapsed);
-        // Writes finish in batches, so one sample says little.
+        // Writes finish in batches, so one sample says little. Before the first sample there is no limit,
+        // and the limit then starts at its minimum.
         let earlier = self.bytes_max.load(Relaxed);
-        let smoothed = if earlier == usize::MAX { 0 } else { earlier / 4 * 3 + bytes as usize / 4 };
+        let is_first_sample = earlier == usize::MAX;
+        let smoothed = if is_first_sample { 0 } else { earlier / 4 * 3 + bytes as usize / 4 };
         self.bytes_max.store(smoothed.max(BYTES_MIN), Relaxed);
         *sample =
             Sample { began: now, finished_bytes: finished, disk_time: sample.disk_time * 3 / 4 };

@@ -22,6 +22,7 @@ impl Auditor {
         &self.0
     }
 
+    /// Records an event. Calls `event` only if the log is on.
     pub(crate) fn record(&self, event: impl FnOnce() -> Event) {
         if self.0.is_enabled() {
             self.0.record([event()]);
@@ -36,7 +37,8 @@ impl Auditor {
         self.record(|| client().with_login(login));
     }
 
-    /// `txn` is `None` if the client disconnected before the write was finished.
+    /// Records a client's write with its committed transaction. `txn` is `None` if the client
+    /// disconnected before the write was finished.
     pub(crate) fn record_write(&self, request: &Request, author: &Author, txn: Option<&Txn>) {
         if self.0.is_enabled() {
             self.0.record_write(request, author, txn);

@@ -177,8 +177,8 @@ fn first_error(txn: &Txn) -> Option<(Option<usize>, ErrorCode)> {
     }
 }
 
-/// A request that changed nothing, or whose result is unknown. `part` is the operation of a multi
-/// that failed.
+/// The event of a request that changed nothing, or whose result is unknown. Its details come from
+/// the request's body. `part` is the index of the operation that failed in a multi.
 fn from_request(client: Event, request: &Request, part: Option<usize>, outcome: Outcome) -> Event {
     let acl = (request.op == OpCode::SET_ACL).then(|| {
         let mut input = Reader::new(&request.body);
@@ -198,7 +198,8 @@ fn from_request(client: Event, request: &Request, part: Option<usize>, outcome: 
     Event { operation: operation_name(request.op), znode, acl, outcome, ..client }
 }
 
-/// A successful change. `None` for a version check, which changes nothing.
+/// The event of a successful change, with the details from its transaction. `None` for a version
+/// check or an error, which change nothing, and for a multi, whose parts have their own events.
 fn from_txn(client: Event, op: OpCode, txn: &Txn) -> Option<Event> {
     let (znode, znode_type) = match txn {
         Txn::Create { path, ephemeral, .. } => {
@@ -226,7 +227,8 @@ fn from_txn(client: Event, op: OpCode, txn: &Txn) -> Option<Event> {
     })
 }
 
-/// The path in a request's body.
+/// The path in a request's body, cut to the length for a log. `None` if the body is malformed, or
+/// the operation is not one of those listed here.
 pub fn path_in_request(op: OpCode, body: &[u8]) -> Option<String> {
     match op {
         OpCode::RECONFIG => Some(CONFIG_NODE.to_owned()),
@@ -303,7 +305,8 @@ mod tests {
     #[test]
     fn a_client_that_disconnects_can_not_hide_the_paths_of_a_multi() {
         let recorded = events(&multi_of_three_deletes(), None, true);
-        let recorded = recorded.iter().map(|it| (it.operation, it.znode.as_deref(), &it.outcome));
+        let recorded =
+            recorded.iter().map(|event| (event.operation, event.znode.as_deref(), &event.outcome));
         let expected = ["/a", "/b", "/c"].map(|path| ("delete", Some(path), &Outcome::Invoked));
         assert_eq!(recorded.collect::<Vec<_>>(), expected);
     }

@@ -74,8 +74,9 @@ struct QueueMemory {
 }
 
 impl QueueMemory {
-    /// Counts the event, unless its address has used up its share. The share is proportional to the
-    /// memory that remains free, so each address leaves some for the others.
+    /// Counts the event's memory and returns true, or returns false if its address has used up its
+    /// share. An address may use twice the memory that remains free, so each leaves some for the
+    /// others.
     fn try_reserve(&mut self, event: &Event) -> bool {
         let user = Arc::as_ptr(&event.user).addr();
         let mut size = event.size_bytes();
@@ -95,6 +96,7 @@ impl QueueMemory {
 }
 
 impl QueueState {
+    /// Queues the event, or counts it as dropped if its address has no memory left in the queue.
     fn push(&mut self, event: Event, time: Timestamp) {
         if !self.memory.try_reserve(&event) {
             self.count_dropped();
@@ -103,6 +105,7 @@ impl QueueState {
         self.entries.push(Entry { event, time, dropped_before: mem::take(&mut self.dropped) });
     }
 
+    /// Ends the current period of repeated events, and queues the summaries of the omitted ones.
     fn push_summaries(&mut self) {
         for event in mem::take(&mut self.repeats).into_summaries() {
             self.push(event, Timestamp::now());
@@ -190,6 +193,8 @@ impl AuditLog {
 }
 
 impl Queue {
+    /// The loop of the audit thread: writes the queued events in batches, forever. Lines that can't
+    /// be written count as dropped. Only the first of consecutive failures is logged.
     fn write_to(&self, mut output: Output) {
         let mut has_failed = false;
         loop {
@@ -219,7 +224,8 @@ impl Queue {
         }
     }
 
-    /// Waits for events and takes them all.
+    /// Waits for events and takes them all. If a period of repeated events has ended, its summaries
+    /// are queued first.
     fn take(&self) -> Vec<Entry> {
         let mut state = self.state.lock();
         loop {

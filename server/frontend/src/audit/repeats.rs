@@ -41,7 +41,7 @@ impl Repeats {
         self.period_end.get_or_insert_with(|| Instant::now() + PERIOD);
         let verified = event.user.iter().filter(|id| id.scheme != "digest" && id.scheme != "ip");
         let kind = Kind {
-            ip: event.ip.filter(|_| self.lines < LINES_BY_ADDRESS_MAX),
+            ip: if self.lines < LINES_BY_ADDRESS_MAX { event.ip } else { None },
             user: verified.map(|id| (id.scheme.clone(), id.id.clone())).collect(),
             operation: event.operation,
             is_failure,

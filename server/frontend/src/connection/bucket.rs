@@ -41,6 +41,8 @@ impl RateBuckets {
         debt(&self.requests, "requestsPerSecond").max(debt(&self.bytes, "bytesPerSecond"))
     }
 
+    /// Takes tokens for these requests and bytes from each bucket that has a rate, even from an
+    /// empty one.
     pub(crate) fn take(&self, requests: usize, bytes: usize, rates: Rates, now_ns: u64) {
         if let Some(per_second) = rates.requests {
             self.requests.take(requests as u64, per_second, now_ns);
@@ -52,10 +54,12 @@ impl RateBuckets {
 }
 
 impl Bucket {
+    /// The time until the bucket has tokens again; `None` if it has some now.
     fn debt_ns(&self, now_ns: u64) -> Option<u64> {
         self.full_at_ns.load(Relaxed).checked_sub(now_ns + SECOND_NS)
     }
 
+    /// Takes tokens by postponing the time at which the bucket is full again.
     fn take(&self, tokens: u64, per_second: NonZeroU64, now_ns: u64) {
         let refill_ns = tokens.saturating_mul(SECOND_NS) / per_second;
         self.full_at_ns.fetch_max(now_ns, Relaxed);

@@ -11,10 +11,12 @@ use zk_tree::Tenants;
 /// Anybody can add `digest` identities, so the session journal has only this many of a connection.
 const JOURNAL_DIGESTS_MAX: usize = 3;
 
+/// The identities of a connection, and the state of its logins.
 #[derive(Debug)]
 pub(crate) struct Identities {
     all: Arc<[Id]>,
-    /// Is not in `all`, so that no access list, limit or other member sees it.
+    /// The person that the client has declared. It is not in `all`, so that no ACL, limit or other
+    /// member sees it.
     person: Option<Arc<str>>,
     /// Memory that they take; 0 while there is only the client's address.
     pub bytes: usize,
@@ -56,7 +58,8 @@ impl Identities {
         self.person.clone()
     }
 
-    /// Only the first declaration after a verified login counts.
+    /// Records which person uses this connection. Only the first declaration after a verified login
+    /// counts.
     pub(crate) fn declare_person(&mut self, name: &str) {
         if self.person.is_none() && Principal::of(&self.all) != Principal::Anonymous {
             self.person = Some(name.into());
@@ -69,7 +72,9 @@ impl Identities {
         if id.scheme == "sasl" { self.principal.as_deref() } else { None }
     }
 
-    /// Whether a login by Kerberos would now give the client another tenant, or none, or its first one.
+    /// Whether the client logged in by Kerberos, and its principal's tenant has changed since.
+    /// Either the client's tenant no longer lists the principal, or the client had no tenant and
+    /// one lists it now.
     pub(crate) fn has_outdated_tenant(&self, tenants: Option<&Tenants>) -> bool {
         let login = self.all.iter().find(|id| id.scheme == "sasl");
         let (Some(login), Some(principal), Some(tenants)) =
@@ -83,12 +88,13 @@ impl Identities {
         }
     }
 
-    /// Those that the session journal records.
+    /// The identities that the session journal records.
     pub(crate) fn for_journal(&self) -> impl Iterator<Item = &Id> {
         for_journal(&self.all)
     }
 
-    /// Returns false, and adds none, if all would take more than `bytes_max`.
+    /// Adds the identities that are new, and returns true. Returns false and adds none if the
+    /// connection's identities would then take more than `bytes_max`.
     pub(crate) fn try_add(&mut self, ids: Vec<Id>, bytes_max: usize) -> bool {
         if ids.iter().all(|id| self.all.contains(id)) {
             return true;
@@ -117,6 +123,8 @@ pub(crate) fn is_tenant_of(tenants: Option<&Tenants>, id: &Id, principal: Option
     settings.zip(principal).is_some_and(|(settings, principal)| settings.stands_for(principal))
 }
 
+/// The identities for the session journal: all but those of `digest`, then the first
+/// [`JOURNAL_DIGESTS_MAX`] of `digest`.
 fn for_journal(ids: &[Id]) -> impl Iterator<Item = &Id> {
     let digests = ids.iter().filter(|id| id.scheme == "digest");
     let proven = ids.iter().filter(|id| id.scheme != "digest");

@@ -28,6 +28,7 @@ impl MemoryUse {
         self.identities.load(Relaxed)
     }
 
+    /// Subtracts an ended connection's memory from the sums and from its share.
     pub(super) fn release(&self, account: &mut Account) {
         account.set_share(None);
         adjust(&self.held, account.held_bytes, 0);
@@ -62,10 +63,13 @@ impl EventPath {
         path
     }
 
+    /// Whether this path counts against the recipient's share, so that the recipient can use it
+    /// too.
     pub(crate) fn is_counted_for(&self, recipient: &ConnState) -> bool {
         self.share.as_ref().map(Arc::as_ptr) == recipient.share().map(Arc::as_ptr)
     }
 
+    /// Replaces `before` by `now` bytes in the member's sum and in the share.
     fn count(&self, before: usize, now: usize) {
         adjust(&self.memory.held, before, now);
         if let Some(share) = &self.share {
@@ -118,12 +122,15 @@ impl Account {
         self.share.as_ref()
     }
 
-    /// The new share counts the connection's use when the connection is unlocked.
+    /// Subtracts the connection's use from its old share, and sets the new one. The new share
+    /// counts that use when the connection is unlocked.
     pub(crate) fn set_share(&mut self, share: Option<Arc<Share>>) {
         self.update_share(0, 0, 0);
         self.share = share;
     }
 
+    /// Replaces what the share has counted for this connection by these amounts, if there is a
+    /// share.
     fn update_share(&mut self, bytes: usize, ahead_bytes: usize, requests: usize) {
         if let Some(share) = &self.share {
             share.adjust(Budget::Memory, self.share_bytes, bytes);
@@ -141,7 +148,8 @@ impl Account {
 }
 
 impl ConnState {
-    /// Requests that were queued since the connection was locked.
+    /// The queued requests that the share has not counted yet. It counts them when the connection
+    /// is unlocked.
     pub(crate) fn uncounted_requests(&self) -> usize {
         self.queue.len().saturating_sub(self.account.share_requests)
     }
@@ -197,7 +205,7 @@ impl Drop for StateGuard<'_> {
         let state = &mut *self.state;
         let held = state.output.held_bytes() + state.queue.held_bytes() + state.input.total_bytes();
         if state.account.share.is_some() {
-            let restoring = state.watch_restore.as_ref().map_or(0, |it| it.held_bytes);
+            let restoring = state.watch_restore.as_ref().map_or(0, |restore| restore.held_bytes);
             let ahead = state.input.ahead_bytes;
             state.account.update_share(held - ahead + restoring, ahead, state.queue.len());
         }

@@ -102,6 +102,7 @@ impl Connection {
         }
     }
 
+    /// Locks the connection's state. Dropping the guard updates the counts of memory.
     #[inline]
     pub(crate) fn lock(&self) -> StateGuard<'_> {
         StateGuard::new(self.state.lock(), &self.memory)
@@ -113,10 +114,12 @@ impl Connection {
         self.wake();
     }
 
+    /// Sets the task that [`Connection::wake`] wakes.
     pub(crate) fn register_task(&self, waker: &Waker) {
         self.waker.register(waker);
     }
 
+    /// Tells the connection's task that it has something to send, serve or close.
     pub(crate) fn wake(&self) {
         self.is_woken.store(true, Ordering::Release);
         self.waker.wake();
@@ -154,6 +157,8 @@ impl Connection {
         self.was_active.swap(false, Ordering::SeqCst) || waits
     }
 
+    /// Whether the server is the reason for the client's silence: the connection waits for a long
+    /// read or a permit. The session counts as active meanwhile.
     pub(crate) fn waits_for_server(&self) -> bool {
         self.waits_for_server.load(Ordering::SeqCst)
     }
@@ -180,11 +185,12 @@ impl Connection {
         }
     }
 
+    /// The client's address and declared person, for the audit events of its writes.
     pub(crate) fn audit_author(&self, state: &ConnState) -> Author {
         Author { ip: self.peer.ip(), person: state.identities.person() }
     }
 
-    /// An event of this connection's client.
+    /// An audit event that names this connection's client. The caller fills in the operation.
     pub(crate) fn audit_event(&self, state: &ConnState) -> Event {
         Event {
             session: state.session.id,

@@ -18,25 +18,29 @@ pub(crate) const IDLE_CAPACITY: usize = 4 << 10;
 /// Bytes of a long path that are copied for one write to the socket.
 const CHUNK_BYTES: usize = 16 << 10;
 
+/// The session's state in every watch event: `KeeperState.SyncConnected` in Java.
+const SYNC_CONNECTED: i32 = 3;
+
 /// A socket that does not block.
 pub(crate) trait TryWrite: fmt::Debug + Send + Sync {
     /// Writes as much as the socket accepts now.
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize>;
 }
 
+/// The unsent output. The order of sending is: the task's `sending_bytes`, `pieces`, `buffer`.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     /// Bytes that the task is writing to the socket. They come first.
     pub(crate) sending_bytes: usize,
-    /// They come next.
+    /// Output that is sent after the task's bytes and before `buffer`.
     pieces: VecDeque<Piece>,
     /// The unsent bytes of all [`Piece::Bytes`].
     piece_bytes: usize,
-    /// The same for [`Piece::Path`].
+    /// The unsent bytes of all [`Piece::Path`].
     path_bytes: usize,
     /// One for each [`Piece::Reply`].
     pub(crate) pending_replies: VecDeque<PendingReply>,
-    /// It comes last.
+    /// New replies and events are appended here. It is sent last.
     pub(crate) buffer: Writer,
     /// Packets that are not counted as sent yet.
     pub(crate) packets: u64,
@@ -49,6 +53,7 @@ pub(crate) struct Output {
     pub(crate) is_in_wake_list: bool,
 }
 
+/// A part of the output that is kept outside the buffer.
 #[derive(Debug)]
 enum Piece {
     Bytes(Vec<u8>),
@@ -96,7 +101,7 @@ impl Output {
         let (start, out) = (self.buffer.len(), &mut self.buffer);
         let frame = Frame::begin_reply(out, NOTIFICATION_XID, event.zxid, ErrorCode::OK);
         out.int(event.kind as i32);
-        out.int(3);
+        out.int(SYNC_CONNECTED);
         out.count(event.path.len());
         let bytes = out.len() - start + event.path.len();
         if let Some(path) = stored {
@@ -136,6 +141,7 @@ impl Output {
         }
     }
 
+    /// All bytes that still have to be sent, including the long paths that other connections share.
     #[inline]
     pub(crate) fn unsent_bytes(&self) -> usize {
         self.bytes_with(|| self.path_bytes)
@@ -147,13 +153,15 @@ impl Output {
         self.bytes_with(|| self.pieces.capacity() * size_of::<Piece>())
     }
 
+    /// The unsent bytes without shared paths, plus `more_for_pieces()` if there are pieces.
     #[inline]
     fn bytes_with(&self, more_for_pieces: impl FnOnce() -> usize) -> usize {
         let bytes = self.sending_bytes + self.buffer.len();
         if self.pieces.is_empty() {
             return bytes;
         }
-        let pending = self.pending_replies.iter().map(|it| it.reply_bytes.load(Ordering::Relaxed));
+        let pending =
+            self.pending_replies.iter().map(|reply| reply.reply_bytes.load(Ordering::Relaxed));
         bytes + self.piece_bytes + pending.sum::<usize>() + more_for_pieces()
     }
 
@@ -163,6 +171,9 @@ impl Output {
         self.piece_bytes + self.path_bytes + self.buffer.len()
     }
 
+    /// Takes the first piece, or the next chunk of a long path, which is copied into the empty
+    /// buffer `spare`. Returns `None` if there is no piece, or if the first is a reply that is not
+    /// written yet.
     fn take_piece(&mut self, mut spare: Vec<u8>) -> Result<Option<Vec<u8>>, ReplyLost> {
         let taken = match self.pieces.front_mut() {
             None => return Ok(None),
@@ -196,6 +207,7 @@ impl Output {
         taken.map(Some)
     }
 
+    /// Takes the next bytes to send; `None` if none are ready. `spare` is an empty buffer to reuse.
     pub(super) fn take(&mut self, spare: Vec<u8>) -> Result<Option<Vec<u8>>, ReplyLost> {
         if !self.pieces.is_empty() {
             return self.take_piece(spare);
@@ -217,7 +229,7 @@ impl Output {
             return false;
         };
         let mut bytes = mem::take(&mut self.buffer).into_vec();
-        // The task gets the same error.
+        // An error can be ignored here: the task gets it too when it writes the rest.
         let written = socket.try_write(&bytes).unwrap_or(0);
         METRICS.response_bytes.add(written);
         bytes.drain(..written);
@@ -226,6 +238,7 @@ impl Output {
         self.buffer.is_empty()
     }
 
+    /// Drops all unsent output and frees its memory.
     pub(super) fn discard(&mut self) {
         (self.sending_bytes, self.piece_bytes, self.path_bytes) = (0, 0, 0);
         self.pieces = VecDeque::new();

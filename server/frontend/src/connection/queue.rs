@@ -38,6 +38,7 @@ pub(crate) enum Queued {
 }
 
 impl Queued {
+    /// The length of the request's body.
     pub(crate) fn len_bytes(&self) -> usize {
         self.body().len()
     }
@@ -65,15 +66,16 @@ impl Queued {
     /// The request's body.
     pub(crate) fn body(&self) -> &[u8] {
         match self {
-            Queued::Write { request, .. } => request.as_ref().map_or(&[], |it| &it.body),
+            Queued::Write { request, .. } => request.as_ref().map_or(&[], |request| &request.body),
             Queued::Read { body, .. } => body,
         }
     }
 
-    /// The request, if the audit log is to have it.
+    /// The request for the audit log. `None` for a read, a sync, and a write that was not
+    /// submitted.
     pub(crate) fn into_audited(self) -> Option<Request> {
         match self {
-            Queued::Write { request, .. } => request.filter(|it| it.op != OpCode::SYNC),
+            Queued::Write { request, .. } => request.filter(|request| request.op != OpCode::SYNC),
             Queued::Read { .. } => None,
         }
     }
@@ -127,6 +129,7 @@ impl RequestQueue {
         matches!(self.first(), Some(Queued::Read { .. } | Queued::Write { known: Some(_), .. }))
     }
 
+    /// Whether the first request is a sync that still waits for the ensemble.
     pub(crate) fn is_first_sync(&self) -> bool {
         matches!(self.first(), Some(Queued::Write { op: OpCode::SYNC, known: None, .. }))
     }
@@ -172,6 +175,7 @@ impl RequestQueue {
         !self.has_passed_barrier && self.submitted == 0
     }
 
+    /// Counts a submitted write or sync, and returns its number on this connection. The first is 1.
     pub(crate) fn next_number(&mut self) -> u64 {
         self.submitted += 1;
         self.submitted
@@ -191,10 +195,12 @@ impl RequestQueue {
         Some(queued)
     }
 
+    /// Removes the first request if `wanted` is true. See [`RequestQueue::pop`].
     pub(crate) fn pop_if(&mut self, wanted: bool) -> Option<Queued> {
         if wanted { self.pop() } else { None }
     }
 
+    /// Returns a request that [`RequestQueue::pop`] has removed to the front of the queue.
     pub(crate) fn put_back(&mut self, queued: Queued) {
         self.held_bytes += queued.held_bytes();
         self.read_cost += queued.read_cost();

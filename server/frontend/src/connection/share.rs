@@ -82,7 +82,7 @@ pub(crate) struct TenantRates {
 }
 
 impl TenantRates {
-    /// Other rates begin with full buckets.
+    /// Sets the rates. If they differ from the current ones, the buckets start full.
     pub(crate) fn set(&mut self, per_second: Rates) {
         if self.per_second != per_second {
             *self = TenantRates { per_second, buckets: RateBuckets::default() };
@@ -131,6 +131,7 @@ impl Share {
         }
     }
 
+    /// The use by this login, by its namespace, and by all namespaces.
     fn levels(&self) -> [&Use; 3] {
         [&self.used, &self.namespace.used, &self.total.used]
     }

@@ -82,6 +82,7 @@ impl Wait {
     }
 }
 
+/// How far a connection is in its life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// The connect request has not arrived, or waits until the member is ready for it.
@@ -104,6 +105,7 @@ pub(crate) enum Standing {
     Admitted,
 }
 
+/// The part of a connection that its task and the engine change under the connection's lock.
 #[derive(Debug)]
 pub(crate) struct ConnState {
     pub standing: Standing,
@@ -128,7 +130,7 @@ pub(crate) struct ConnState {
 pub(crate) struct KeeperClient {
     /// It has asked for the flags, so it expects Keeper's replies to a multiRead.
     pub has_read_flags: bool,
-    /// They announced writes then.
+    /// The flags that the client read announced Keeper's writes.
     pub knows_writes: bool,
 }
 
@@ -170,8 +172,9 @@ impl Session {
         Duration::from_millis(self.timeout_ms.unsigned_abs().into())
     }
 
-    /// Whether a setWatches has the wider limits for restored watches. A session must get its watches back even if a
-    /// limit was lowered. Some clients send other requests first, so only the time decides.
+    /// Whether the session was resumed less than one timeout ago. A setWatches then has the wider
+    /// limits for restored watches, because a session must get its watches back even if a limit was
+    /// lowered. Some clients send other requests first, so only the time decides.
     pub(crate) fn is_reconnecting(&self, now: Instant) -> bool {
         self.is_resumed && now < self.opened_at + self.timeout()
     }
@@ -181,7 +184,8 @@ impl Session {
 #[derive(Debug, Default)]
 pub(crate) struct Input {
     pub(crate) received_bytes: usize,
-    /// The same, but a long incomplete request counts with its full length.
+    /// The bytes that count against the limits: `received_bytes`, except that a long incomplete
+    /// request counts with its full length.
     pub(crate) held_bytes: usize,
     /// The server waits for the rest of a request.
     pub(crate) is_partial: bool,
@@ -239,7 +243,8 @@ impl ConnState {
         }
     }
 
-    /// `None` for the superuser, and unless the ensemble is shared.
+    /// The share that this connection's use counts against. `None` for the superuser, and unless
+    /// the ensemble is shared.
     #[inline]
     pub(crate) fn share(&self) -> Option<&Arc<Share>> {
         self.account.share()
@@ -249,6 +254,7 @@ impl ConnState {
         matches!(self.phase, Phase::Open)
     }
 
+    /// Why the connection was closed; `None` while it is not.
     pub(crate) fn close_reason(&self) -> Option<CloseReason> {
         match self.phase {
             Phase::Closed(reason) => Some(reason),

@@ -15,6 +15,7 @@ pub(crate) const LARGE_BYTES: usize = 256 << 10;
 /// Measures the load. Takes no samples before the first [`LoadMeter::start_second`].
 #[derive(Default)]
 pub struct LoadMeter {
+    /// One in this many pieces of work is measured; none while it is 0.
     period: AtomicU32,
     /// No other lock is taken while this one is held.
     recorded: Mutex<(LoadWindows, SamplingPeriod)>,
@@ -28,13 +29,15 @@ pub(crate) struct LoadSample {
 }
 
 impl LoadSample {
+    /// Starts timing a piece of work that stands for `weight` pieces.
     pub(crate) fn start(weight: u64) -> Self {
         LoadSample { weight, started: Instant::now() }
     }
 }
 
 impl LoadMeter {
-    /// To be called every second, so that requests need no clock.
+    /// Advances the windows to `now_s`, the seconds since the start, and adapts the sampling
+    /// period. Call it every second, so that requests need no clock.
     pub fn start_second(&self, now_s: u64) {
         let (windows, period) = &mut *self.recorded.lock();
         windows.advance(now_s);
@@ -64,8 +67,8 @@ impl LoadMeter {
         counts: Counts,
         describe: impl FnOnce() -> (Client, P),
     ) {
-        let (weight, time_ns) =
-            sample.map_or((0, 0), |it| (it.weight, it.started.elapsed().as_nanos() as u64));
+        let (weight, time_ns) = sample
+            .map_or((0, 0), |sample| (sample.weight, sample.started.elapsed().as_nanos() as u64));
         let is_large = counts.bytes >= LARGE_BYTES as u64;
         let mut estimate = Counts { time_ns: time_ns.saturating_mul(weight), ..Counts::default() };
         estimate.add(counts, if is_large { 1 } else { weight });

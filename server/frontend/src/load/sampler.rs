@@ -32,14 +32,15 @@ pub(super) struct SamplingPeriod {
 }
 
 impl SamplingPeriod {
-    /// Returns the new period.
+    /// Counts a sample that stands for `weight` pieces of work. Returns the period that yields
+    /// about [`SAMPLES_PER_SECOND`] at the current load.
     pub(super) fn add_sample(&mut self, weight: u64) -> u32 {
         self.current = self.current.saturating_add(weight);
         let period = self.current.max(self.previous) / SAMPLES_PER_SECOND + 1;
         u32::try_from(period).unwrap_or(u32::MAX)
     }
 
-    /// Returns the new period.
+    /// Makes the current second the previous one. Returns the period for the new second.
     pub(super) fn start_second(&mut self) -> u32 {
         self.previous = std::mem::take(&mut self.current);
         self.add_sample(0)

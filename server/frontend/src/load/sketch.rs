@@ -24,7 +24,7 @@ pub(super) struct Sketch<K>(HashMap<K, Counter>);
 struct Counter {
     /// Since the key was inserted.
     counts: Counts,
-    /// The same, less all reductions.
+    /// `counts` less all reductions. The key is dropped once this is 0 in every measure.
     reduced: Counts,
 }
 
@@ -35,6 +35,8 @@ impl<K> Default for Sketch<K> {
 }
 
 impl<K: Hash + Eq> Sketch<K> {
+    /// Adds `counts` to a key. If the key is new and the table is full, drops the lightest keys
+    /// first.
     pub(super) fn add<Q>(&mut self, key: &Q, counts: Counts)
     where
         K: Borrow<Q>,
@@ -52,6 +54,9 @@ impl<K: Hash + Eq> Sketch<K> {
         self.0.insert(key.to_owned(), Counter { counts, reduced });
     }
 
+    /// Frees entries of the full table. For each measure, subtracts from all keys the value of the
+    /// heaviest key after the first [`KEPT`]. Then drops the keys that have reached 0 in every
+    /// measure.
     fn reduce(&mut self) {
         // Removing keys in place would leave tombstones, which make the table grow.
         let mut all: Vec<_> = self.0.drain().collect();

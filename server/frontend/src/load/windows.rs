@@ -27,6 +27,7 @@ struct Slot {
     operations: Sketch<String>,
 }
 
+/// The time that each of the window's [`SLOTS`] slots covers.
 fn slot_seconds(window: Window) -> u64 {
     match window {
         Window::Minute => 10,
@@ -40,7 +41,7 @@ pub(crate) fn shorten(text: &str) -> &str {
 }
 
 impl LoadWindows {
-    /// Sets the seconds since the start.
+    /// Sets the seconds since the start, and replaces the slots that have expired by empty ones.
     pub(super) fn advance(&mut self, now_s: u64) {
         for window in [Window::Minute, Window::Hour] {
             let (slots, length) = (&mut self.windows[window as usize], slot_seconds(window));
@@ -52,7 +53,8 @@ impl LoadWindows {
         self.now_s = now_s;
     }
 
-    /// `path` is empty if the operation has none.
+    /// Adds work to the current slot of each window: to the total, the client, its user, the
+    /// operation, and the subtrees of `path`. `path` is empty if the operation has none.
     pub(super) fn add(&mut self, client: &Client, operation: &str, path: &str, counts: Counts) {
         let path = shorten(path);
         for [current, ..] in &mut self.windows {
@@ -68,6 +70,7 @@ impl LoadWindows {
         }
     }
 
+    /// The total load of a window, and its heaviest clients, users, subtrees and operations.
     pub(super) fn report(&self, window: Window) -> UsageReport {
         let slots = || self.windows[window as usize].iter();
         let mut total = Counts::default();
@@ -123,7 +126,7 @@ mod tests {
             request(&mut windows, path);
         }
         let paths = windows.report(Window::Minute).paths;
-        let paths: Vec<_> = paths.iter().map(|it| (&*it.key, it.counts.requests)).collect();
+        let paths: Vec<_> = paths.iter().map(|path| (&*path.key, path.counts.requests)).collect();
         assert_eq!(
             paths,
             [

@@ -30,7 +30,7 @@ impl ConnectionGuard {
         self.is_counted_as_plaintext = true;
     }
 
-    /// Removes the first batch at once, and leaves the others to a new task.
+    /// Removes the connection's watches: the first batch at once, any others in a new task.
     fn remove_watches(&self) {
         let (frontend, conn) = (Arc::clone(&self.frontend), self.connection.id);
         let mut removal = Box::pin(async move { frontend.replica.remove_watches(conn).await });

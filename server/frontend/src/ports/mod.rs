@@ -82,7 +82,8 @@ impl ConnectionTasks {
         ConnectionTasks { frontend, words, security, tasks: JoinSet::new() }
     }
 
-    /// Accepts connections forever. Cancel safe: accepted connections are kept.
+    /// Accepts connections forever. Without a listener, only waits forever. Cancel safe: accepted
+    /// connections are kept.
     async fn accept_from(&mut self, listener: Option<&Listener>) {
         let Some(listener) = listener else {
             return std::future::pending().await;
@@ -118,6 +119,7 @@ impl ConnectionTasks {
     }
 }
 
+/// Sets `TCP_NODELAY`, and `SO_KEEPALIVE` if it is configured. A failure is only logged.
 fn set_options(stream: &TcpStream, peer: SocketAddr, frontend: &Frontend) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%peer, %error, "can't set TCP_NODELAY");

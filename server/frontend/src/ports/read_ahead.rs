@@ -69,6 +69,8 @@ impl ReadAhead {
         Ok(length > 0)
     }
 
+    /// Reads from the socket once. Returns the length, 0 if no input is available. The end of the
+    /// stream is an error.
     fn poll_socket(
         &mut self,
         stream: &mut (impl AsyncRead + Unpin),
@@ -92,6 +94,8 @@ impl ReadAhead {
         }
     }
 
+    /// Records that the client is alive now, if at least `bytes_min` were read since the last sign
+    /// of life.
     fn note_life_from(&mut self, bytes_min: usize) {
         if self.new_bytes >= bytes_min {
             (self.new_bytes, self.alive_at) = (0, Instant::now());

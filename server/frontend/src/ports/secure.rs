@@ -30,20 +30,20 @@ pub enum Security {
 
 /// Serves a connection until it ends.
 pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: ConnectionGuard) {
-    let handshake = guard.frontend.config.handshake_timeout;
+    let handshake_timeout = guard.frontend.config.handshake_timeout;
     let peer = guard.connection.peer;
     if guard.connection.lock().close_reason().is_some() {
         return;
     }
     // The TLS handshake and the password of a session are logins, too.
     match guard.frontend.logins.limit.delay(peer.ip(), Instant::now()) {
-        Some(delay) if delay > handshake => return,
+        Some(delay) if delay > handshake_timeout => return,
         Some(delay) => sleep(delay).await,
         None => {}
     }
     let shares = &guard.frontend.admission.shares;
     if shares.is_shared() {
-        if timeout(handshake, stream.readable()).await.is_err() {
+        if timeout(handshake_timeout, stream.readable()).await.is_err() {
             return guard.connection.close(CloseReason::TimedOut);
         }
         shares.set_stage(&guard.connection, Stage::WaitsForClient(Instant::now()));
@@ -51,10 +51,12 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: Conn
     let tls = match security {
         Security::Plain => None,
         Security::Tls(tls) => Some(tls),
-        Security::Either(tls) => match timeout(handshake, begins_with_handshake(&stream)).await {
-            Ok(Ok(is_tls)) => is_tls.then_some(tls),
-            Ok(Err(_)) | Err(_) => return,
-        },
+        Security::Either(tls) => {
+            match timeout(handshake_timeout, begins_with_handshake(&stream)).await {
+                Ok(Ok(is_tls)) => is_tls.then_some(tls),
+                Ok(Err(_)) | Err(_) => return,
+            }
+        }
     };
     let Some(tls) = tls else {
         if admit_plaintext(&stream, &mut guard) {
@@ -67,7 +69,7 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: Conn
         return;
     };
     let in_progress = METRICS.outstanding_tls_handshake.hold();
-    let accepted = timeout(handshake, tls.accept(stream, peer)).await;
+    let accepted = timeout(handshake_timeout, tls.accept(stream, peer)).await;
     if !matches!(accepted, Ok(Ok(_) | Err(HandshakeError::TooMany))) {
         guard.frontend.logins.limit.charge(peer.ip());
     }
@@ -90,7 +92,7 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: Conn
         }
         Err(_) => {
             METRICS.unsuccessful_handshake.add(1);
-            tracing::warn!(%peer, ms = handshake.as_millis() as u64,
+            tracing::warn!(%peer, ms = handshake_timeout.as_millis() as u64,
                     "closing a connection: its TLS handshake timed out");
             return;
         }
@@ -103,7 +105,8 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: Conn
     }
 }
 
-/// Counts a client without TLS. Returns false if it must use TLS.
+/// Returns whether a client without TLS may stay, and counts it in the metrics if so. Clients on
+/// the loopback interface may always stay.
 fn admit_plaintext(stream: &TcpStream, guard: &mut ConnectionGuard) -> bool {
     if is_over_loopback(stream) {
         METRICS.non_mtls_local_conn_count.add(1);
@@ -136,6 +139,7 @@ fn admit_certificate(guard: &ConnectionGuard, subject: &str, serial: &[u8]) -> b
     false
 }
 
+/// Records the result of a login by certificate in the audit log.
 fn record_login(guard: &ConnectionGuard, outcome: Outcome) {
     let client = || guard.connection.audit_event(&guard.connection.lock());
     guard.frontend.audit.record_login(Login::new("x509", outcome), client);

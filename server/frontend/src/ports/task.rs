@@ -23,7 +23,11 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 use zk_metrics::{METRICS, Site, ms, sample};
+use zk_protocol::client::reply::FRAME_PREFIX;
 
+/// The length of a four-letter word.
+const WORD_BYTES: usize = 4;
+/// The most bytes of one read from a socket.
 const READ_BYTES: usize = 64 << 10;
 /// Delay before a connection that waits for memory, or is paused by a limit, retries.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -51,6 +55,7 @@ struct PendingConnect {
     deadline: Option<Instant>,
 }
 
+/// How a connection's task ends, which decides whether the socket is shut down in an orderly way.
 enum End {
     /// At once: the client disconnected, or the remaining output is discarded.
     Abrupt,
@@ -58,6 +63,7 @@ enum End {
     Graceful,
 }
 
+/// The socket of one client, with the buffers and timeouts that only the connection's task uses.
 pub(super) struct Task<S> {
     frontend: Arc<Frontend>,
     connection: Arc<Connection>,
@@ -77,10 +83,12 @@ pub(super) struct Task<S> {
     connect_request: Option<Box<PendingConnect>>,
     /// A four-letter word to answer before the socket is shut down.
     slow_word: Option<SlowAnswer>,
+    /// Output that was taken from the connection. Its first `sent` bytes are written to the socket.
     sending: Vec<u8>,
     sent: usize,
     /// When the timeout last restarted. See [`Task::restart_timeout`].
     last_activity: Instant,
+    /// When input was last passed on to be served.
     last_read: Instant,
     /// When the client last received output while its input was held back.
     last_sent: Instant,
@@ -149,6 +157,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         }
     }
 
+    /// Serves, sends and receives until nothing makes progress, or until the connection ends.
+    /// Yields to other tasks after [`ROUNDS`] rounds.
     fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<End> {
         self.connection.register_task(cx.waker());
         for _ in 0..ROUNDS {
@@ -217,7 +227,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         })
     }
 
-    /// Reads once while requests wait, if that is necessary. True if there was input.
+    /// Reads ahead once, if the waiting requests wait for a rate or the output is blocked. Returns
+    /// true if there was input. During a wait for a rate, closes the connection if the client has
+    /// shown no sign of life for a session timeout.
     fn poll_read_ahead(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
         let waits_for_rate = self.wait == Some(Wait::Rate);
         if !waits_for_rate && !self.is_output_blocked() {
@@ -236,7 +248,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         {
             // Otherwise the old requests of a dead client would keep its session alive.
             tracing::warn!(peer = %self.connection.peer,
-                "closing a client's connection: its requests wait for a rate, and nothing newer was read within its timeout");
+                "closing a client's connection: a rate limit delays the client's requests, and this member has read nothing new from the client for a whole session timeout");
             METRICS.connections_over_limit.add(1);
             self.connection.close(CloseReason::TimedOut);
         }
@@ -263,7 +275,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         self.wait.is_some() && self.is_output_blocked() && self.read_ahead_bytes_max() == 0
     }
 
-    /// Explains the end of such a connection.
+    /// Logs a warning if the connection is stuck. Called when the connection ends, to explain why.
     fn report_if_stuck(&self) {
         if self.is_stuck() {
             tracing::warn!(peer = %self.connection.peer, waiting_bytes = self.ahead.len(),
@@ -271,6 +283,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         }
     }
 
+    /// Serves newly read bytes after any buffered input, and buffers what can't be served yet.
     fn receive(&mut self, bytes: &[u8]) {
         METRICS.bytes_received_count.add(bytes.len());
         // The frontend uses the standard library's clock, the timers here Tokio's.
@@ -350,10 +363,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
 
     /// Writes pending output. True if any was written.
     fn poll_send(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
-        let mut moved = 0;
+        let mut written_bytes = 0;
         loop {
             if self.sent == self.sending.len() && !self.take_output() {
-                return self.poll_flush(cx).map(|()| moved > 0);
+                return self.poll_flush(cx).map(|()| written_bytes > 0);
             }
             let rest = &self.sending[self.sent..];
             match Pin::new(&mut self.stream).poll_write(cx, rest) {
@@ -361,20 +374,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 Poll::Ready(Ok(sent)) => {
                     self.sent += sent;
                     self.unflushed = true;
-                    moved += sent;
+                    written_bytes += sent;
                 }
                 Poll::Ready(Err(error)) => return Err(error),
                 Poll::Pending => {
-                    if moved > 0 {
-                        self.connection.lock().add_progress(moved);
+                    if written_bytes > 0 {
+                        self.connection.lock().add_progress(written_bytes);
                     }
-                    return Ok(moved > 0);
+                    return Ok(written_bytes > 0);
                 }
             }
         }
     }
 
-    /// Exchanges the sent buffer for the connection's output. False if there is none.
+    /// Replaces `sending`, which is completely written, by the connection's next output. Returns
+    /// false if no output is ready.
     fn take_output(&mut self) -> bool {
         self.sending.clear();
         self.sent = 0;
@@ -448,7 +462,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         }
     }
 
-    /// Serves the first packet: a four-letter word or a connect request.
+    /// Serves the first packet: a four-letter word or a connect request. Returns the bytes
+    /// consumed, 0 if the packet is incomplete or has an invalid length.
     fn serve_first(&mut self, input: &[u8]) -> usize {
         if let Some(answer) = (self.guard.words)(input) {
             match answer {
@@ -456,7 +471,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 WordAnswer::Slow(answer) => self.slow_word = Some(answer),
             }
             self.connection.close(CloseReason::FourLetterWord);
-            return 4;
+            return WORD_BYTES;
         }
         match next_frame(input, CONNECT_BYTES_MAX) {
             NextFrame::Incomplete => 0,
@@ -471,11 +486,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 self.connect_request =
                     Some(Box::new(PendingConnect { packet: packet.to_vec(), deadline: None }));
                 self.connect();
-                4 + packet.len()
+                FRAME_PREFIX + packet.len()
             }
         }
     }
 
+    /// Appends the answer to a four-letter word to the output, and counts the word as a packet.
     fn answer_word(&self, answer: &str) {
         let mut state = self.connection.lock();
         state.output.buffer.raw(answer.as_bytes());
@@ -524,7 +540,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             timer.reset(Instant::now());
         }
         if has_sent && self.wait.is_some() {
-            // Its pings are not read meanwhile, but it receives: it is alive.
+            // The client's pings are not read during the wait, but a client that reads output is alive.
             self.last_sent = Instant::now();
             is_active = true;
         }
@@ -564,7 +580,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         false
     }
 
-    /// When the client times out; `None` if it has.
+    /// Returns when the client times out if it stays silent, or `None` if that time has passed.
+    /// Restarts the timeout while the connection waits for the server.
     fn idle_deadline(&mut self) -> Option<Instant> {
         if self.connection.waits_for_server() {
             self.last_activity = Instant::now();

@@ -16,7 +16,8 @@ impl TryWrite for OwnedWriteHalf {
     }
 }
 
-/// The connection's task has this end.
+/// Lets the connection's task write to the socket, while the engine has a weak reference to the
+/// same socket.
 pub(super) struct SharedWriter(pub(super) Arc<OwnedWriteHalf>);
 
 impl AsyncWrite for SharedWriter {

@@ -75,6 +75,7 @@ impl Replica {
         LazyWatches { watches: &self.watches, guard: None }
     }
 
+    /// Removes all watches. Another thread frees their memory.
     pub(crate) fn clear_watches(&self, config: &ClientConfig) {
         let old = mem::replace(&mut *self.watches(), empty_watches(config));
         drop_on_thread(old);

@@ -43,7 +43,7 @@ impl Replica {
                 let Some(recount) = recount else {
                     continue;
                 };
-                // The counting thread has a low priority, so it must hold no lock. This one may.
+                // The counting thread has a low priority, so only the current thread takes locks.
                 let counted = low_priority::spawn("quota-count", || recount.run());
                 match counted.map(thread::JoinHandle::join) {
                     Ok(Ok(counted)) => self.database.write().finish_recount(&counted),

@@ -268,7 +268,7 @@ impl<'a> Dispatcher<'a> {
             Class::Read | Class::Write if has_too_many_checks(request, state.identities.bytes) => {
                 frontend.report_limit(
                     state.session.id,
-                    "it has too many operations for a connection with so many identities",
+                    "the multi needs too many ACL checks; use fewer operations, or fewer identities on this connection",
                 );
                 self.turn.refuse(xid, op, ErrorCode::OVER_LIMIT);
             }

@@ -57,6 +57,7 @@ impl From<JuteError> for ReadError {
     }
 }
 
+/// Counts and logs a read whose reply exceeds [`RESULTS_BYTES_MAX`], and returns its error.
 #[cold]
 fn refuse_long_reply() -> ReadError {
     METRICS.requests_over_limit.add(1);
@@ -67,8 +68,9 @@ fn refuse_long_reply() -> ReadError {
     ReadError::Bare(ErrorCode::MARSHALLING_ERROR)
 }
 
-const REPLY_EXCEEDS_SHARE: ReadError =
-    ReadError::OverLimit("its reply exceeds its login's share of connectionMemoryMaxBytes");
+const REPLY_EXCEEDS_SHARE: ReadError = ReadError::OverLimit(
+    "the reply exceeds the share of connectionMemoryMaxBytes that one login may use",
+);
 
 /// The layout of a reply to reads of nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -116,35 +118,38 @@ impl ResultChecks<'_> {
         lookups: &mut [Lookup<'_, NodeRef<'_>>],
     ) -> Result<Option<String>, ReadError> {
         // A getChildren must work for any node, or nobody could delete the children.
-        let is_get_children =
-            layout == Layout::Single && !lookups.iter().any(|it| it.read.query.reads_children());
-        let (mut left, too_long): (_, fn() -> ReadError) = match self.share_bytes_max {
+        let is_get_children = layout == Layout::Single
+            && !lookups.iter().any(|lookup| lookup.read.query.reads_children());
+        let (mut bytes_left, too_long): (_, fn() -> ReadError) = match self.share_bytes_max {
             Some(max) if is_get_children || max <= RESULTS_BYTES_MAX => {
                 (max, || REPLY_EXCEEDS_SHARE)
             }
             None if is_get_children => return Ok(None),
             // ClickHouse would end its session after MARSHALLING_ERROR.
             _ if matches!(layout, Layout::Single | Layout::KeeperMulti) => {
-                (RESULTS_BYTES_MAX, || ReadError::OverLimit("its reply exceeds 64 MiB"))
+                (RESULTS_BYTES_MAX, || ReadError::OverLimit("the reply exceeds 64 MiB"))
             }
             _ => (RESULTS_BYTES_MAX, refuse_long_reply),
         };
+
         let mut refused = None;
         for lookup in lookups {
             let Some(node) = lookup.real_node() else { continue };
             let rest = match self.find_unreadable_child(&lookup.read, &node) {
-                None => subtract_result(left, lookup.read.query, &node),
+                None => subtract_result(bytes_left, lookup.read.query, &node),
                 Some(child) => {
                     refused.get_or_insert(child);
                     lookup.found = Err(ErrorCode::NO_AUTH);
-                    left.checked_sub(list_base_bytes(lookup.read.query, &node))
+                    bytes_left.checked_sub(list_base_bytes(lookup.read.query, &node))
                 }
             };
-            left = rest.ok_or_else(too_long)?;
+            bytes_left = rest.ok_or_else(too_long)?;
         }
         Ok(refused)
     }
 
+    /// The path of the first child that the client may not read, cut for the audit log. `None` if
+    /// there is none, or if the query does not read the children themselves.
     fn find_unreadable_child(&self, read: &NodeRead<'_>, node: &NodeRef<'_>) -> Option<String> {
         if !read.query.reads_children() {
             return None;
@@ -156,7 +161,9 @@ impl ResultChecks<'_> {
             // No rule for tenants depends on the end of a longer name.
             path.push_str(&child.name()[..child.name().floor_char_boundary(NAME_BYTES_MAX)]);
             let is_readable = (self.skip_acl || child.access_list().allows(Perms::READ, self.auth))
-                && self.tenants.is_none_or(|it| it.allows(self.auth, &path, Access::Read));
+                && self
+                    .tenants
+                    .is_none_or(|tenants| tenants.allows(self.auth, &path, Access::Read));
             (!is_readable).then(|| cut(&path))
         })
     }
@@ -291,6 +298,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         Ok(Answer::Written)
     }
 
+    /// Sets a watch for this connection, unless that exceeds a limit on watches.
     fn add_watch(&mut self, path: &str, kind: WatcherType) -> Result<(), ReadError> {
         let (watches, conn) = (self.watches.lock(), self.conn);
         let mut limits = WatchLimits {
@@ -312,13 +320,16 @@ impl<'a> ReadContext<'a, '_, '_> {
             }
         }
         // This also moves the watches from before a login, which a full share must not take.
-        if let Some(share) = self.share.filter(|_| watches.len() > before) {
+        if let Some(share) = self.share
+            && watches.len() > before
+        {
             watches.charge(conn, share);
         }
         self.has_set_watch = true;
         Ok(())
     }
 
+    /// The longest reply that the client's share allows; `None` if the client has no share.
     fn reply_bytes_max(&self) -> Option<usize> {
         self.share.map(|_| self.frontend.admission.memory.share_reply_bytes_max())
     }
@@ -335,6 +346,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         err
     }
 
+    /// Fails with `NO_AUTH` if the isolation of tenants hides `path` from this client.
     #[inline]
     fn check_isolation(&mut self, path: &str) -> Result<(), ErrorCode> {
         if is_isolated(self.db, self.auth, path) {
@@ -343,7 +355,8 @@ impl<'a> ReadContext<'a, '_, '_> {
         Ok(())
     }
 
-    /// Every read finds its node here, so that no error reveals another tenant's nodes.
+    /// Returns the node if the client has the `wanted` permission. Isolation is checked before
+    /// existence, so that no error reveals another tenant's nodes. Every read finds its node here.
     #[inline(always)]
     fn find(&self, path: &str, wanted: Perms) -> Result<NodeRef<'a>, ErrorCode> {
         if is_isolated(self.db, self.auth, path) {
@@ -353,6 +366,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         if self.allows(&node, wanted) { Ok(node) } else { Err(ErrorCode::NO_AUTH) }
     }
 
+    /// Finds the real or virtual node of a read, or the error that the read gets.
     #[inline(always)]
     fn look_up<'p>(&mut self, read: NodeRead<'p>) -> Lookup<'p, NodeRef<'a>> {
         let found = match self.find(&read.path, Perms::READ) {
@@ -365,7 +379,8 @@ impl<'a> ReadContext<'a, '_, '_> {
         Lookup { read, found }
     }
 
-    /// Answers a read for which the tree has the error `err`.
+    /// Returns the virtual node that answers a read for which the tree has the error `err`, or else
+    /// the error for the client. The first matching case counts.
     #[inline(never)]
     fn find_virtual(
         &mut self,
@@ -393,8 +408,8 @@ impl<'a> ReadContext<'a, '_, '_> {
                 VirtualNode::of_keeper(path, with_writes, bytes_max).ok_or(ErrorCode::NO_NODE)
             }
             OpCode::GET_DATA if err == ErrorCode::NO_NODE && tree.tenants().is_some() => {
-                let Usage { nodes, bytes } =
-                    tree.usage(&Tenant::of_usage_path(path).ok_or(err)?.path());
+                let tenant = Tenant::of_usage_path(path).ok_or(err)?;
+                let Usage { nodes, bytes } = tree.usage(&tenant.path());
                 Ok(VirtualNode::with_data(format!(r#"{{"nodes":{nodes},"bytes":{bytes}}}"#)))
             }
             _ => Err(err),
@@ -425,7 +440,8 @@ impl<'a> ReadContext<'a, '_, '_> {
         lookups: &mut [Lookup<'_, NodeRef<'a>>],
         out: &mut Writer,
     ) -> Result<Answer, ReadError> {
-        let costs = lookups.iter().map(|it| cost_of_node(it.read.query, it.real_node()));
+        let costs =
+            lookups.iter().map(|lookup| cost_of_node(lookup.read.query, lookup.real_node()));
         // The caller counts one node for every request.
         let is_short = self.budget.try_spend(sum_costs(costs).saturating_sub(1), self.share)?;
         let (auth, tenants) = (self.auth, self.db.tree.tenants());
@@ -438,11 +454,13 @@ impl<'a> ReadContext<'a, '_, '_> {
         if is_short {
             return layout.write(lookups, out).map(|()| Answer::Written);
         }
-        let slots: Vec<_> = lookups.iter().map(|it| it.map(|node| node.slot())).collect();
+
+        // A long read finds its nodes again in the frozen view, by their slots.
+        let slots: Vec<_> = lookups.iter().map(|lookup| lookup.map(|node| node.slot())).collect();
         let (auth, tenants) = (auth.to_vec(), tenants.cloned());
         Answer::in_background(move |view, out, refused| {
             let mut lookups: Vec<_> =
-                slots.into_iter().map(|it| it.map(|slot| view.at(slot))).collect();
+                slots.into_iter().map(|lookup| lookup.map(|slot| view.at(slot))).collect();
             let checks =
                 ResultChecks { auth: &auth, tenants: tenants.as_ref(), skip_acl, share_bytes_max };
             *refused = checks.apply(layout, &mut lookups)?;
@@ -450,6 +468,8 @@ impl<'a> ReadContext<'a, '_, '_> {
         })
     }
 
+    /// Answers getAllChildrenNumber. A subtree that exceeds the turn's budget is counted in the
+    /// background.
     fn count_descendants(&mut self, path: &str, out: &mut Writer) -> Result<Answer, ReadError> {
         let node = self.find(path, Perms::READ).map_err(|err| self.record_error(path, err))?;
         if is_same_or_below(SETTINGS_ROOT, path) {
@@ -462,29 +482,31 @@ impl<'a> ReadContext<'a, '_, '_> {
             "" => self.db.tree.node_count(),
             _ => {
                 // Stops one node past the budget.
-                let few = node.subtree().take(ReadBudget::NODES + 1).count();
-                if !self.budget.try_spend(few, self.share)? {
+                let counted = node.subtree().take(ReadBudget::NODES + 1).count();
+                if !self.budget.try_spend(counted, self.share)? {
                     let slot = node.slot();
                     return Answer::in_background(move |view, out, _| {
                         write_count(view.at(slot).subtree().count() - 1, out);
                         Ok(())
                     });
                 }
-                few - 1
+                counted - 1
             }
         };
         write_count(count, out);
         Ok(Answer::Written)
     }
 
+    /// Writes the node's ACL and stat. Hides the hashes of `digest` entries unless the client has
+    /// `ADMIN`.
     fn get_acl(&mut self, path: &str, out: &mut Writer) -> Result<(), ReadError> {
         let wanted = Perms(Perms::READ.0 | Perms::ADMIN.0);
         let node = self.find(path, wanted).map_err(|err| self.record_error(path, err))?;
         // Only clients that may change the list see the hashes in it.
-        let whole = self.allows(&node, Perms::ADMIN);
+        let shows_hashes = self.allows(&node, Perms::ADMIN);
         out.count(node.acl().len());
         for acl in node.acl() {
-            if !whole && acl.id.scheme == "digest" {
+            if !shows_hashes && acl.id.scheme == "digest" {
                 let user = acl.id.id.split(':').next().unwrap_or_default();
                 let masked = if user.len() < acl.id.id.len() {
                     format!("{user}:x")
@@ -500,6 +522,8 @@ impl<'a> ReadContext<'a, '_, '_> {
         Ok(())
     }
 
+    /// Answers getEphemerals: the paths of the session's ephemeral nodes that have the requested
+    /// prefix.
     fn get_ephemerals(
         &mut self,
         input: &mut Reader<'_>,
@@ -507,17 +531,18 @@ impl<'a> ReadContext<'a, '_, '_> {
     ) -> Result<Answer, ReadError> {
         let (session, bytes_max) = (self.session, self.reply_bytes_max());
         // A session can be resumed without its login.
-        let isolation = self.db.tree.tenants().map(|it| (it.clone(), self.auth.to_vec()));
+        let isolation = self.db.tree.tenants().map(|tenants| (tenants.clone(), self.auth.to_vec()));
         let prefix = input.string_or_null()?.unwrap_or_default();
         let write = move |view: &FrozenDatabase, out: &mut Writer| {
-            let all = matches!(prefix.trim(), "" | "/");
+            let wants_all = matches!(prefix.trim(), "" | "/");
             let (count_at, mut count) = (out.len(), 0);
             out.int(count);
             for node in view.ephemerals(session) {
                 let path = node.path();
-                let is_visible =
-                    isolation.as_ref().is_none_or(|(it, ids)| it.allows(ids, &path, Access::Read));
-                if is_visible && (all || path.starts_with(&prefix)) {
+                let is_visible = isolation
+                    .as_ref()
+                    .is_none_or(|(tenants, ids)| tenants.allows(ids, &path, Access::Read));
+                if is_visible && (wants_all || path.starts_with(&prefix)) {
                     out.string(&path);
                     count += 1;
                 }
@@ -531,6 +556,7 @@ impl<'a> ReadContext<'a, '_, '_> {
             out.set_int(count_at, count);
             Ok(())
         };
+
         // Stops at the budget, because computing the cost builds the paths too.
         let mut cost = 0;
         for node in self.db.tree.ephemeral_nodes(session) {
@@ -546,6 +572,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         Answer::in_background(move |view, out, _| write(view, out))
     }
 
+    /// Decodes a multiRead, looks up its nodes, and answers in the layout that this client expects.
     fn multi_read(
         &mut self,
         input: &mut Reader<'_>,
@@ -573,14 +600,18 @@ impl<'a> ReadContext<'a, '_, '_> {
 /// What a read would cost now, in nodes. Access lists are ignored, because they may still change. But
 /// a wait must not reveal another tenant's node.
 pub(super) fn estimate_cost(db: &Database, auth: &[Id], op: OpCode, body: &[u8]) -> usize {
-    let find = |path: &str| db.tree.get(path).filter(|_| !is_isolated(db, auth, path));
+    let find = |path: &str| {
+        let node = db.tree.get(path)?;
+        if is_isolated(db, auth, path) { None } else { Some(node) }
+    };
     let cost = |read: NodeRead<'_>| cost_of_node(read.query, find(&read.path));
     let mut input = Reader::new(body);
     match op {
         OpCode::EXISTS => 1,
         op if op.is_node_read() => NodeRead::read(op, &mut input).map_or(1, cost),
         OpCode::GET_ACL => {
-            1 + read_path(&mut input).ok().and_then(|it| find(&it)).map_or(0, |it| it.acl().len())
+            let node = read_path(&mut input).ok().and_then(|path| find(&path));
+            1 + node.map_or(0, |node| node.acl().len())
         }
         OpCode::MULTI_READ => match MultiRead::read(&mut input) {
             Ok(MultiRead::Reads(reads)) => sum_costs(reads.into_iter().flatten().map(cost)),
@@ -592,6 +623,7 @@ pub(super) fn estimate_cost(db: &Database, auth: &[Id], op: OpCode, body: &[u8])
     }
 }
 
+/// What a query of one node costs, in the units of [`ReadBudget`].
 fn cost_of_node(query: Query, node: Option<NodeRef<'_>>) -> usize {
     let of_data = |node: NodeRef<'_>| node.data().map_or(0, <[u8]>::len) / BYTES_PER_NODE;
     1 + node.map_or(0, |node| match query.op {
@@ -602,7 +634,7 @@ fn cost_of_node(query: Query, node: Option<NodeRef<'_>>) -> usize {
     })
 }
 
-/// Stops well past the budget of a turn, so that the sum itself is cheap.
+/// Adds up costs, but stops at twice the budget of a turn, so that the sum itself is cheap.
 fn sum_costs(mut costs: impl Iterator<Item = usize>) -> usize {
     let mut sum = 0;
     while sum < 2 * ReadBudget::NODES
@@ -632,6 +664,7 @@ pub(super) fn restore_watches(
     for paths in [data, exist, child, persistent, persistent_recursive] {
         paths.retain(|path| !is_isolated(db, auth, path));
     }
+
     // A persistent watch is in two tables.
     let lists = [&part.data, &part.exist, &part.child, &part.persistent_recursive];
     let paths = lists.into_iter().chain([&part.persistent; 2]).flatten();

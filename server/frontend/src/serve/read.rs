@@ -37,7 +37,8 @@ impl Turn<'_> {
         at: Instant,
     ) -> Result<(), Wait> {
         let (frontend, connection, state) = (self.frontend, self.connection, &mut *self.state);
-        let (ClientRequest { op, body, .. }, zxid) = (request, db.last_processed());
+        let ClientRequest { op, body, .. } = request;
+        let zxid = db.last_processed();
         // A ping's reply always has this xid. Source: FinalRequestProcessor.java processRequest.
         let xid = if op == OpCode::PING { PING_XID } else { request.xid };
         let rates = &frontend.admission.rates;
@@ -59,6 +60,7 @@ impl Turn<'_> {
             has_set_watch: false,
             refused: None,
         };
+
         let measured = zk_metrics::sample(Site::Read);
         let frame = Frame::begin_reply(out, xid, zxid, ErrorCode::OK);
         let answer = context.answer(op, body, out);
@@ -94,6 +96,7 @@ impl Turn<'_> {
                 }
             }
         }
+
         // The reply to a long read is not written yet.
         if !is_long {
             let reply_bytes = self.state.output.buffer.len() - reply_start;
@@ -150,7 +153,9 @@ impl Turn<'_> {
                     if op == OpCode::CLOSE_SESSION {
                         self.state.close(CloseReason::SessionClosed);
                     }
-                    if let Some(request) = request.as_ref().filter(|_| op != OpCode::SYNC) {
+                    if let Some(request) = request.as_ref()
+                        && op != OpCode::SYNC
+                    {
                         let author = self.connection.audit_author(self.state);
                         self.frontend.audit.record_local_write(request, &author, err);
                     }
@@ -166,11 +171,15 @@ impl Turn<'_> {
         }
     }
 
+    /// Whether queued reads must wait, because the turn's budget allows no more or a long read is
+    /// in progress. Urgent reads never wait for these reasons.
     fn must_postpone_reads(&self) -> bool {
         !self.budget.is_urgent
             && (self.budget.check().is_err() || !self.state.output.pending_replies.is_empty())
     }
 
+    /// Whether the first queued request is a read whose long reply must wait for memory. Also records
+    /// the answer in `lacks_memory`.
     fn first_lacks_memory(&mut self, db: &Database) -> bool {
         let Some(Queued::Read { op, body, .. }) = self.state.queue.first() else {
             return false;
@@ -200,15 +209,17 @@ impl Turn<'_> {
         };
         let (xid, op, body) = (request.xid, request.op, request.body.to_vec());
         let connection = Arc::clone(self.connection);
-        let (rates, load) =
-            (Arc::clone(&self.frontend.admission.rates), Arc::clone(&self.frontend.load));
+        let rates = Arc::clone(&self.frontend.admission.rates);
+        let load = Arc::clone(&self.frontend.load);
         let client = connection.load_key(self.state);
         let (audit, event) = (self.frontend.audit.clone(), connection.audit_event(self.state));
         let is_counted = rates.may_apply(self.state.share());
         let deliver = self.state.output.reserve_reply();
+
         let work = move || {
-            let (sample, zxid, mut out) =
-                (LoadSample::start(1), view.last_processed(), Writer::new());
+            let sample = LoadSample::start(1);
+            let zxid = view.last_processed();
+            let mut out = Writer::new();
             let frame = Frame::begin_reply(&mut out, xid, zxid, ErrorCode::OK);
             let mut refused = None;
             match write(&view, &mut out, &mut refused) {
@@ -218,20 +229,23 @@ impl Turn<'_> {
             if refused.is_some() {
                 audit.record(|| event.refused(op, refused, ErrorCode::NO_AUTH));
             }
+
             RESPONSE_SIZES.add(out.len().saturating_sub(FRAME_PREFIX), true);
             let request = ClientRequest { xid, op, body: &body };
             let bytes = request.wire_bytes() + out.len();
             let path = paths_in_request(op, &body).next().unwrap_or_default();
             let counts = one_request(bytes, has_set_watch);
             load.record(Some(sample), op, counts, || (client, path));
+
             // The permit limits the number of views.
             drop(view);
             drop(permit.member);
             let mut reply = out.into_vec();
             // Only its length is counted, and an error may have replaced megabytes.
             reply.shrink_to(2 * reply.len());
-            // Only where needed, because this thread has a low priority. Unlocking counts the reply,
-            // before the namespace begins its next one.
+
+            // This thread has a low priority, so it takes the lock only where needed. Unlocking counts
+            // the reply, before the namespace begins its next one.
             let state = is_counted.then(|| connection.lock());
             if let Some(state) = &state {
                 rates.charge_reply(&connection, state, request, reply.len());
@@ -249,6 +263,8 @@ impl Turn<'_> {
         }
     }
 
+    /// Stores the watches of a setWatches request, which [`Self::continue_watch_restore`] sets in
+    /// batches.
     fn begin_watch_restore(
         &mut self,
         request: ClientRequest<'_>,
@@ -265,7 +281,9 @@ impl Turn<'_> {
         self.record_load(Some(LoadSample::start(1)), op, body, counts);
     }
 
-    /// Sets the next watches of a reconnected client again.
+    /// Sets the next batch of a reconnected client's watches, and appends the events that it has
+    /// missed. Answers the setWatches request after the last batch. Does nothing if no watches are
+    /// being restored.
     pub(super) fn continue_watch_restore(&mut self, db: &Database, watches: &mut LazyWatches<'_>) {
         let Some(mut restoring) = self.state.watch_restore.take() else {
             return;
@@ -335,11 +353,12 @@ pub(crate) fn answer_reads_before_write(
         state.close(CloseReason::Overloaded);
     } else if state.is_open() && state.queue.is_first_ready() {
         tracing::warn!(peer = %connection.peer, session = %state.session.id, bytes_max,
-            "closing a client's connection: replies that must precede its next write exceed its share of connectionMemoryMaxBytes");
+            "closing a client's connection: the replies to the reads before the client's next write exceed the connection's share of connectionMemoryMaxBytes");
         state.abort(CloseReason::SlowReader);
     }
 }
 
+/// Ends a begun reply with the error's code. A postponed read and a refused watch get no reply.
 fn end_with_error(frame: Frame, error: &ReadError, xid: Xid, zxid: Zxid, out: &mut Writer) {
     match error {
         ReadError::WithBody(err) => frame.end_with_error(out, *err),

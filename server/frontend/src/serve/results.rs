@@ -20,7 +20,8 @@ impl VirtualNode {
         VirtualNode { data: data.into(), ..Self::default() }
     }
 
-    /// The system node at or below [`keeper::ROOT`].
+    /// The system node at or below [`keeper::ROOT`]; `None` if there is none at `path`.
+    /// `with_writes` is whether the feature flags announce Keeper's writes.
     pub(super) fn of_keeper(
         path: &str,
         with_writes: bool,
@@ -55,11 +56,12 @@ pub(super) struct Lookup<'p, N> {
 }
 
 impl<N: Copy> Lookup<'_, N> {
+    /// The node, if the read has found one in the tree. `None` for an error or a virtual node.
     pub(super) fn real_node(&self) -> Option<N> {
         if let Ok(Found::Real(node)) = self.found { Some(node) } else { None }
     }
 
-    /// A copy that refers to its node in another way.
+    /// A copy that owns its path, and whose reference to a real node is converted by `convert`.
     pub(super) fn map<M>(&self, convert: impl FnOnce(N) -> M) -> Lookup<'static, M> {
         let NodeRead { ref path, watch, query } = self.read;
         let found = self.found.clone().map(|found| match found {
@@ -139,6 +141,7 @@ impl Node for &VirtualNode {
     }
 }
 
+/// Writes the body of the reply to a read of `node`: its stat, its data and stat, or its children.
 #[inline(always)]
 fn write_result(query: Query, node: &impl Node, out: &mut Writer) {
     match query.op {
@@ -149,6 +152,8 @@ fn write_result(query: Query, node: &impl Node, out: &mut Writer) {
     node.stat().write(out);
 }
 
+/// Writes the names of the children that pass the query's filter. The node's stat and the
+/// children's stats and data follow, as far as the operation has them.
 fn write_list(query: Query, node: &impl Node, out: &mut Writer) {
     let children = || node.children(query.filter);
     let (count_at, mut count) = (out.len(), 0);

@@ -47,12 +47,15 @@ impl<'a> Turn<'a> {
         self.count_reply(zxid, xid, op, at);
     }
 
-    /// The same for a request that has just arrived at an empty queue.
+    /// Writes a reply without a body at once, without locking the tree. Its zxid is not older than
+    /// any that the client has been sent.
     pub(super) fn reply_without_tree(&mut self, xid: Xid, op: OpCode, err: ErrorCode) {
         let zxid = self.frontend.replica.applied().max(self.state.output.newest_zxid);
         self.reply(zxid, xid, op, err, self.now);
     }
 
+    /// Counts a reply that was appended to the output, with its latency since the request's arrival
+    /// `at`.
     #[inline]
     pub(super) fn count_reply(&mut self, zxid: Zxid, xid: Xid, op: OpCode, at: Instant) {
         self.state.count_reply(xid, op, zxid);
@@ -80,7 +83,7 @@ impl<'a> Turn<'a> {
     #[cold]
     pub(super) fn refuse_watches(&mut self, WatchesFull(limit): WatchesFull) {
         tracing::warn!(peer = %self.connection.peer, session = %self.state.session.id,
-            "closing a client's connection: its watches exceed {limit}");
+            "closing a client's connection: the client's watches exceed {limit}");
         self.state.close(CloseReason::WatchesFull);
         let session = &self.state.session;
         self.frontend.admission.lockouts.lock().add_refusal(
@@ -98,6 +101,7 @@ impl<'a> Turn<'a> {
         self.record_load(Some(LoadSample::start(1)), op, body, counts);
     }
 
+    /// Attributes a request's work to this connection's client and to the request's first path.
     pub(super) fn record_load(
         &self,
         sample: Option<LoadSample>,
@@ -111,6 +115,8 @@ impl<'a> Turn<'a> {
         });
     }
 
+    /// Adds the turn's received and answered requests to the connection's and the member's
+    /// counters.
     pub(super) fn finish(&mut self) {
         let Turn { frontend, state, latency, received, now, .. } = self;
         state.stats.received += *received;

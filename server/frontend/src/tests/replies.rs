@@ -29,7 +29,7 @@ impl TestMember {
     /// Types of the requests submitted since the last call.
     fn submitted(&self) -> Vec<OpCode> {
         let submitted = std::mem::take(&mut *self.ensemble.0.lock());
-        submitted.iter().map(|it| it.request.op).collect()
+        submitted.iter().map(|submission| submission.request.op).collect()
     }
 
     fn commit(&mut self, session: SessionId, xid: i32, op: OpCode, txn: Txn<'static>) {

@@ -13,6 +13,7 @@ pub fn cut(text: &str) -> String {
     cut_to(text, TEXT_BYTES_MAX)
 }
 
+/// Keeps at most `bytes_max` bytes of whole characters, and appends `…` if the text was longer.
 fn cut_to(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
@@ -44,7 +45,8 @@ pub fn identity_texts(ids: &[Id]) -> Vec<String> {
     cut_list(proven.into_iter().chain(digest).map(identity_text))
 }
 
-/// Source: `AuditConstants.java` for changes, and for others the name of the client's method.
+/// The name under which an operation is shown. Source: `AuditConstants.java` for changes, and for
+/// others the name of the client's method.
 pub fn operation_name(op: OpCode) -> &'static str {
     match op {
         OpCode::CREATE
@@ -80,7 +82,8 @@ pub fn operation_name(op: OpCode) -> &'static str {
     }
 }
 
-/// Everybody's permissions come first and only once, so that no other entries push them out of the line.
+/// The entries of an ACL as texts, with a bounded total length. Those of the scheme `world` come
+/// first and without duplicates, so that a long ACL cannot hide them.
 pub fn acl_texts(acl: &[Acl]) -> Vec<String> {
     let (everybody, others) = acl.iter().partition::<Vec<_>, _>(|acl| acl.id.scheme == "world");
     let everybody: BTreeSet<_> = everybody.into_iter().map(entry_text).collect();

@@ -39,7 +39,8 @@ pub const FEATURES: [Feature; 10] = [
 ];
 
 impl Feature {
-    /// Whether a member announces it.
+    /// Whether a member announces this extension. `with_writes` says whether those that need the
+    /// leader's support are available.
     #[must_use]
     pub fn is_announced(self, with_writes: bool) -> bool {
         with_writes || !self.writes
@@ -66,10 +67,17 @@ pub fn has_write(op: OpCode, body: &[u8]) -> bool {
 /// The comparison of checkStat: each expected field is -1, or equals the actual one.
 #[must_use]
 pub fn stat_matches(expected: &Stat, actual: &Stat) -> bool {
-    let fields = |it: &Stat| {
-        let ints = [it.version, it.cversion, it.aversion, it.data_length, it.num_children];
-        let longs =
-            [it.czxid.0, it.mzxid.0, it.pzxid.0, it.ctime.0, it.mtime.0, it.ephemeral_owner.0];
+    let fields = |stat: &Stat| {
+        let ints =
+            [stat.version, stat.cversion, stat.aversion, stat.data_length, stat.num_children];
+        let longs = [
+            stat.czxid.0,
+            stat.mzxid.0,
+            stat.pzxid.0,
+            stat.ctime.0,
+            stat.mtime.0,
+            stat.ephemeral_owner.0,
+        ];
         ints.map(i64::from).into_iter().chain(longs)
     };
     fields(expected).zip(fields(actual)).all(|(expected, actual)| [-1, actual].contains(&expected))

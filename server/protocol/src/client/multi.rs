@@ -140,7 +140,7 @@ impl Record for MultiRequest {
             match op {
                 WriteOp::Create(_, create) => create.write(out),
                 WriteOp::CreateTtl(create) => create.write(out),
-                WriteOp::Delete(it) | WriteOp::Check(it) => it.write(out),
+                WriteOp::Delete(request) | WriteOp::Check(request) => request.write(out),
                 WriteOp::SetData(set) => set.write(out),
                 WriteOp::CheckStat(check, stat) => {
                     check.write(out);
@@ -152,7 +152,8 @@ impl Record for MultiRequest {
     }
 }
 
-/// The server prepares [`Operation`]s. Through this, tests and the fuzzer check their decoder.
+/// Copies a borrowed operation. The server itself uses only [`Operation`]. This conversion lets
+/// tests and the fuzzer check its decoder.
 impl From<Operation<'_>> for WriteOp {
     fn from(operation: Operation<'_>) -> Self {
         let path_version =

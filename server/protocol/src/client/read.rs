@@ -64,6 +64,7 @@ impl<'a> NodeRead<'a> {
         Self::read_or_null(op, input)?.ok_or(JuteError::BadLength(-1))
     }
 
+    /// Reads the whole record of a request of type `op`. Returns `None` if its path is null.
     #[inline(always)]
     pub(super) fn read_or_null(
         op: OpCode,
@@ -76,8 +77,11 @@ impl<'a> NodeRead<'a> {
                 0 => Filter::All,
                 1 => Filter::Persistent,
                 2 => Filter::Ephemeral,
-                it => {
-                    return Err(JuteError::BadValue { what: "a list's filter", value: it.into() });
+                unknown => {
+                    return Err(JuteError::BadValue {
+                        what: "a list's filter",
+                        value: unknown.into(),
+                    });
                 }
             };
         }

@@ -24,7 +24,7 @@ pub fn paths_in_request(op: OpCode, body: &[u8]) -> impl Iterator<Item = Cow<'_,
     std::iter::from_fn(move || {
         let mut input = rest.take()?;
         if matches!(op, OpCode::MULTI | OpCode::MULTI_READ) {
-            let header = MultiHeader::read(&mut input).ok().filter(|it| !it.done)?;
+            let header = MultiHeader::read(&mut input).ok().filter(|header| !header.done)?;
             let next = rest.insert(input.clone());
             match header.op {
                 op if op.is_node_read() => drop(NodeRead::read_or_null(op, next).ok()?),
@@ -35,6 +35,8 @@ pub fn paths_in_request(op: OpCode, body: &[u8]) -> impl Iterator<Item = Cow<'_,
     })
 }
 
+/// Reads past the record of a change of type `op`, and fails if it is malformed. Reads nothing for
+/// other types. For a multi, see [`skip_multi`].
 fn skip(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError> {
     match op {
         OpCode::CREATE
@@ -42,38 +44,38 @@ fn skip(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError> {
         | OpCode::CREATE_CONTAINER
         | OpCode::CREATE_TTL
         | OpCode::CREATE_IF_NOT_EXISTS => {
-            input.buffer_or_null()?;
-            input.buffer_or_null()?;
+            let _path = input.buffer_or_null()?;
+            let _data = input.buffer_or_null()?;
             skip_acl(input)?;
-            input.int()?;
+            let _flags = input.int()?;
             if op == OpCode::CREATE_TTL {
-                input.long()?;
+                let _ttl_ms = input.long()?;
             }
         }
         OpCode::DELETE => {
-            input.buffer_or_null()?;
-            input.int()?;
+            let _path = input.buffer_or_null()?;
+            let _version = input.int()?;
         }
         OpCode::CHECK_STAT => {
-            input.buffer_or_null()?;
-            input.int()?;
+            let _path = input.buffer_or_null()?;
+            let _version = input.int()?;
             Stat::read(input)?;
         }
         OpCode::SET_DATA => {
-            input.buffer_or_null()?;
-            input.buffer_or_null()?;
-            input.int()?;
+            let _path = input.buffer_or_null()?;
+            let _data = input.buffer_or_null()?;
+            let _version = input.int()?;
         }
         OpCode::SET_ACL => {
-            input.buffer_or_null()?;
+            let _path = input.buffer_or_null()?;
             skip_acl(input)?;
-            input.int()?;
+            let _version = input.int()?;
         }
         OpCode::RECONFIG => {
-            input.buffer_or_null()?;
-            input.buffer_or_null()?;
-            input.buffer_or_null()?;
-            input.long()?;
+            let _joining_servers = input.buffer_or_null()?;
+            let _leaving_servers = input.buffer_or_null()?;
+            let _new_members = input.buffer_or_null()?;
+            let _current_config_id = input.long()?;
         }
         OpCode::MULTI => skip_multi(input)?,
         _ => {}
@@ -81,11 +83,12 @@ fn skip(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError> {
     Ok(())
 }
 
+/// Reads past an ACL. Each entry has permissions, a scheme and an id.
 pub(super) fn skip_acl(input: &mut Reader<'_>) -> Result<(), JuteError> {
     for _ in 0..input.count()? {
-        input.int()?;
-        input.buffer_or_null()?;
-        input.buffer_or_null()?;
+        let _perms = input.int()?;
+        let _scheme = input.buffer_or_null()?;
+        let _id = input.buffer_or_null()?;
     }
     Ok(())
 }
@@ -120,6 +123,7 @@ pub fn skip_multi_op(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError
         | OpCode::CHECK_STAT
         | OpCode::DELETE
         | OpCode::SET_DATA => skip(op, input),
+        // A check has the same fields as a delete.
         OpCode::CHECK => skip(OpCode::DELETE, input),
         OpCode(other) => {
             Err(JuteError::BadValue { what: "an operation of a multi", value: i64::from(other) })
@@ -127,9 +131,11 @@ pub fn skip_multi_op(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError
     }
 }
 
+/// Reads the record of a create, and returns whether its ACL is null (count -1) while its flags
+/// name a known mode.
 fn has_valid_flags_but_null_acl(create: &mut Reader<'_>) -> Result<bool, JuteError> {
-    create.buffer_or_null()?;
-    create.buffer_or_null()?;
+    let _path = create.buffer_or_null()?;
+    let _data = create.buffer_or_null()?;
     let has_no_list = create.int()? == -1;
     Ok(has_no_list && CreateMode::from_flags(create.int()?).is_some())
 }

@@ -38,7 +38,8 @@ impl RestoreOptions {
         out.vector(all);
     }
 
-    /// Reads the bytes after a request's record.
+    /// Reads the options of all operations from the bytes after a request's record. The list is
+    /// empty if those bytes don't start with `MAGIC`.
     pub fn parse(rest: &[u8]) -> Result<Vec<Self>, JuteError> {
         let options = rest.strip_prefix(MAGIC);
         options.map_or(Ok(Vec::new()), |bytes| Reader::new(bytes).vector())

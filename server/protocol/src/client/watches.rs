@@ -57,13 +57,13 @@ impl SetWatches {
     pub fn read(input: &mut Reader<'_>, persistent_too: bool) -> Result<Self, JuteError> {
         let mut request =
             SetWatches { relative_zxid: Zxid(input.long()?), ..SetWatches::default() };
-        let ended = &mut request.ends_at_null;
-        request.data = paths(input, ended, false)?;
-        request.exist = paths(input, ended, false)?;
-        request.child = paths(input, ended, false)?;
+        let ends_at_null = &mut request.ends_at_null;
+        request.data = paths(input, ends_at_null, false)?;
+        request.exist = paths(input, ends_at_null, false)?;
+        request.child = paths(input, ends_at_null, false)?;
         if persistent_too {
-            request.persistent = paths(input, ended, true)?;
-            request.persistent_recursive = paths(input, ended, true)?;
+            request.persistent = paths(input, ends_at_null, true)?;
+            request.persistent_recursive = paths(input, ends_at_null, true)?;
         }
         Ok(request)
     }
@@ -87,8 +87,8 @@ impl SetWatches {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let lists = [&self.data, &self.exist, &self.child];
-        let stay = [&self.persistent, &self.persistent_recursive];
-        lists.into_iter().chain(stay).all(Vec::is_empty)
+        let persistent_lists = [&self.persistent, &self.persistent_recursive];
+        lists.into_iter().chain(persistent_lists).all(Vec::is_empty)
     }
 
     /// Removes and returns the first `count` watches.
@@ -112,22 +112,23 @@ impl SetWatches {
     }
 }
 
-/// Reads a whole list, but returns only the paths before the first null, and none if there was a
-/// null before this list (`ended`). With `takes_null`, null paths are allowed.
+/// Reads one list of a setWatches request, and returns the paths to restore. A null list or path
+/// sets `ends_at_null`. From then on, paths are read but not returned, also those of later lists.
+/// With `allows_null_paths`, a null path becomes `NULL_PATH` instead.
 fn paths(
     input: &mut Reader<'_>,
-    ended: &mut bool,
-    takes_null: bool,
+    ends_at_null: &mut bool,
+    allows_null_paths: bool,
 ) -> Result<Vec<String>, JuteError> {
     let count = input.int()?;
-    *ended |= count == -1;
+    *ends_at_null |= count == -1;
     let mut paths = Vec::new();
     for _ in 0..count {
         match input.string_or_null()? {
-            Some(path) if !*ended => paths.push(path),
+            Some(path) if !*ends_at_null => paths.push(path),
             Some(_) => {}
-            None if takes_null && !*ended => paths.push(NULL_PATH.to_owned()),
-            None => *ended = true,
+            None if allows_null_paths && !*ends_at_null => paths.push(NULL_PATH.to_owned()),
+            None => *ends_at_null = true,
         }
     }
     Ok(paths)

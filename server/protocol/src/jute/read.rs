@@ -138,7 +138,8 @@ impl<'a> Reader<'a> {
         Ok(self.buffer_or_null()?.map(|bytes| self.share_or_copy(bytes)))
     }
 
-    /// As [`Reader::take`], without a copy if the reader is [`Reader::sharing`].
+    /// The next `len` bytes, as a value that outlives the reader. They are copied unless the reader
+    /// was created by [`Reader::sharing`].
     ///
     /// # Errors
     /// [`JuteError::EndOfInput`].
@@ -146,6 +147,8 @@ impl<'a> Reader<'a> {
         self.take(len).map(|bytes| self.share_or_copy(bytes))
     }
 
+    /// Turns a part of the input into an owned value. It is copied unless the reader was created by
+    /// [`Reader::sharing`].
     fn share_or_copy(&self, bytes: &[u8]) -> Bytes {
         match self.shared {
             Some(shared) => shared.slice_ref(bytes),

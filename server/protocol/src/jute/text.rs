@@ -21,6 +21,7 @@ pub fn text(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
+/// Decodes bytes that are not valid UTF-8. Each invalid sequence becomes one U+FFFD.
 #[cold]
 fn decode_lossy(mut rest: &[u8]) -> String {
     let mut text = String::with_capacity(rest.len());
@@ -32,11 +33,13 @@ fn decode_lossy(mut rest: &[u8]) -> String {
     text
 }
 
+/// Whether the byte has the form `10xxxxxx`, which continues a character in UTF-8.
 fn is_continuation(byte: u8) -> bool {
     byte & 0xc0 == 0x80
 }
 
-/// The first character, `None` if it is invalid, and its length in bytes.
+/// Decodes the first character, and returns it with the number of bytes to skip. The character is
+/// `None` if those bytes are invalid. The number can exceed a truncated input.
 fn first_char(rest: &[u8]) -> (Option<char>, usize) {
     let whole = |length: usize| {
         let text = rest.get(..length).and_then(|b| std::str::from_utf8(b).ok());
@@ -46,6 +49,7 @@ fn first_char(rest: &[u8]) -> (Option<char>, usize) {
         [0..=0x7f, ..] => (whole(1), 1),
         [0xc2..=0xdf, more, ..] if is_continuation(*more) => (whole(2), 2),
         [lead @ 0xe0..=0xef, more @ ..] => {
+            // After 0xe0, a byte below 0xa0 would be an overlong encoding.
             let second_fits = |b: u8| is_continuation(b) && !(*lead == 0xe0 && b & 0xe0 == 0x80);
             match more {
                 [second, ..] if !second_fits(*second) => (None, 1),
@@ -55,6 +59,7 @@ fn first_char(rest: &[u8]) -> (Option<char>, usize) {
             }
         }
         [lead @ 0xf0..=0xf4, more @ ..] => {
+            // Excludes overlong encodings (after 0xf0) and values above U+10FFFF (after 0xf4).
             let second_fits = |b: u8| {
                 is_continuation(b) && !(*lead == 0xf0 && b < 0x90) && !(*lead == 0xf4 && b >= 0x90)
             };

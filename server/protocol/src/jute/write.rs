@@ -8,7 +8,8 @@ pub struct Writer {
     bytes: Vec<u8>,
 }
 
-/// `jute.maxbuffer` bounds requests, data and names far below 2 GiB.
+/// Converts a length to jute's int. It fits, because `jute.maxbuffer` bounds requests, data and
+/// names far below 2 GiB.
 fn length(len: usize) -> i32 {
     i32::try_from(len).expect("every caller bounds lengths far below 2 GiB")
 }

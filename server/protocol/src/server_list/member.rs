@@ -225,6 +225,8 @@ fn parse_host<'a>(whole: &str, text: &'a str) -> Result<&'a str, ServerListError
     }
 }
 
+/// Parses `[host:]port`. Without a host, the member listens on all addresses. `whole` is the
+/// complete value of the `server.N`, for errors.
 fn parse_client(whole: &str, text: &str) -> Result<HostPort, ServerListError> {
     match split_fields(whole, text)?.as_slice() {
         [number] => Ok(HostPort::new("0.0.0.0", parse_port(whole, number)?)),
@@ -233,6 +235,8 @@ fn parse_client(whole: &str, text: &str) -> Result<HostPort, ServerListError> {
     }
 }
 
+/// Parses `host:quorumPort:electionPort[:role]`. The role is `None` if the text names none. `whole`
+/// is the complete value of the `server.N`, for errors.
 fn parse_peer(whole: &str, text: &str) -> Result<(PeerAddress, Option<Role>), ServerListError> {
     let fields = split_fields(whole, text)?;
     let (name, quorum, election, role) = match fields.as_slice() {
@@ -278,7 +282,8 @@ impl fmt::Display for Member {
             )?;
         }
         write!(f, ":{}", self.role)?;
-        match (self.client.as_ref().filter(|_| !self.client_from_static), &self.secure_client) {
+        let client = if self.client_from_static { None } else { self.client.as_ref() };
+        match (client, &self.secure_client) {
             (Some(client), Some(secure)) => write!(f, ";{client};{secure}"),
             (Some(client), None) => write!(f, ";{client}"),
             (None, Some(secure)) => write!(f, ";;{secure}"),

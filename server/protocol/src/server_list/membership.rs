@@ -85,20 +85,20 @@ impl Membership {
             let counted = self.voters.iter().filter(|id| counts(**id)).count();
             return counted > self.voters.len() / 2;
         }
-        let won = self
+        let groups_with_majority = self
             .groups
             .iter()
             .filter(|group| {
-                let all = group.values().sum::<i64>();
-                let given = group
+                let total_weight = group.values().sum::<i64>();
+                let counted_weight = group
                     .iter()
                     .filter(|(id, _)| self.is_voter(**id) && counts(**id))
                     .map(|(_, weight)| *weight)
                     .sum::<i64>();
-                given > all / 2
+                counted_weight > total_weight / 2
             })
             .count();
-        won > self.groups.len() / 2
+        groups_with_majority > self.groups.len() / 2
     }
 }
 

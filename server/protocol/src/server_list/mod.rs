@@ -43,8 +43,9 @@ impl Ensemble {
         self.members.values().filter(|member| member.role == Role::Observer)
     }
 
-    /// A voter whose host, such as `0.0.0.0` or `localhost`, would lead other voters to their own
-    /// machines. If all voters have such hosts, they share a machine, and there is none.
+    /// Finds a voter that other voters cannot reach, because its host, such as `0.0.0.0` or
+    /// `localhost`, has a narrower [`HostScope`] than another voter's. `None` if all have the same
+    /// scope, for example because they share a machine.
     #[must_use]
     pub fn voter_with_local_host(&self) -> Option<&Member> {
         let widest = self.voters().map(Member::scope).max()?;
@@ -73,7 +74,7 @@ impl Ensemble {
     pub fn parse(text: &str) -> Result<Self, ServerListError> {
         let mut ensemble = Ensemble::default();
         for property in properties::parse(text.as_bytes()) {
-            // The sender of several addresses has `multiAddress.enabled`.
+            // Several addresses are accepted: a sender of those has `multiAddress.enabled`.
             ensemble.add_property(&property.key, &property.value, true)?;
         }
         ensemble.check_groups()?;
@@ -108,7 +109,8 @@ impl Ensemble {
         membership.with_groups(groups.collect())
     }
 
-    /// Adds one property. Ignores a key that is not about members.
+    /// Adds one property, and ignores a key that is not about members. `multi_address` allows a
+    /// member to have several addresses.
     pub fn add_property(
         &mut self,
         key: &str,
@@ -139,7 +141,8 @@ impl Ensemble {
         Ok(())
     }
 
-    /// With groups, every voter is in exactly one. Source: `QuorumHierarchical.java` parse.
+    /// Checks that every voter is in exactly one group, if groups or weights are set. Source:
+    /// `QuorumHierarchical.java` parse.
     pub fn check_groups(&self) -> Result<(), ServerListError> {
         if !self.is_hierarchical() {
             return Ok(());
@@ -157,6 +160,8 @@ impl Ensemble {
     }
 }
 
+/// Parses a server id from 0 to [`ServerId::LISTED_MAX`]. `whole` is the key or value that contains
+/// `text`, for the error.
 fn parse_id(whole: &str, text: &str) -> Result<ServerId, ServerListError> {
     text.trim()
         .parse()

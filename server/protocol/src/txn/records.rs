@@ -175,9 +175,10 @@ impl<'a> Txn<'a> {
         }
     }
 
+    /// Reads the parts of a multi. Each has its type, then its body in a buffer.
     fn read_multi(input: &mut Reader<'a>) -> Result<Self, JuteError> {
         let count = input.count()?;
-        // The count may exceed the input.
+        // A damaged count can be far higher than the number of parts in the input.
         let mut txns = Vec::with_capacity(count.min(RESERVED_PARTS_MAX));
         for _ in 0..count {
             let op = OpCode(input.int()?);
@@ -186,6 +187,7 @@ impl<'a> Txn<'a> {
         Ok(Txn::Multi { txns })
     }
 
+    /// Reads the body of any transaction except a multi, so multis cannot be nested.
     // Inlined, because copying a transaction that was just written field by field stalls the CPU.
     #[inline(always)]
     fn read_single(op: OpCode, input: &mut Reader<'a>) -> Result<Self, JuteError> {
@@ -314,6 +316,7 @@ impl<'a> Txn<'a> {
 
     /// The number of bytes that [`Txn::write`] appends.
     fn encoded_len(&self) -> usize {
+        // An int takes 4 bytes, as does each length and count. A long takes 8, a boolean 1.
         let string = |text: &str| 4 + text.len();
         let buffer = |data: &Option<Cow<[u8]>>| 4 + data.as_deref().map_or(0, <[u8]>::len);
         let entry = |entry: &Acl| 4 + string(&entry.id.scheme) + string(&entry.id.id);

@@ -99,8 +99,8 @@ impl Directory {
                 .voters()
                 .any(|known| ensemble.voters().any(|voter| voter.address() == known.address()))
         };
-        let has_data = self.data_dir().join(zk_storage::VERSION_DIR).join("currentEpoch");
-        let has_data = fs::read_to_string(has_data).is_ok_and(|epoch| epoch.trim() != "0");
+        let epoch_file = self.data_dir().join(zk_storage::VERSION_DIR).join("currentEpoch");
+        let has_data = fs::read_to_string(epoch_file).is_ok_and(|epoch| epoch.trim() != "0");
         match self.last_discovered().and_then(|stored| stored.ensemble) {
             Some(stored) if has_data && !is_listed(&stored) => {
                 Err(self.refuse("has the data of an ensemble with other members"))

@@ -79,7 +79,7 @@ enum ObserveError {
     #[error("{}", .0.message)]
     Discovery(Failure),
     #[error(
-        "the members do not tell their addresses{0}. Pass a member's zoo.cfg, or a file with its server.N lines, \
+        "the members do not report their addresses{0}. Pass a member's zoo.cfg, or a file with its server.N lines, \
          with --config FILE"
     )]
     NoMembers(String),

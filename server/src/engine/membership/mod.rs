@@ -41,6 +41,7 @@ pub(super) const CODEC: Codec = Codec {
     parse_proposal,
 };
 
+/// The configuration that an encoded transaction proposes. `None` unless it is a valid reconfig.
 fn parse_proposal(payload: &[u8]) -> Option<Config> {
     let op = payload.get(OP_OFFSET..OP_OFFSET + 4)?;
     if op != OpCode::RECONFIG.0.to_be_bytes() {

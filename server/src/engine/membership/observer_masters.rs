@@ -81,13 +81,17 @@ impl Peers {
         let mut delay = Duration::ZERO;
         if is_observer {
             let port = self.observer_masters.port;
-            let voters = self.active.voters().map(|voter| voter.id);
-            let followers = voters.filter(|id| *id != leader && port.is_some());
-            let followers = followers.collect::<Vec<_>>();
+            let followers: Vec<_> = if port.is_some() {
+                self.active.voters().map(|voter| voter.id).filter(|id| *id != leader).collect()
+            } else {
+                Vec::new()
+            };
             delay = self.observer_masters.random_delay(followers.len());
             let followers = self.observer_masters.next_order(followers);
-            for (id, port) in followers.into_iter().zip(port.into_iter().cycle()) {
-                if let Some(member) = self.active.members.get(&id) {
+            for id in followers {
+                if let Some(port) = port
+                    && let Some(member) = self.active.members.get(&id)
+                {
                     destinations.push(Destination {
                         address: HostPort::new(member.address().host.clone(), port),
                         recent_ip: self.election.recent_ip(id),

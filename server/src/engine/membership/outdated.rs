@@ -18,27 +18,30 @@ pub(crate) fn check_list_against_data(
 ) -> Result<(), EngineError> {
     let listed = config.ensemble.membership();
     // The consensus drops a proposal that the log has not reached.
-    let reached =
-        config.proposed_ensembles.iter().rfind(|it| !to_zab_config(it).is_after(last_logged));
+    let reached = config
+        .proposed_ensembles
+        .iter()
+        .rfind(|proposed| !to_zab_config(proposed).is_after(last_logged));
     let newest = reached.unwrap_or(&config.ensemble);
-    let in_data = read_config_node(database);
-    let Some(in_data) =
-        in_data.filter(|it| it.version.0 > newest.version && it.membership != listed)
-    else {
+    let Some(in_data) = read_config_node(database) else {
         return Ok(());
     };
+    if in_data.version.0 <= newest.version || in_data.membership == listed {
+        return Ok(());
+    }
+
     // After a crash, the log may end in a dropped reconfiguration. So a file with a version is used
     // if the member needs others for a quorum: the election then gives it any newer configuration.
     let is_unsafe = config.ensemble.version == 0 || listed.is_quorum(config.server_id);
     let lines = in_data.text.lines().filter(|line| !line.starts_with("version="));
     let members = lines.collect::<Vec<_>>().join("\n");
-    if let Some(file) = config.dynamic.file.clone().filter(|_| is_unsafe) {
+    if is_unsafe && let Some(file) = config.dynamic.file.clone() {
         return Err(EngineError::OutdatedMembers { file, version: in_data.version, members });
     }
     warn!(
         version = %in_data.version,
         members,
-        "{CONFIG_NODE} in the data has other members than the configuration; unless the data is a copy for a new ensemble, compare the members' lists"
+        "{CONFIG_NODE} in this server's data lists different members than its configuration files; this is expected if the data was copied to start a new ensemble; otherwise check that all members have the same server.N lines"
     );
     Ok(())
 }

@@ -39,6 +39,8 @@ impl ConfigStore {
         Ok(())
     }
 
+    /// Stores the active configuration, and deletes the file of the proposed ones if none of them
+    /// is newer.
     pub(super) fn write_active(
         &self,
         config: &Config,
@@ -89,7 +91,7 @@ fn ignore_if_unwritable(error: StorageError) -> Result<(), StorageError> {
     }
     error!(
         %error,
-        "can't store the configuration, so a restart loses it; set dynamicConfigFile to a path in a writable directory before a reconfig"
+        "can't store the list of members, so this member would forget changes to the list at a restart; set dynamicConfigFile to a path in a writable directory before a reconfig"
     );
     Ok(())
 }

@@ -13,9 +13,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(crate) struct UnansweredLinks {
     leader: Option<ServerId>,
-    /// Those at this leader.
+    /// Unanswered attempts to reach `leader`.
     count: u64,
-    /// Those at any leader.
+    /// Unanswered attempts to reach any leader.
     total: u32,
 }
 
@@ -25,7 +25,8 @@ impl UnansweredLinks {
         (self.count, self.total) = (0, 0);
     }
 
-    /// Whether the current attempt has not been answered, like the first ones at this leader.
+    /// Whether more than [`IMMEDIATE_ATTEMPTS`] consecutive attempts to reach this leader,
+    /// including the current one, have got no answer.
     pub(crate) fn keep_failing(&self) -> bool {
         self.count > IMMEDIATE_ATTEMPTS
     }
@@ -45,7 +46,9 @@ impl UnansweredLinks {
             for destination in destinations {
                 destination.delay += RETRY_DELAY;
                 // The recent address may be a proxy's, or DNS may be stale. So attempts alternate.
-                destination.recent_ip.take_if(|_| retry.is_multiple_of(2));
+                if retry.is_multiple_of(2) {
+                    destination.recent_ip = None;
+                }
             }
         }
         self.count += 1;

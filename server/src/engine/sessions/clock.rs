@@ -28,7 +28,8 @@ impl SessionClock {
         self.clock.now_ms().min(self.stops_at_ms) - self.stopped_ms
     }
 
-    /// Clients can renew their sessions now.
+    /// Keeps this clock running for the next `run_on_ms`, and restarts it if it has stopped. Call
+    /// this whenever clients can renew their sessions.
     pub(super) fn run_on(&mut self) {
         let now_ms = self.clock.now_ms();
         self.stopped_ms += (now_ms - self.stops_at_ms).max(0);

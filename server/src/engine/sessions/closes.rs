@@ -126,13 +126,14 @@ impl Sessions {
             self.tracker.next_check_ms().and_then(|at_ms| self.clock.instant_at(at_ms));
         let others = [
             tracks_sessions.then_some(self.next_own_report),
-            next_check.filter(|_| closes_sessions),
+            if closes_sessions { next_check } else { None },
         ];
         others.into_iter().flatten().fold(self.next_half_tick, Instant::min)
     }
 
-    /// Lets the session clock run on, except on a leader, where only a quorum does that. Twice a tick, ends
-    /// expired local sessions and returns true.
+    /// Does the sessions' periodic work, and returns whether half a tick has passed since it last
+    /// returned true. Expired local sessions end at that interval. Each call keeps the session
+    /// clock running, except on a serving leader, where only a quorum's answers do that.
     pub(crate) fn pass_time(&mut self, is_synchronised: bool) -> bool {
         if self.term.is_none() {
             self.clock.run_on();

@@ -137,6 +137,8 @@ impl Sessions {
         }
     }
 
+    /// Sends a learner its waiting grants. A follower also gets the leases: all of them the first
+    /// time, and afterwards only the renewed ones.
     fn send_heartbeat(&mut self, mode: &Mode, conn: LearnerConn, ping: Option<Ping>) {
         let Some(zab) = mode.zab() else {
             return;
@@ -226,7 +228,8 @@ impl Sessions {
         );
     }
 
-    /// Returns the sessions that get no lease.
+    /// Records the activity of `sessions` in the tracker, and queues their new leases for the
+    /// followers. Returns the sessions that get no lease.
     fn track(&mut self, report: TrackerReport, sessions: &[ActiveSession]) -> Vec<SessionId> {
         let active = sessions.iter().map(|active| Active {
             session: active.session,
@@ -246,6 +249,8 @@ impl Sessions {
         refused
     }
 
+    /// Queues a grant until a quorum has answered the next round of pings. With `is_urgent`, that
+    /// round starts early. Does nothing unless this member is a serving leader.
     fn grant_when_confirmed(&mut self, mode: &Mode, to: Grantee, grant: Grant, is_urgent: bool) {
         if let (Some(term), Some(zab)) = (&mut self.term, mode.zab()) {
             let round = zab.round() + 1;

@@ -87,7 +87,9 @@ impl Default for Inheritance {
 
 // On a follower.
 impl Sessions {
-    /// Call it when the dialect of a new link is known.
+    /// Sends a new leader the leases that this voter remembers. Forgets them instead if this member
+    /// is an observer, or the leader sends no heartbeats. Call this when the dialect of a new link
+    /// is known.
     pub(crate) fn send_lease_table(&mut self, mode: &Mode) {
         let votes = mode.zab().is_some_and(|zab| zab.role() == Role::Participant);
         if !votes || !mode.leader_link_has(Capability::Heartbeats) {
@@ -99,7 +101,8 @@ impl Sessions {
         }
     }
 
-    /// Call it before the heartbeat is answered.
+    /// Stores the leases in a leader's heartbeat, for the next leader. Call this before answering
+    /// the heartbeat, because the answer confirms that they are stored.
     pub(super) fn remember(&mut self, zab: &Zab, heartbeat: &LeaderHeartbeat) {
         let (epoch, config_version, stamp) =
             (zab.accepted_epoch(), zab.config().version, heartbeat.stamp);
@@ -172,6 +175,8 @@ impl Sessions {
         self.complete_inheritance(mode);
     }
 
+    /// Once a quorum has sent its lease tables, shortens the presumed leases to those of the newest
+    /// table. They keep their full length if a member runs Apache's server.
     fn complete_inheritance(&mut self, mode: &Mode) {
         let (Some(zab), Some(term)) = (mode.zab(), &mut self.term) else {
             return;

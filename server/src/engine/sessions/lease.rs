@@ -150,9 +150,10 @@ impl Sessions {
     fn log_lease_change(&mut self) {
         let has_role = self.frontend.serving().is_some();
         let has_ended = has_role && self.is_lease_expired();
-        match (std::mem::replace(&mut self.lease.is_end_logged, has_ended), has_ended) {
+        let had_ended = std::mem::replace(&mut self.lease.is_end_logged, has_ended);
+        match (had_ended, has_ended) {
             (false, true) => warn!(
-                "the leader has confirmed no contact for syncLimit, so clients wait and new ones are refused: check the network, and the load of this member and the leader"
+                "contact with the leader or a quorum was not confirmed within syncLimit, so connected clients wait and new clients are refused: check the network, and the load of this member and the leader"
             ),
             (true, false) if has_role => {
                 info!("the leader has confirmed contact: serving clients again")

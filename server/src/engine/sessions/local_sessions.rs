@@ -59,6 +59,7 @@ impl LocalSessions {
     /// does not know other members' local sessions, and accepts them.
     /// Source: `LeaderSessionTracker.java` checkSession.
     pub(super) fn check(&self, session: SessionId, from: ServerId, me: ServerId) -> SessionCheck {
+        // The highest byte of a session's id is the id of the member that created it.
         let was_created_here = session.0 >> 56 == me.0;
         let is_valid = if from == me { self.tracker.contains(session) } else { !was_created_here };
         if is_valid { SessionCheck::Local } else { SessionCheck::Expired }
@@ -145,7 +146,9 @@ impl Sessions {
 
     /// Renews a session, and returns true, if it is local.
     pub(crate) fn touch_local(&mut self, session: SessionId, timeout_ms: i32) -> bool {
-        self.local.as_mut().is_some_and(|it| it.touch(session, timeout_ms, self.clock.now_ms()))
+        self.local
+            .as_mut()
+            .is_some_and(|local| local.touch(session, timeout_ms, self.clock.now_ms()))
     }
 
     pub(crate) fn end_local_sessions(&mut self) {
@@ -162,7 +165,7 @@ impl Sessions {
     pub(super) fn take_active_sessions(&mut self) -> Vec<Activity> {
         let mut active = self.keep_global(self.frontend.connections.drain_touched());
         if let Some(local) = &mut self.local {
-            local.unreported.extend(active.drain(..).map(|it| (it.session, it)));
+            local.unreported.extend(active.drain(..).map(|activity| (activity.session, activity)));
             active.extend(local.unreported.drain().map(|(_, activity)| activity));
         }
         active
@@ -197,7 +200,7 @@ impl Sessions {
         let Some(local) = &mut self.local else {
             return;
         };
-        local.unreported.extend(active.into_iter().map(|it| (it.session, it)));
+        local.unreported.extend(active.into_iter().map(|activity| (activity.session, activity)));
         for session in local.tracker.expired(now_ms) {
             if !local.tracker.close_if_expired(session, now_ms) {
                 continue;

@@ -161,6 +161,7 @@ impl Sessions {
                     }
                 }
                 Txn::CloseSession { .. } => {
+                    // The xid 0 marks a close by the server, not by the client.
                     if orders_transactions && entry.header.cxid == Xid(0) {
                         self.frontend.audit.record_expired_session(session);
                     }

@@ -100,29 +100,33 @@ impl Sessions {
             return None;
         }
         self.password_mode.next_check = now + CHECK_INTERVAL;
+
         let members = self.password_support(mode);
         self.password_mode.was_mixed |= members == PasswordSupport::SomeNeedApache;
         let is_requested = mem::take(&mut self.password_mode.is_sharing_requested);
         let is_shared = self.frontend.replica.read().tree.tenants().is_some();
         let has_conflict = is_shared && members == PasswordSupport::SomeNeedApache;
-        if !mem::replace(&mut self.password_mode.has_conflict, has_conflict) && has_conflict {
+        let had_conflict = mem::replace(&mut self.password_mode.has_conflict, has_conflict);
+        if has_conflict && !had_conflict {
             warn!(
-                "a shared ensemble keeps keyed session passwords, although a member has keyedPasswordsDelayMs=-1 or observerMasterPort, or is an Apache server; such a server isolates no tenants, so replace it"
+                "a member can't use keyed session passwords, but this ensemble keeps them because it is shared between tenants; remove keyedPasswordsDelayMs=-1 and observerMasterPort from all members, and replace any Apache server, which does not isolate tenants"
             );
         }
+
         let needs_keyed = is_shared || (is_requested && members != PasswordSupport::SomeNeedApache);
         let PasswordMode { delay_ms, proposed, changed, is_ensemble_new, was_mixed, .. } =
             &self.password_mode;
         let mode = proposed.mode();
         // A new ensemble has no Apache server to return to.
         let is_new = *is_ensemble_new && !was_mixed && changed.is_none();
-        let delay_ms = delay_ms.filter(|_| !is_new).unwrap_or(0);
+        let delay_ms = if is_new { 0 } else { delay_ms.unwrap_or(0) };
         let unchanged_ms = changed.map_or(0, |changed| zk_os::now().0.saturating_sub(changed.0));
         let next = if needs_keyed {
             KeyingMode::Keyed
         } else {
             mode.next(members, unchanged_ms, delay_ms)
         };
+
         let are_keys_unused = self
             .password_mode
             .keys_unused_from
@@ -134,6 +138,7 @@ impl Sessions {
         if next == mode {
             return None;
         }
+
         let new_key = match random_bytes() {
             Ok(key) => key,
             Err(error) => {

@@ -162,6 +162,7 @@ impl Sessions {
         }
     }
 
+    /// Answers the leader's ping, with a report of the active sessions if the ping asks for one.
     pub(crate) fn answer_ping(&mut self, mode: &Mode, ping: Ping, resources: Resources) {
         // A delayed answer can outlast its leader, whose rounds mean nothing to the next one.
         if !mode.is_learner() {

@@ -25,7 +25,8 @@ pub(crate) enum RevalidationOrigin {
 }
 
 impl Sessions {
-    /// `None` unless the session is in this member's tree.
+    /// The timeout that this member's tree records for the session. `None` if the session is not in
+    /// the tree.
     pub(crate) fn first_timeout_ms(&self, session: SessionId) -> Option<i32> {
         self.frontend.replica.read().sessions().get(&session).copied()
     }
@@ -75,7 +76,7 @@ impl Sessions {
             self.session_observers.remove(&session);
         }
         self.answer_revalidation(mode, origin, session, valid, marker);
-        if let Some(newest) = newest.filter(|_| valid) {
+        if valid && let Some(newest) = newest {
             self.move_session(mode, newest, session);
         }
     }
@@ -133,7 +134,8 @@ impl Sessions {
         self.tracker.complete_move(session, marker);
     }
 
-    /// `marker` is the transaction of the move if that may not be applied yet, otherwise [`Zxid::ZERO`].
+    /// Tells the client or learner that asked whether the session may be resumed. `marker` is the
+    /// transaction of the move if that may not be applied yet, otherwise [`Zxid::ZERO`].
     pub(crate) fn answer_revalidation(
         &self,
         mode: &Mode,

@@ -93,8 +93,11 @@ impl Engine {
         Ok(!self.refuse_older_history(leader_at)?)
     }
 
-    /// Leaves a leader whose history ends before a committed transaction, because the observer may have the
-    /// last copy. It tries again later: Apache's leader sends a transaction to observers before it applies it.
+    /// Leaves the leader if its history, which ends at `leader_at`, lacks a committed transaction.
+    /// Returns true if the leader was refused.
+    ///
+    /// The observer may have the last copy of that transaction. It tries again later, because Apache's
+    /// leader sends a transaction to observers before applying it.
     fn refuse_older_history(&mut self, leader_at: Zxid) -> Result<bool, EngineError> {
         let Some(unlisted) = &mut self.unlisted else {
             return Ok(false);
@@ -178,8 +181,9 @@ impl Engine {
             describe_lost_history(unlisted.observation.committed)
         } else {
             format!(
-                "this observer has needed {} snapshots in a short time, and spares the leader until {until}. \
-                 Check its disk, memory and network. `zabra observe --now` joins at once",
+                "this observer has needed {} snapshots in a short time. To limit the load on the leader, the \
+                 observer stays disconnected until {until}. Check the observer's disk, memory and network. \
+                 To reconnect at once, restart the observer with `zabra observe --now`",
                 unlisted.pacing.recent_snapshots(),
             )
         };

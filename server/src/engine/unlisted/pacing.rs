@@ -114,7 +114,8 @@ impl Pacing {
         Some(PAUSE_MIN.saturating_mul(factor).min(PAUSE_MAX))
     }
 
-    /// As [`Pacing::pause`], for a caller that waits that long.
+    /// Returns how long the observer has to stay disconnected, and counts that pause as taken. The
+    /// caller must wait that long.
     pub(super) fn take_pause(&mut self) -> Option<Duration> {
         let pause = self.pause();
         self.owes_pause = false;

@@ -54,11 +54,12 @@ impl Disk {
         };
         let own = &self.directories;
         let is_own = path.starts_with(own.data_dir()) || path.starts_with(own.log_dir());
-        path.parent().filter(|_| !is_own)
+        if is_own { None } else { path.parent() }
     }
 }
 
-/// The older snapshots that autopurge usually retains could keep the disk full.
+/// Deletes the quarantined files, and everything that the newest intact snapshot does not need. The
+/// older snapshots that autopurge usually retains could keep the disk full.
 fn purge_all_old_files(directories: &Directories) -> Result<(), StorageError> {
     let _history = directories.lock_history();
     let purged = purge(&directories.snapshots(), &directories.logs(), 1)?;
@@ -89,7 +90,7 @@ mod tests {
         }
         let files = snapshot::list_snapshots(&dir).unwrap();
         let intact = fs::read(&files[0].path).unwrap();
-        let at = intact.windows(3).position(|it| it == b"zoo").unwrap();
+        let at = intact.windows(3).position(|window| window == b"zoo").unwrap();
         // The children of /zookeeper lose their parent, but Adler-32 stays the same.
         fs::write(&files[0].path, [&intact[..at], b"{mp", &intact[at + 3..]].concat()).unwrap();
         snapshot::check(&files[0]).unwrap();

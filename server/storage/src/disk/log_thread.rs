@@ -137,8 +137,8 @@ impl LogThread {
         self.send(Command::Replace(Box::new(job)))
     }
 
-    /// Also waits for the job. The caller decides whether it can continue after an error, so the
-    /// thread does not end.
+    /// Runs a job that replaces the end of the log, and waits for its result. An error of the job
+    /// does not end the thread: the caller decides whether to continue.
     pub(super) fn replace_end(
         &mut self,
         job: impl FnOnce(&mut TxnLog) -> Result<(), StorageError> + Send + 'static,

@@ -139,11 +139,13 @@ impl Disk {
         let bytes = self.queued.iter().map(Batch::payload_bytes).sum();
         self.snapshots.schedule.count_logged(self.queued_count(), bytes);
         let guard = (!permits.is_empty()).then(|| Box::new(permits) as Guard);
+
         let mut batches = mem::take(&mut self.queued);
-        while let Some(at) = batches.iter().position(|it| self.is_in_later_epoch(it.first())) {
+        while let Some(at) = batches.iter().position(|batch| self.is_in_later_epoch(batch.first()))
+        {
             let first = batches[at].first();
-            let until_there = batches.drain(..=at).collect();
-            self.extend_history(first, |log| log.append(until_there, None))?;
+            let up_to_new_epoch = batches.drain(..=at).collect();
+            self.extend_history(first, |log| log.append(up_to_new_epoch, None))?;
         }
         self.log.append(batches, guard)
     }
@@ -190,7 +192,8 @@ impl Disk {
         self.log.flush_within(timeout)
     }
 
-    /// Waits without a limit, so only a member that neither serves nor leads may call it.
+    /// Waits until the submitted transactions and jobs are durable. There is no timeout, so only a
+    /// member that neither serves nor leads may call this.
     pub fn flush_log(&self) -> Result<(), StorageError> {
         self.log.flush()
     }

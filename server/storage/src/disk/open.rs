@@ -46,7 +46,7 @@ impl Disk {
             snapshots: Snapshots::new(&directories, config),
             is_tree_wrong: false,
             is_adopted: adoption::marker_path(&directories).exists(),
-            current_epoch: content.durable.as_ref().map(|it| it.current_epoch),
+            current_epoch: content.durable.as_ref().map(|durable| durable.current_epoch),
             directories: Arc::new(directories),
             sink,
             sendable_end: Arc::default(),
@@ -64,7 +64,7 @@ impl Disk {
         self.log = LogThread::start(log, Arc::clone(&self.sink), self.log.generation() + 1)?;
         self.damage = damage;
         self.is_adopted = adoption::marker_path(&self.directories).exists();
-        self.current_epoch = content.durable.as_ref().map(|it| it.current_epoch);
+        self.current_epoch = content.durable.as_ref().map(|durable| durable.current_epoch);
         Ok(content)
     }
 
@@ -110,6 +110,7 @@ fn read(
         sync_and_evict_log(&directories.logs())?;
         sync_dir(&directories.snapshots())?;
     }
+
     take_over_from_java(directories, config.is_distributed())?;
     let mut recovered = recover(directories, config)?;
     let mut epochs = None;
@@ -117,6 +118,7 @@ fn read(
         let (known, files) = recover_epochs(directories, config, recovered)?;
         (recovered, epochs) = (known, Some(files));
     }
+
     let log = recovered.open_log(directories, options)?;
     let Recovered { database, last_logged, initialized, recent, damage, .. } = recovered;
     let durable = epochs.map(|epochs| DurableState {

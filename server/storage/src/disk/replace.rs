@@ -86,6 +86,7 @@ impl Disk {
                 snapshots.wait_for_writer();
                 link_into_quarantine(snapshot.path());
             }
+
             let installed = snapshot.publish()?;
             if is_damaged {
                 quarantine_files(&directories, &installed)?;

@@ -66,7 +66,8 @@ impl SnapshotSchedule {
         self.writing_since.is_some()
     }
 
-    /// Calls `now` only during a pause.
+    /// Whether a snapshot should start: the log since the last one is large, or it has enough
+    /// transactions and no pause delays the snapshot. Calls `now` only to check for a pause.
     pub(super) fn is_due(&self, now: impl FnOnce() -> Instant) -> bool {
         if self.is_writing() {
             return false;
@@ -92,7 +93,9 @@ impl SnapshotSchedule {
     }
 
     pub(super) fn finish(&mut self, now: Instant) {
-        if let (Some(since), None) = (self.writing_since.take(), self.snap_count) {
+        if let Some(since) = self.writing_since.take()
+            && self.snap_count.is_none()
+        {
             self.pause_end = Some(now + (now - since).mul_f64(PAUSE_FACTOR * self.fraction()));
         }
     }
@@ -102,6 +105,7 @@ impl SnapshotSchedule {
         self.exceeds(self.transactions, limit.into())
     }
 
+    /// Whether `value` is above this schedule's random [fraction](Self::fraction) of `limit`.
     fn exceeds(&self, value: u64, limit: f64) -> bool {
         value as f64 > limit * self.fraction()
     }

@@ -88,8 +88,9 @@ impl Directories {
         }
     }
 
-    /// To be held by a thread that removes snapshots or logs, or relies on a list of them. The disk's
-    /// monitor begins to delete only while the member serves, but it may finish later.
+    /// Locks the set of snapshots and logs. A thread must hold this lock while it removes such
+    /// files, or relies on a list of them. The disk's monitor begins to delete only while the
+    /// member serves, but may finish later.
     pub(crate) fn lock_history(&self) -> MutexGuard<'_, ()> {
         self.history_lock.lock()
     }
@@ -98,6 +99,8 @@ impl Directories {
         self.check_lacks(self.snapshots(), "log.", "logs, but is for snapshots")
     }
 
+    /// Fails if dataLogDir is separate and `dir` has a file whose name starts with `prefix`.
+    /// `found` describes such files in the error.
     fn check_lacks(
         &self,
         dir: PathBuf,
@@ -160,8 +163,8 @@ fn directory_id(dir: &Path) -> Result<(u64, u64), StorageError> {
     Ok((meta.dev(), meta.ino()))
 }
 
-/// Otherwise a power cut could take a new directory away, with all synced files in it. A script or an
-/// earlier start may have created it.
+/// Syncs a directory and its ancestors on the same device. A script or an earlier start may have
+/// just created them, and a power cut could then remove them with all synced files inside.
 fn sync_with_parents(root: &Path) -> Result<(), StorageError> {
     files::sync_dir(root)?;
     let (device, _) = directory_id(root)?;
@@ -173,7 +176,8 @@ fn sync_with_parents(root: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Fails now instead of at the first write. A full disk is not an error here.
+/// Fails if the directory is not writable, so that the start fails instead of the first write. A
+/// full disk is not an error here.
 fn check_writable(dir: &Path) -> Result<(), StorageError> {
     free_space::can_allocate(dir, 1).map(drop)
 }

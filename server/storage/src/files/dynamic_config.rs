@@ -37,7 +37,8 @@ impl DynamicConfigFiles {
         };
         let mut content = String::new();
         for text in earlier {
-            content.extend(text.lines().flat_map(|it| [DynamicConfig::EARLIER_PREFIX, it, "\n"]));
+            content
+                .extend(text.lines().flat_map(|line| [DynamicConfig::EARLIER_PREFIX, line, "\n"]));
             content.push('\n');
         }
         files::replace(&path, (content + &sorted_lines(newest, true)).as_bytes())
@@ -107,8 +108,9 @@ fn update_zoo_cfg(
     files::replace(zoo_cfg, &new)
 }
 
+/// The text for [`update_zoo_cfg`]. A line that ends in a backslash is removed or kept with the next one.
 fn edit_text(zoo_cfg: &str, added: &str, erase_client_port: bool) -> String {
-    let goes = |line: &str| {
+    let is_removed = |line: &str| {
         let key = line.trim_start();
         let listed = ["server.", "group", "weight", "peerType"];
         let replaced = added.lines().filter_map(|line| line.split('=').next());
@@ -117,13 +119,14 @@ fn edit_text(zoo_cfg: &str, added: &str, erase_client_port: bool) -> String {
                 && key.starts_with("clientPort")
                 && !key.starts_with("clientPortListenBacklog"))
     };
+
     let mut kept = String::new();
     let mut continues = false;
     let mut skips = false;
     for line in zoo_cfg.lines() {
         let is_comment = !continues && line.trim_start().starts_with(['#', '!']);
         if !continues {
-            skips = goes(line);
+            skips = is_removed(line);
         }
         let backslashes = line.chars().rev().take_while(|c| *c == '\\').count();
         continues = !is_comment && backslashes % 2 == 1;
@@ -187,7 +190,8 @@ mod tests {
         let proposed = read().proposed_ensembles;
         assert_eq!(proposed.iter().map(ToString::to_string).collect::<Vec<_>>(), texts);
         let content = std::fs::read(paths.next().unwrap()).unwrap();
-        let keys = zk_protocol::properties::parse(&content).into_iter().map(|it| it.key);
+        let keys =
+            zk_protocol::properties::parse(&content).into_iter().map(|property| property.key);
         assert_eq!(keys.collect::<Vec<_>>(), ["server.3", "version"]);
         files.set_proposed(&[]).unwrap();
         assert!(read().proposed_ensembles.is_empty());

@@ -36,21 +36,21 @@ impl Epochs {
     /// [`StorageError::BadEpoch`] if a file is invalid or lost, [`StorageError::Io`].
     pub(crate) fn open(dir: &Path, last_logged: Zxid) -> Result<Self, StorageError> {
         // A disk without a history is at zxid -1, but its epoch is 0.
-        let of_log = last_logged.max(Zxid::ZERO).epoch();
-        let Epochs { accepted, mut current } = Self::read_or_create(dir, of_log)?;
-        if of_log > current {
+        let log_epoch = last_logged.max(Zxid::ZERO).epoch();
+        let Epochs { accepted, mut current } = Self::read_or_create(dir, log_epoch)?;
+        if log_epoch > current {
             // If the process ended while it wrote the new epoch, `currentEpoch.tmp` has it. Java
             // completes the update in the same way.
             let temp = dir.join(format!("{CURRENT}.tmp"));
             match read(&temp) {
-                Ok(Some(Stored { epoch, .. })) if epoch >= of_log => {
+                Ok(Some(Stored { epoch, .. })) if epoch >= log_epoch => {
                     write(dir, CURRENT, epoch)?;
                     current = epoch;
                 }
                 // Apache's server ended while a leader synchronised it, and refuses to start from
                 // such a disk. This is no damage, because a leader sends its history only to members
                 // that accepted its epoch. The consensus updates `currentEpoch` before anything else.
-                _ if of_log <= accepted => {}
+                _ if log_epoch <= accepted => {}
                 _ => {
                     return Err(StorageError::EpochBehindLog {
                         path: dir.join(CURRENT),
@@ -71,21 +71,31 @@ impl Epochs {
         Ok(Epochs { accepted, current })
     }
 
+    /// Reads both files, creates missing ones from `default`, and adds missing checksums.
     fn read_or_create(dir: &Path, default: Epoch) -> Result<Self, StorageError> {
-        let found = [read(&dir.join(CURRENT))?, read(&dir.join(ACCEPTED))?];
-        let current = found[0].map_or(default, |stored| stored.epoch);
-        let accepted = found[1].map_or(default.max(current), |stored| stored.epoch);
-        let both = [(CURRENT, found[0], current), (ACCEPTED, found[1], accepted)];
+        let stored_current = read(&dir.join(CURRENT))?;
+        let stored_accepted = read(&dir.join(ACCEPTED))?;
+        let current = stored_current.map_or(default, |stored| stored.epoch);
+        let accepted = stored_accepted.map_or(default.max(current), |stored| stored.epoch);
+
+        let both = [(CURRENT, stored_current, current), (ACCEPTED, stored_accepted, accepted)];
+        let has_checksum = |file: Option<Stored>| file.is_some_and(|stored| stored.has_checksum);
+
         // Both files exist before either gets a checksum. So each proves that the other existed.
-        for (name, _, epoch) in both.iter().filter(|(_, stored, _)| stored.is_none()) {
+        for (name, stored, epoch) in both {
+            if stored.is_some() {
+                continue;
+            }
             let path = dir.join(name);
-            if found.iter().flatten().any(|other| other.has_checksum) {
-                return Err(StorageError::BadEpoch { path, problem: "it is missing".to_owned() });
+            if has_checksum(stored_current) || has_checksum(stored_accepted) {
+                let problem = "the file is missing".to_owned();
+                return Err(StorageError::BadEpoch { path, problem });
             }
             files::replace(&path, epoch.to_string().as_bytes())?;
         }
+
         for (name, stored, epoch) in both {
-            if !stored.is_some_and(|stored| stored.has_checksum) {
+            if !has_checksum(stored) {
                 write(dir, name, epoch)?;
             }
         }
@@ -98,14 +108,14 @@ impl Epochs {
     /// # Errors
     /// [`StorageError::Io`].
     pub(crate) fn rebuild(dir: &Path, last_logged: Zxid) -> Result<Self, StorageError> {
-        let of_log = last_logged.max(Zxid::ZERO).epoch();
+        let log_epoch = last_logged.max(Zxid::ZERO).epoch();
         let known = |name| match read(&dir.join(name)) {
-            Ok(stored) => Ok(stored.map_or(of_log, |stored| stored.epoch)),
-            Err(problem) if problem.is_damage() => Ok(of_log),
+            Ok(stored) => Ok(stored.map_or(log_epoch, |stored| stored.epoch)),
+            Err(problem) if problem.is_damage() => Ok(log_epoch),
             Err(other) => Err(other),
         };
         let (accepted, current) = (known(ACCEPTED)?, known(CURRENT)?);
-        let accepted = accepted.max(current).max(of_log);
+        let accepted = accepted.max(current).max(log_epoch);
         write(dir, ACCEPTED, accepted)?;
         write(dir, CURRENT, current)?;
         Ok(Epochs { accepted, current })
@@ -116,7 +126,7 @@ pub(crate) fn write_accepted(dir: &Path, epoch: Epoch) -> Result<(), StorageErro
     write(dir, ACCEPTED, epoch)
 }
 
-/// The epoch's initial history must be logged before.
+/// Writes `currentEpoch` durably. The epoch's initial history must already be in the log.
 pub(crate) fn write_current(dir: &Path, epoch: Epoch) -> Result<(), StorageError> {
     write(dir, CURRENT, epoch)
 }
@@ -149,6 +159,7 @@ pub(crate) fn has_file_of_java(dir: &Path) -> bool {
     is_plain(ACCEPTED) || is_plain(CURRENT)
 }
 
+/// Reads an epoch file in Java's format or in Zabra's. `None` if the file is missing.
 fn read(path: &Path) -> Result<Option<Stored>, StorageError> {
     let text = match files::read_text(path) {
         Ok(Some(text)) => text,
@@ -156,7 +167,7 @@ fn read(path: &Path) -> Result<Option<Stored>, StorageError> {
         Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::InvalidData => {
             return Err(StorageError::BadEpoch {
                 path: path.to_owned(),
-                problem: "it is not text".to_owned(),
+                problem: "the file is not text".to_owned(),
             });
         }
         Err(other) => return Err(other),
@@ -197,7 +208,9 @@ mod tests {
     #[test]
     fn no_damage_turns_an_epoch_into_another() {
         let dir = tempfile::tempdir().unwrap();
-        let open = || Epochs::open(dir.path(), Zxid::ZERO).map(|it| (it.accepted.0, it.current.0));
+        let open = || {
+            Epochs::open(dir.path(), Zxid::ZERO).map(|epochs| (epochs.accepted.0, epochs.current.0))
+        };
         std::fs::write(dir.path().join(ACCEPTED), "131").unwrap();
         std::fs::write(dir.path().join(CURRENT), "12").unwrap();
         assert!(has_file_of_java(dir.path()));
@@ -210,7 +223,9 @@ mod tests {
                 for damaged in [&flipped, &intact[..bit / 8]] {
                     std::fs::write(&path, damaged).unwrap();
                     assert!(!has_file_of_java(dir.path()));
-                    assert!(open().map_or_else(|it| it.is_damage(), |it| it == (131, 12)));
+                    assert!(
+                        open().map_or_else(|error| error.is_damage(), |epochs| epochs == (131, 12))
+                    );
                 }
             }
             std::fs::remove_file(&path).unwrap();

@@ -34,16 +34,16 @@ pub(crate) fn available_bytes(dir: &Path) -> io::Result<u64> {
 /// Whether `bytes` can be allocated now.
 pub(crate) fn can_allocate(dir: &Path, bytes: u64) -> Result<bool, StorageError> {
     let path = dir.join(PROBE_FILE);
-    let taken =
+    let allocated =
         OpenOptions::new().write(true).create(true).truncate(true).open(&path).and_then(|file| {
             // If the file system can't allocate, use the reported free space.
             Ok(zk_os::allocate(&file, 0, bytes.max(1))? || available_bytes(dir)? >= bytes)
         });
     let removed = fs::remove_file(&path);
-    match taken {
-        Ok(taken) => {
+    match allocated {
+        Ok(fits) => {
             removed.map_err(StorageError::io("delete", path))?;
-            Ok(taken)
+            Ok(fits)
         }
         Err(error) if is_full(&error) => Ok(false),
         Err(error) => Err(StorageError::io("write", path)(error)),

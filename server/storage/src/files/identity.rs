@@ -109,18 +109,18 @@ pub fn accept_loss_after(data_dir: &Path, zxid: Zxid) -> Result<(), StorageError
     files::replace(&path, zxid.to_string().as_bytes())
 }
 
-/// Whether an administrator accepted the loss of the transactions after `whole_to`.
+/// Whether an administrator accepted the loss of the transactions after `last_intact`.
 pub(crate) fn is_loss_accepted(
     directories: &Directories,
-    whole_to: Zxid,
+    last_intact: Zxid,
 ) -> Result<bool, StorageError> {
     for path in marker_paths(directories.data_dir(), directories.log_dir()) {
         match files::read_text(&path)?.as_deref() {
             None | Some("") => {}
             Some(ANY_LOSS) => return Ok(true),
-            Some(given_up) if given_up == whole_to.to_string() => return Ok(true),
+            Some(given_up) if given_up == last_intact.to_string() => return Ok(true),
             Some(given_up) => tracing::warn!(
-                "ignoring the accepted loss after {given_up}: this disk is intact up to {whole_to}"
+                "ignoring the accepted loss after {given_up}: this disk is intact up to {last_intact}"
             ),
         }
     }

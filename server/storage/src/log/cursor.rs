@@ -59,6 +59,7 @@ impl LogCursor {
         let Some((first, _)) = next else {
             return Ok(None);
         };
+
         let previous = reader.previous().or((first == log_from.next()).then_some(log_from));
         // A snapshot at `log_from` can be ahead of the record before `first`.
         let previous = previous.map(|previous| previous.max(log_from));
@@ -143,19 +144,19 @@ pub(crate) fn search_log(
     if file_bytes_after(dir, position)? > SEARCHED_BYTES_MAX {
         return Ok(None);
     }
-    let Some(mut behind) = LogCursor::open(dir, position, log_from, &mut report_progress)? else {
+    let Some(mut cursor) = LogCursor::open(dir, position, log_from, &mut report_progress)? else {
         return Ok(None);
     };
     let mut count_read = throttled(report_progress);
     let mut bytes = 0;
-    while let Some((_, payload)) = behind.next_until(until)? {
+    while let Some((_, payload)) = cursor.next_until(until)? {
         count_read(payload.len());
         bytes += payload.len() as u64;
         if bytes > bytes_max {
             return Ok(None);
         }
     }
-    Ok(Some(behind.start_after()))
+    Ok(Some(cursor.start_after()))
 }
 
 #[cfg(test)]

@@ -163,6 +163,8 @@ impl LogReader {
         Ok(())
     }
 
+    /// Opens the next file and checks its header. Returns false if no file is left. A file with a
+    /// torn header is only recorded in `torn`: the result is true, but no file is open.
     fn open_next(&mut self) -> Result<bool, StorageError> {
         let Some((_, path)) = self.remaining_files.pop_front() else {
             return Ok(false);
@@ -174,6 +176,7 @@ impl LogReader {
         };
         let is_zero = |header: &[u8]| header.iter().all(|byte| *byte == 0);
         let mut header = peek_header(&mut window)?;
+
         // The process ended before the header was durable, so no record was durable either.
         let no_header = "a file with an incomplete header";
         if is_zero(&header) && !window.is_rest_zero()? {
@@ -189,6 +192,7 @@ impl LogReader {
             self.torn.push(TornTail { path, offset: 0, reason: no_header, later_intact: None });
             return Ok(true);
         }
+
         format::check_file_header(&header).map_err(|problem| StorageError::InvalidFile {
             path: path.clone(),
             expected: "transaction log",
@@ -237,7 +241,9 @@ impl LogReader {
         classified
     }
 
-    /// Adds a torn end to `torn`; damage is an error.
+    /// Decides whether the invalid data at `offset` of a file is a torn write or damage. Adds a
+    /// torn write to `torn`, and returns damage as an error. `reason` says what is wrong at that
+    /// offset.
     fn classify_tail(
         &mut self,
         path: PathBuf,
@@ -250,11 +256,14 @@ impl LogReader {
         let found = read_rest(&path, offset, TORN_BYTES_MAX)?
             .map(|rest| tail::classify(&rest, offset, last));
         let next = self.peek_next_file()?;
+
         // Java leaves a torn batch in place, and logs its transactions again in a new file.
         let is_replaced = self.last.is_some() && next == Some(last.next());
-        let behind = found.and_then(|tail| tail.later_intact).filter(|_| !is_replaced);
+        let later_intact =
+            if is_replaced { None } else { found.and_then(|tail| tail.later_intact) };
         let is_torn = found.is_some_and(|tail| tail.is_torn);
-        let damage = match (behind, next) {
+
+        let damage = match (later_intact, next) {
             _ if is_replaced => None,
             (_, None) if is_torn => None,
             (Some((at, zxid)), _) => Some(format!(
@@ -264,7 +273,7 @@ impl LogReader {
             (None, None) if found.is_none() => {
                 Some(format!("{reason}, and more data follows than a batch can have"))
             }
-            (None, None) => Some(format!("{reason}, though no part of it is missing")),
+            (None, None) => Some(format!("{reason}, though no part of that record is missing")),
             // An epoch can end in a torn record. If the record was part of the history, the next
             // file's link names it, and `is_next` fails.
             (None, Some(next)) if is_torn && next.epoch() > last.epoch() && next.counter() == 1 => {
@@ -274,6 +283,7 @@ impl LogReader {
                 Some(format!("{reason}, and the next file has {next} after {last}"))
             }
         };
+
         if let Some(problem) = damage {
             return Err(StorageError::LogDamaged { path, offset, problem });
         }
@@ -281,11 +291,13 @@ impl LogReader {
             path,
             offset,
             reason,
-            later_intact: behind.map(|(_, zxid)| zxid),
+            later_intact: later_intact.map(|(_, zxid)| zxid),
         });
         Ok(())
     }
 
+    /// Returns the next transaction at or after `from`, or `None` after the last file. Skips
+    /// records that repeat a recent one.
     fn read_next(&mut self) -> Result<Option<(Zxid, Bytes)>, StorageError> {
         loop {
             let Some(file) = &mut self.file else {
@@ -325,6 +337,7 @@ impl LogReader {
                         }
                         previous => previous,
                     };
+
                     let wanted = zxid >= self.from;
                     let payload = wanted.then(|| Bytes::copy_from_slice(payload));
                     file.window.skip(len);

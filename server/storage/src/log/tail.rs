@@ -33,16 +33,18 @@ pub fn classify(rest: &[u8], at: u64, last: Zxid) -> Tail {
     let end = rest.iter().rposition(|byte| *byte != 0);
     let written = &rest[..end.map_or(0, |end| end + 1)];
     let later_intact = format::find_record(written, last);
-    let missing = first_missing(written, at);
+    let missing_at = first_missing(written, at);
+
     // If the first record's header was written, its length is known.
-    let lacks_nothing = missing >= RECORD_HEADER_LEN && {
-        let claims_too_little = format::record_len(written).is_none_or(|len| len <= missing);
-        let end = written[..missing].iter().rposition(|byte| *byte != 0);
+    let lacks_nothing = missing_at >= RECORD_HEADER_LEN && {
+        let claims_too_little = format::record_len(written).is_none_or(|len| len <= missing_at);
+        let end = written[..missing_at].iter().rposition(|byte| *byte != 0);
         let present = &written[..end.map_or(0, |end| end + 1)];
         claims_too_little
             || format::is_intact_except_length(present)
-            || later_intact.is_some_and(|(start, _)| start < missing)
+            || later_intact.is_some_and(|(start, _)| start < missing_at)
     };
+
     let is_one_batch =
         written.get(BATCH_BYTES..).is_none_or(|far| format::find_record(far, last).is_none());
     Tail { is_torn: !lacks_nothing && is_one_batch, later_intact }
@@ -55,8 +57,8 @@ fn first_missing(written: &[u8], at: u64) -> usize {
     let mut boundary = SECTOR_BYTES - at as usize % SECTOR_BYTES;
     while start < written.len() {
         let sector = &written[start..boundary.min(written.len())];
-        let says_nothing = start == 0 && sector.len() <= RECORD_LEADING_ZEROS;
-        if !says_nothing && sector.iter().all(|byte| *byte == 0) {
+        let is_always_zero = start == 0 && sector.len() <= RECORD_LEADING_ZEROS;
+        if !is_always_zero && sector.iter().all(|byte| *byte == 0) {
             return start;
         }
         (start, boundary) = (boundary, boundary + SECTOR_BYTES);

@@ -63,7 +63,7 @@ impl Truncation {
         // The position before the oldest removed transaction, if it is not `last_kept`.
         let mut before_removed = Some(to);
         for (first, path) in files::list_logs(dir)?.into_iter().rev() {
-            let (mut kept, mut is_whole) = (0, false);
+            let (mut kept_bytes, mut is_whole) = (0, false);
             if first <= to {
                 let mut reader = read_log_file(&path);
                 let mut next = reader.next().transpose()?;
@@ -71,21 +71,24 @@ impl Truncation {
                     && zxid <= to
                 {
                     last_kept = zxid;
-                    kept = reader.position().map_or(kept, |(_, position)| position);
+                    kept_bytes = reader.position().map_or(kept_bytes, |(_, position)| position);
                     next = reader.next().transpose()?;
                 }
                 is_whole = next.is_none() && reader.torn().is_empty();
-                before_removed = before_removed.filter(|_| next.is_none());
+                if next.is_some() {
+                    before_removed = None;
+                }
             } else {
                 before_removed = position_before(&path);
             }
-            if kept == 0 || !is_whole {
-                files.push((path, kept));
+            if kept_bytes == 0 || !is_whole {
+                files.push((path, kept_bytes));
             }
-            if kept > 0 {
+            if kept_bytes > 0 {
                 break;
             }
         }
+
         // The start of an epoch is no transaction. Any other position is in the history, but
         // perhaps only in a snapshot. A link is preferred to what a damaged file still has.
         let end = if to.counter() == 0 { before_removed.unwrap_or(last_kept).min(to) } else { to };

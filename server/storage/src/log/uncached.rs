@@ -53,7 +53,10 @@ impl UncachedWriter {
             self.buffer[kept..filled].copy_from_slice(part);
             self.buffer[filled..padded].fill(0);
             file.write_all_at(&self.buffer[..padded], at - kept as u64)?;
-            (bytes, at, kept) = (rest, at + part.len() as u64, filled % BLOCK_BYTES);
+
+            bytes = rest;
+            at += part.len() as u64;
+            kept = filled % BLOCK_BYTES;
             self.buffer.copy_within(filled - kept..filled, 0);
         }
         self.end = Some(at);

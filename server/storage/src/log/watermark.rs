@@ -92,7 +92,7 @@ impl Content {
         Some(Content { zxid: files::parse_zxid(zxid)?, newest_log: files::parse_zxid(newest_log)? })
     }
 
-    /// The length is fixed, because the line is overwritten in place.
+    /// The file's content. Its length is fixed, because the line is overwritten in place.
     fn to_line(self) -> String {
         with_checksum(&format!("{:016x} {:016x}", self.zxid.0, self.newest_log.0))
     }

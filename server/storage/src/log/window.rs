@@ -43,11 +43,11 @@ impl Window {
     pub(super) fn refresh(&mut self) -> Result<(), StorageError> {
         self.bytes.clear();
         self.start = 0;
-        let looked = self.file.metadata().and_then(|meta| {
+        let len = self.file.metadata().and_then(|meta| {
             self.file.seek(SeekFrom::Start(self.position))?;
             Ok(meta.len())
         });
-        let len = looked.map_err(StorageError::io("read", &self.path))?;
+        let len = len.map_err(StorageError::io("read", &self.path))?;
         self.unread = len.saturating_sub(self.position);
         Ok(())
     }
@@ -128,8 +128,8 @@ fn only_zeros(file: &mut File) -> io::Result<bool> {
     }
 }
 
-/// Compares chunks: without optimisation, a loop over bytes takes seconds for the 64 MB by which a
-/// log grows, and every start of a member checks them.
+/// Whether all bytes are 0. Compares whole chunks: without optimisation, a loop over bytes takes
+/// seconds for the 64 MB by which a log grows, and every start checks them.
 fn is_zero(bytes: &[u8]) -> bool {
     const ZEROS: [u8; 4096] = [0; 4096];
     bytes.chunks(ZEROS.len()).all(|chunk| chunk == &ZEROS[..chunk.len()])

@@ -286,6 +286,7 @@ impl TxnLog {
             return Ok(());
         }
         let created = self.current.is_none();
+
         let result = match self.sample {
             Some(sample) => self.write_and_measure(sample),
             None => self.write_pending(),
@@ -337,7 +338,8 @@ impl TxnLog {
         Ok(())
     }
 
-    /// Frees the file's preallocated space, which is often larger than its transactions.
+    /// Closes the current file, so that the next transaction begins a new one. Frees the file's
+    /// preallocated space, which is often larger than its transactions.
     fn close_file(&mut self) {
         /// No block with a transaction may be written again.
         const BLOCK_BYTES_MAX: u64 = 128 << 10;
@@ -442,6 +444,8 @@ impl TxnLog {
         }
     }
 
+    /// Writes the buffered batch, and syncs it if `force_sync` is set. Creates or extends the log
+    /// file first if necessary.
     fn write_pending(&mut self) -> Result<(), Failure> {
         let created = self.current.is_none();
         let current = match &mut self.current {
@@ -457,6 +461,7 @@ impl TxnLog {
                     .insert(CurrentFile::create(&path).map_err(Failure::recoverable(&path))?)
             }
         };
+
         let start = Instant::now();
         // Java writes the header before it pads the file. Count the header as written to get
         // files of the same size.
@@ -470,6 +475,7 @@ impl TxnLog {
         {
             return Err(Failure::fatal(&current.path, error));
         }
+
         let mut zeros = 0;
         // Without fsync, both would only make writes slower.
         if self.options.force_sync {
@@ -500,10 +506,11 @@ impl TxnLog {
                     file = %current.path.display(),
                     bytes = self.pending.len(),
                     took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
-                    "slow write to the transaction log: writes wait for it, and a leader disconnects a follower after syncLimit"
+                    "slow write to the transaction log: clients' writes are delayed, and a leader disconnects a follower that takes longer than syncLimit"
                 );
             }
         }
+
         current.position += self.pending.len() as u64;
         current.size = current.size.max(current.position);
         Ok(())
@@ -519,7 +526,8 @@ impl TxnLog {
         StorageError::DiskFull { first: self.pending_first, path }
     }
 
-    /// Restores the file as it was before the batch.
+    /// Restores the file as it was before the batch. If the batch has `created` the file, deletes
+    /// it.
     fn undo_write(&mut self, created: bool, path: &Path) -> io::Result<()> {
         if created {
             self.current = None;
@@ -535,6 +543,7 @@ impl TxnLog {
         current.file.set_len(current.position)
     }
 
+    /// Makes the log refuse all further transactions, and returns the error that caused this.
     fn poison_with(
         &mut self,
         doing: &'static str,

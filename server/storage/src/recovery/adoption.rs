@@ -62,14 +62,22 @@ fn add_first_snapshot(directories: &Directories) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// If zoo.cfg lists the members, Apache's server has not kept these files up to date.
+/// Deletes the stored dynamic configurations if zoo.cfg lists the members, because Apache's server
+/// has then not kept those files up to date.
 fn remove_stored_membership(config: &ServerConfig) -> Result<(), StorageError> {
-    let Some(next) = config.dynamic.next().filter(|_| config.has_static_members) else {
+    if !config.has_static_members {
+        return Ok(());
+    }
+    let Some(next) = config.dynamic.next() else {
         return Ok(());
     };
+
     let prefix = format!("{}.", next.file_stem().unwrap_or_default().display());
     let dir = Path::new(".").join(next.with_file_name(""));
-    files::list_with_prefix(&dir, &prefix)?.iter().try_for_each(|it| files::remove(it).map(drop))
+    for path in &files::list_with_prefix(&dir, &prefix)? {
+        files::remove(path)?;
+    }
+    Ok(())
 }
 
 /// Fails if the disk only looks empty, because its data is in a subdirectory.
@@ -87,15 +95,15 @@ pub fn check_no_nested_data(data_dir: &Path, log_dir: &Path) -> Result<(), Stora
     Ok(())
 }
 
-/// Skips unreadable directories such as `lost+found`, and hidden ones such as a filer's `.snapshot`.
+/// Finds a directory with snapshots or logs, at most `depth` levels below `dir`. Skips unreadable
+/// directories such as `lost+found`, and hidden ones such as a filer's `.snapshot`.
 fn find_data_below(dir: &Path, depth: usize) -> Option<PathBuf> {
     let depth = depth.checked_sub(1)?;
     let entries = fs::read_dir(dir).ok()?.flatten();
-    let visible = entries.filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
-    visible.map(|it| it.path()).filter(|it| !it.ends_with(VERSION_DIR)).find_map(|path| {
-        match is_empty_disk(&path, &path) {
-            Ok(false) => Some(path),
-            _ => find_data_below(&path, depth),
-        }
+    let visible = entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    let mut paths = visible.map(|entry| entry.path()).filter(|path| !path.ends_with(VERSION_DIR));
+    paths.find_map(|path| match is_empty_disk(&path, &path) {
+        Ok(false) => Some(path),
+        _ => find_data_below(&path, depth),
     })
 }

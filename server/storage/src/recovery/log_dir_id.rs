@@ -65,7 +65,7 @@ pub(crate) fn generate() -> String {
     format!("{:016x}\n", RandomState::new().hash_one(()))
 }
 
-/// A damaged file has an empty id.
+/// Reads the id in a file. `None` if the file is missing, and an empty id if it is damaged.
 pub(crate) fn read(path: &Path) -> Result<Option<String>, StorageError> {
     match files::read_text(path) {
         Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::InvalidData => {

@@ -66,7 +66,7 @@ impl RecoverOptions {
         if !(self.trust_empty_snapshot && problem.is_damage()) {
             return Err(problem);
         }
-        tracing::warn!(%problem, "continuing, because snapshot.trust.empty is set; remove it after this start");
+        tracing::warn!(%problem, "continuing, because snapshot.trust.empty is set; remove this setting after this start");
         Ok(())
     }
 }
@@ -152,10 +152,10 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// Damage after `whole_to`, without a record of later transactions.
+    /// Damage after `last_intact`, without a record of later transactions.
     #[must_use]
-    pub(crate) fn new(problem: StorageError, whole_to: Zxid) -> Self {
-        Damage { problem, last_intact: whole_to.max(Zxid::ZERO), last_durable: None }
+    pub(crate) fn new(problem: StorageError, last_intact: Zxid) -> Self {
+        Damage { problem, last_intact: last_intact.max(Zxid::ZERO), last_durable: None }
     }
 }
 
@@ -178,6 +178,7 @@ pub fn recover_with(
     let log_dir_check = log_dir_id::check(directories);
     let history = read_history(directories, options, None, &mut last_intact);
     let history = history.and_then(|history| log_dir_check.map(|()| history));
+
     let recovered = match history {
         Err(problem) if problem.is_damage() => {
             let durable = watermark::read(&directories.logs())?;
@@ -201,6 +202,7 @@ pub fn recover_with(
         }
         read => read?,
     };
+
     if recovered.damage.is_none() {
         log_dir_id::record(directories)?;
     }
@@ -286,16 +288,16 @@ pub(crate) fn recover_epochs(
     Ok((Recovered::without_history(extended_types, Some(damage)), epochs))
 }
 
-/// Reads the history, up to `end` if given. Sets `whole_to` to the last intact transaction.
+/// Reads the history, up to `end` if given. Sets `last_intact` to the last intact transaction.
 fn read_history(
     directories: &Directories,
     options: &RecoverOptions,
     end: Option<Zxid>,
-    whole_to: &mut Zxid,
+    last_intact: &mut Zxid,
 ) -> Result<Recovered, StorageError> {
-    match read_existing_history(directories, options, end, whole_to)? {
+    match read_existing_history(directories, options, end, last_intact)? {
         Some(recovered) => Ok(recovered),
-        None => start_empty(directories, options, whole_to),
+        None => start_empty(directories, options, last_intact),
     }
 }
 
@@ -304,7 +306,7 @@ fn read_existing_history(
     directories: &Directories,
     options: &RecoverOptions,
     end: Option<Zxid>,
-    whole_to: &mut Zxid,
+    last_intact: &mut Zxid,
 ) -> Result<Option<Recovered>, StorageError> {
     let started = Instant::now();
     let snapshot = load_newest_snapshot(directories, options)?;
@@ -312,7 +314,7 @@ fn read_existing_history(
     match snapshot {
         Some((loaded, at_least)) => {
             let start = ReplayRange { snapshot: Some(loaded.info.zxid), at_least, end };
-            replay(directories, options, loaded.database, &start, whole_to).map(Some)
+            replay(directories, options, loaded.database, &start, last_intact).map(Some)
         }
         None if has_transactions(directories)? => {
             options.tolerate(StorageError::LogsWithoutSnapshot {
@@ -321,7 +323,7 @@ fn read_existing_history(
             })?;
             let database = Database::with_extended_types(options.extended_types);
             let start = ReplayRange { snapshot: None, at_least: Zxid::ZERO, end };
-            replay(directories, options, database, &start, whole_to).map(Some)
+            replay(directories, options, database, &start, last_intact).map(Some)
         }
         None => Ok(None),
     }
@@ -366,10 +368,11 @@ fn restart_history(
     })
 }
 
+/// Gives an empty disk its first snapshot, or returns no history if the disk may not start empty.
 fn start_empty(
     directories: &Directories,
     options: &RecoverOptions,
-    whole_to: &mut Zxid,
+    last_intact: &mut Zxid,
 ) -> Result<Recovered, StorageError> {
     let may_vote = identity::may_start_empty(directories)?;
     let durable = watermark::read(&directories.logs())?.unwrap_or_default();
@@ -394,10 +397,11 @@ fn start_empty(
     }
     // A log file can still have the torn start of a first batch.
     let start = ReplayRange { snapshot: Some(Zxid::ZERO), at_least: Zxid::ZERO, end: None };
-    replay(directories, options, database, &start, whole_to)
+    replay(directories, options, database, &start, last_intact)
 }
 
-/// To be called before the history restarts without this disk's transactions after `end`.
+/// Prepares the disk for a history without its transactions after `end`: lowers `currentEpoch`, and
+/// deletes the proof that the archive has this history. Call this before the history restarts.
 fn give_up_after(directories: &Directories, end: Zxid) -> Result<(), StorageError> {
     let dir = directories.snapshots();
     epochs::lower_current(&dir, end)?;
@@ -473,27 +477,31 @@ impl CommitLog {
     }
 }
 
+/// Applies the log to `database`, and checks that the history is complete. Keeps `last_intact` up to date,
+/// so that the caller knows it after an error too.
 fn replay(
     directories: &Directories,
     options: &RecoverOptions,
     mut database: Database,
     begin: &ReplayRange,
-    whole_to: &mut Zxid,
+    last_intact: &mut Zxid,
 ) -> Result<Recovered, StorageError> {
     let ReplayRange { snapshot, at_least, end } = *begin;
     let start = snapshot.unwrap_or(Zxid::ZERO);
     let mut last = start;
     let mut log_from = start;
-    *whole_to = start;
+    *last_intact = start;
     let (started, mut replayed) = (Instant::now(), 0_u64);
     let mut recent = CommitLog::default();
     let (mut fired, mut watches) = (Vec::new(), Watches::new());
     let mut needs_trust = snapshot.is_none();
+
     // Positions that damaged snapshots had. If a leader sent one, the log skips it. The start of an
     // epoch is in no log, so it counts only if it is marked as a gap.
     let mut required = list_gaps(&directories.snapshots())?;
     required.retain(|gap| *gap <= at_least);
     required.extend((at_least.counter() > 0).then_some(at_least));
+
     let mut reader = read_log(&directories.logs(), Zxid(start.0.saturating_add(1)))?;
     while end != Some(last)
         && let Some(entry) = reader.next()
@@ -509,6 +517,7 @@ fn replay(
             options.tolerate(StorageError::LogGap { from: last, to: zxid, path: path() })?;
             needs_trust = true;
         }
+
         let entry = TxnEntry::read_borrowed(&mut Reader::new(&payload))
             .map_err(|source| StorageError::Undecodable { path: path(), zxid, source })?;
         // Another digest proves no damage: Java's depends on its default charset (`DigestCalculator.java`
@@ -516,16 +525,17 @@ fn replay(
         database.apply(&entry, &mut fired, &mut watches);
         fired.clear();
         last = zxid;
-        *whole_to = zxid;
+        *last_intact = zxid;
         replayed += 1;
         recent.push(zxid, payload, options);
     }
+
     if end.is_none() {
         if last < at_least {
             return Err(StorageError::NoUsableSnapshot {
                 path: directories.snapshots(),
                 problem: format!(
-                    "the one at {at_least} is damaged, and the logs after the one at {start} end at {last}"
+                    "the snapshot at {at_least} is damaged, and the logs after the snapshot at {start} end at {last}"
                 ),
             });
         }
@@ -538,6 +548,7 @@ fn replay(
             }
         }
     }
+
     for tail in reader.torn() {
         tracing::info!(file = %tail.path.display(), offset = tail.offset, reason = tail.reason, "a transaction log ends in an unfinished record");
     }
@@ -567,12 +578,12 @@ fn check_end(directories: &Directories, last: Zxid, torn: &[TornTail]) -> Result
         // If the watermark does not cover the file, the start of the last batch is unknown: intact
         // records after the torn one may have been durable.
         _ => torn.iter().try_for_each(|tail| match tail.later_intact {
-            Some(behind) if !watermark::covers(&path, &tail.path)? => {
+            Some(later) if !watermark::covers(&path, &tail.path)? => {
                 Err(StorageError::LogDamaged {
                     path: tail.path.clone(),
                     offset: tail.offset,
                     problem: format!(
-                        "{}, but the later transaction {behind} is intact",
+                        "{}, but the later transaction {later} is intact",
                         tail.reason
                     ),
                 })

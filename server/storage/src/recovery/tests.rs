@@ -415,7 +415,7 @@ fn every_reader_notices_that_the_end_of_an_epoch_is_missing() {
         }
         assert!(matches!(member.recover(), Err(StorageError::LogGap { .. })));
         let source = DataDir::new(dir.clone(), dir, None);
-        assert!(source.transactions(Zxid::ZERO).unwrap().any(|it| it.is_err()));
+        assert!(source.transactions(Zxid::ZERO).unwrap().any(|transaction| transaction.is_err()));
         let logs = take_inventory(&member.directories, 0).unwrap().logs;
         let finding = scrub::check_file(&logs[logs.len() - 2], Some(at(3, 1)), &mut |_| {});
         assert_eq!(finding.unwrap().unwrap().obsolete_at, at(2, 8));
@@ -714,7 +714,8 @@ fn the_history_of_a_standalone_server_continues_after_its_counter_overflows() {
         let dir = member.directories.snapshots();
         let source = DataDir::new(dir.clone(), dir, None);
         let read = source.transactions(Zxid(overflow - 3)).unwrap();
-        let zxids: Vec<_> = read.map(|it| it.unwrap().position().zxid.0).collect();
+        let zxids: Vec<_> =
+            read.map(|transaction| transaction.unwrap().position().zxid.0).collect();
         assert_eq!(zxids, Vec::from_iter(overflow - 2..=last));
     }
 }

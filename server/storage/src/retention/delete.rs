@@ -25,6 +25,7 @@ pub(crate) fn check_kept_snapshot(
     })
 }
 
+/// Deletes the plan's files, and the marks of gaps that precede all remaining files.
 pub(super) fn delete_planned(directories: &Directories, plan: &Plan) -> Result<(), StorageError> {
     if plan.deletes_quarantined {
         delete_all_quarantined(directories)?;
@@ -74,10 +75,11 @@ pub fn purge(snap_dir: &Path, log_dir: &Path, retain: usize) -> Result<Purged, S
             Err(other) => return Err(other),
         }
     }
-    let Some(oldest) = kept.last().filter(|_| kept.len() == retain.max(1)) else {
-        return Ok(Purged::default());
+    let oldest = match kept.last() {
+        Some(file) if kept.len() == retain.max(1) => file.zxid,
+        _ => return Ok(Purged::default()),
     };
-    let oldest = oldest.zxid;
+
     let mut files: Vec<PathBuf> =
         snapshots.iter().filter(|file| file.zxid < oldest).map(|file| file.path.clone()).collect();
     let logs = files::list_logs(log_dir)?;
@@ -85,6 +87,7 @@ pub fn purge(snap_dir: &Path, log_dir: &Path, retain: usize) -> Result<Purged, S
     let needed = logs.iter().rposition(|(first, _)| *first <= oldest);
     let unneeded = logs.into_iter().take(needed.unwrap_or(0));
     files.extend(unneeded.map(|(_, path)| path));
+
     for path in &files {
         files::remove(path)?;
     }

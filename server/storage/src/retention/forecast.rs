@@ -27,13 +27,15 @@ impl Forecast {
             self.samples.pop_front();
         }
         self.samples.push_back(headroom);
+
         let samples = &*self.samples.make_contiguous();
         let minutes_left = WINDOWS_MINUTES.into_iter().filter_map(|window| {
             let quarters = samples[samples.len().checked_sub(window)?..].chunks(window / 4);
             let peaks: Vec<_> = quarters.filter_map(|part| part.iter().max()).collect();
-            let falls = peaks.windows(2).map(|two| two[0].saturating_sub(*two[1]));
-            let scaled = headroom.saturating_mul(window as u64 / 4);
-            scaled.checked_div(falls.min()?)
+            let falls = peaks.windows(2).map(|pair| pair[0].saturating_sub(*pair[1]));
+            let slowest_fall = falls.min()?;
+            let minutes_per_quarter = window as u64 / 4;
+            headroom.saturating_mul(minutes_per_quarter).checked_div(slowest_fall)
         });
         let minutes = minutes_left.min().filter(|left| *left <= HORIZON_MINUTES)?;
         Some(Duration::from_secs(minutes * 60))

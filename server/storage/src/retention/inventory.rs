@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 use zk_config::StorageConfig;
 use zk_protocol::ids::{WallMs, Zxid};
 
-/// Leaves out files that were deleted since they were listed.
+/// Reads the disk space and modification time of each file. Leaves out files that were deleted
+/// since they were listed.
 fn measure(
     files: impl IntoIterator<Item = (Zxid, PathBuf)>,
 ) -> Result<Vec<StoredFile>, StorageError> {
@@ -24,6 +25,7 @@ fn measure(
             Ok(meta) => measured.push(StoredFile {
                 path,
                 zxid,
+                // `st_blocks` counts units of 512 bytes on every file system.
                 bytes: meta.blocks() * 512,
                 modified: WallMs(
                     meta.mtime().clamp(0, u32::MAX.into()) * 1000 + meta.mtime_nsec() / 1_000_000,
@@ -64,7 +66,7 @@ fn volume(dir: &Path, files: &[StoredFile]) -> Result<(Volume, u64), StorageErro
 /// [`step_bytes`] on the volume of the logs.
 pub(crate) fn log_step_bytes(directories: &Directories, config: &StorageConfig) -> u64 {
     let stat = rustix::fs::statvfs(directories.logs());
-    step_bytes(config, stat.map_or(0, |it| it.f_blocks.saturating_mul(it.f_frsize)))
+    step_bytes(config, stat.map_or(0, |stat| stat.f_blocks.saturating_mul(stat.f_frsize)))
 }
 
 /// Reads only directories and metadata. `snapshot_bytes` are kept free for the next snapshot.
@@ -78,10 +80,12 @@ pub(crate) fn take_inventory(
     let unfinished_bytes = bytes_with_prefix(&snap_dir, "tmp.snapshot.")?.min(snapshot_bytes);
     let snapshots = list_snapshots(&snap_dir)?.into_iter().rev();
     let snapshots = measure(snapshots.map(|file| (file.zxid, file.path)))?;
+
     let (mut data, data_device) = volume(&snap_dir, &snapshots)?;
     // An unfinished snapshot uses the space that is kept free for it.
     data.free_bytes = data.free_bytes.saturating_add(unfinished_bytes);
     let (log, log_device) = volume(&log_dir, &logs)?;
+
     // Directories with project quotas have one device, but different sizes.
     let volumes = if snap_dir == log_dir {
         data.own_bytes += total_bytes(&logs);

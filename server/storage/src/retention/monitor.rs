@@ -135,6 +135,8 @@ struct TreeSize {
 }
 
 impl TreeSize {
+    /// Updates the estimated size of the next snapshot. `newest` is the newest snapshot on disk,
+    /// which shows how well the tree compresses.
     fn estimate(&mut self, newest: Option<&StoredFile>) {
         if let Some(file) = newest.filter(|file| Some(file.zxid) != self.peak_since) {
             self.percent = (file.bytes * 100).div_ceil(self.uncompressed_bytes.max(1)).min(100);
@@ -198,7 +200,7 @@ impl DiskMonitor {
         let mut was_failing = false;
         loop {
             let result = self.tick();
-            if let (Err(error), false) = (&result, was_failing) {
+            if !was_failing && let Err(error) = &result {
                 error!(%error, "can't measure the disk, so no old files are deleted; retrying");
             }
             was_failing = result.is_err();
@@ -209,12 +211,14 @@ impl DiskMonitor {
         }
     }
 
+    /// Measures the disk, removes old or damaged files if that is safe now, and publishes the status.
     fn tick(&mut self) -> Result<WantedFiles, StorageError> {
         let (now, since) = (Instant::now(), self.member.serving_since());
         let purge = self.member.purge_config();
         if purge != self.config.purge {
             (self.config.purge, self.next_purge) = (purge, now);
         }
+
         // Before the inventory, which must be newer than the findings.
         let checks: Vec<_> = self.checks.try_iter().collect();
         let mut files = self.inventory()?;
@@ -228,10 +232,12 @@ impl DiskMonitor {
                 }
             }
         }
+
         self.damaged.retain(|finding| finding.applies_to(&files));
         let is_damaged =
-            |file: &StoredFile| self.damaged.iter().any(|it| it.file.path == file.path);
+            |file: &StoredFile| self.damaged.iter().any(|finding| finding.file.path == file.path);
         files.snapshots.retain(|file| !is_damaged(file));
+
         if since.is_some() {
             self.measure_tree(&files);
         }
@@ -240,6 +246,7 @@ impl DiskMonitor {
         self.deletion.take_if(|(deletion, at)| {
             at.elapsed() >= DELETION_TIMEOUT || !deletion.is_worth_awaiting(&files, &policy)
         });
+
         let plan = Plan::new(files.clone(), &policy);
         // A snapshot for the shortage is useful only if the postponed deletions won't end it.
         let postponed = self.deletion.is_some().then(|| plan.remaining.clone());
@@ -258,15 +265,16 @@ impl DiskMonitor {
                 }
             }
         }
+
         self.publish(&files, &policy, now);
-        let repairs =
+        let wants_repair =
             since.is_some() && !self.damaged.is_empty() && now >= self.next_repair_snapshot;
-        if repairs {
+        if wants_repair {
             self.next_repair_snapshot = now + RETRY_AFTER;
         }
         Ok(WantedFiles {
             new_log: mem::take(&mut self.has_unchecked_log) || policy.wants_new_log(&files),
-            snapshot: repairs
+            snapshot: wants_repair
                 || is_incomplete
                 || policy.wants_snapshot(postponed.as_ref().unwrap_or(&files), self.tree.zxid),
         })
@@ -326,8 +334,10 @@ impl DiskMonitor {
         }
     }
 
+    /// Reports a damaged file and queues it for replacement, unless it is known or has changed
+    /// since its check. A gap that a leader's snapshot has left is only marked.
     fn record_finding(&mut self, finding: Finding, files: &Inventory) -> Result<(), StorageError> {
-        let is_known = self.damaged.iter().any(|it| it.file.path == finding.file.path);
+        let is_known = self.damaged.iter().any(|known| known.file.path == finding.file.path);
         if is_known || !finding.applies_to(files) {
             return Ok(());
         }
@@ -338,6 +348,7 @@ impl DiskMonitor {
             }
             return mark_gap(&self.directories.snapshots(), end);
         }
+
         error!(problem = %finding.problem, "a file is damaged: a newer snapshot will replace it; check the disk's hardware");
         METRICS.disk_damaged_files.add(1);
         self.status.last_damage = Some(DamageStatus {
@@ -349,7 +360,8 @@ impl DiskMonitor {
         Ok(())
     }
 
-    /// Whether other files may be removed in favour of these snapshots.
+    /// Checks these snapshots, and returns whether all are intact, so that older files may be
+    /// removed. Records the first damaged one as a finding.
     fn are_intact<'a>(
         &mut self,
         snapshots: impl IntoIterator<Item = &'a StoredFile>,
@@ -382,7 +394,9 @@ impl DiskMonitor {
         (self.member.serving_since() == Some(since)).then_some(lock)
     }
 
-    /// Quarantines a damaged file, or else carries out the plan. Returns whether it did the latter.
+    /// Quarantines a damaged file, or else carries out the plan. Returns true if the plan was
+    /// carried out. False means that the plan is out of date or not safe now, so the caller must
+    /// take a new inventory. `since` is when the member began to serve.
     fn change_files(
         &mut self,
         files: &Inventory,
@@ -391,7 +405,8 @@ impl DiskMonitor {
         since: Instant,
     ) -> Result<bool, StorageError> {
         let newest = files.snapshots.last();
-        let is_obsolete = |it: &&Finding| newest.is_some_and(|file| file.zxid >= it.obsolete_at);
+        let is_obsolete =
+            |finding: &&Finding| newest.is_some_and(|file| file.zxid >= finding.obsolete_at);
         if let Some(finding) = self.damaged.iter().find(is_obsolete) {
             let paths = finding.unusable_files(files);
             if self.are_intact(newest)?
@@ -405,12 +420,16 @@ impl DiskMonitor {
             }
             return Ok(false);
         }
+
         if log_dir_id::is_deleted(&self.directories)?
             && let Some(_history) = self.lock_history(since)
         {
             log_dir_id::record(&self.directories)?;
-            info!("another program has deleted the id of dataLogDir: wrote it again");
+            info!(
+                "another program has deleted the id of dataLogDir; the server has written a new id"
+            );
         }
+
         if !plan.delete.is_empty() || plan.deletes_quarantined {
             // Recovery needs the newest snapshot, and undo needs the oldest.
             let count = if policy.is_purge_due { policy.retain_count } else { 1 };
@@ -420,20 +439,25 @@ impl DiskMonitor {
             if !self.are_intact(newer.iter().chain(new_base))? {
                 return Ok(false);
             }
+
             let Some(history) = self.lock_history(since) else {
                 return Ok(false);
             };
             let syncing_from = self.member.syncing_from();
-            if syncing_from.is_some_and(|now| policy.syncing_from.is_none_or(|then| now < then)) {
+            let learner_needs_older_log = syncing_from
+                .is_some_and(|current| policy.syncing_from.is_none_or(|planned| current < planned));
+            if learner_needs_older_log {
                 return Ok(false);
             }
+
             // Measured directly before and after, because other programs use the volume, too.
             let deletion = Deletion::new(files, plan, &self.inventory()?);
             delete_planned(&self.directories, plan)?;
             drop(history);
             let after = self.inventory()?;
-            let deletion = deletion.filter(|it| it.is_worth_awaiting(&after, policy));
-            self.deletion = deletion.map(|it| (it, Instant::now()));
+            let deletion = deletion.filter(|deletion| deletion.is_worth_awaiting(&after, policy));
+            self.deletion = deletion.map(|deletion| (deletion, Instant::now()));
+
             let reason =
                 if policy.is_purge_due { "autopurge.purgeInterval" } else { "free disk space" };
             info!(files = plan.delete.len(), reason, "deleted old snapshots and logs");
@@ -449,11 +473,16 @@ impl DiskMonitor {
         Ok(true)
     }
 
+    /// Puts the sizes of the volume nearest to its reserve into the status, and logs a change of `is_low`.
     fn measure_space(&mut self, files: &Inventory, policy: &Policy) {
         let status = &mut self.status;
-        let volumes =
-            files.volumes.iter().enumerate().map(|(index, it)| (it, policy.reserve(files, index)));
-        let fullest = volumes.min_by_key(|(it, reserve)| it.free_bytes.saturating_sub(*reserve));
+        let volumes = files
+            .volumes
+            .iter()
+            .enumerate()
+            .map(|(index, volume)| (volume, policy.reserve(files, index)));
+        let fullest =
+            volumes.min_by_key(|(volume, reserve)| volume.free_bytes.saturating_sub(*reserve));
         if let Some((volume, reserve_bytes)) = fullest {
             let free_bytes = volume.free_bytes;
             // The margin keeps the state from changing with every few writes.
@@ -478,12 +507,12 @@ impl DiskMonitor {
         if now >= self.next_sample {
             self.next_sample += Forecast::INTERVAL;
             let forecasts = self.forecasts.iter_mut().zip(policy.headroom(files));
-            let left = forecasts.filter_map(|(it, bytes)| it.add(bytes)).min();
+            let left = forecasts.filter_map(|(forecast, bytes)| forecast.add(bytes)).min();
             status.full_at =
                 left.map(|left| WallMs(policy.now.0 + left.as_secs().cast_signed() * 1000));
         }
         let is_incomplete = self.needed.lack_a_part_of(self.tree.zxid);
-        let has_damaged_log = self.damaged.iter().any(|it| it.next_log.is_some());
+        let has_damaged_log = self.damaged.iter().any(|finding| finding.next_log.is_some());
         let base = if has_damaged_log || is_incomplete { None } else { files.undo_base() };
         status.undo_from = base.map(|file| Position {
             zxid: file.zxid,
@@ -492,6 +521,7 @@ impl DiskMonitor {
         if base.is_some_and(|file| file.modified.0 <= policy.now.0 - policy.retain_ms) {
             status.is_undo_shortened = false;
         }
+
         if let Some(damage) = &mut status.last_damage
             && !damage.is_repaired
             && self.damaged.is_empty()

@@ -57,8 +57,10 @@ impl Inventory {
     /// The space that is neither free nor taken by the member's files. It can be negative: btrfs
     /// reports the sizes of files before compression.
     fn other_bytes(&self) -> i128 {
-        let other = |it: &Volume| {
-            i128::from(it.size_bytes) - i128::from(it.free_bytes) - i128::from(it.own_bytes)
+        let other = |volume: &Volume| {
+            i128::from(volume.size_bytes)
+                - i128::from(volume.free_bytes)
+                - i128::from(volume.own_bytes)
         };
         self.volumes.iter().map(other).sum()
     }
@@ -167,6 +169,7 @@ impl Policy {
         files.volumes.iter().enumerate().map(headroom).collect()
     }
 
+    /// How far the free space of the volume at `index` is below what deletions should keep free.
     fn shortage(&self, files: &Inventory, index: usize) -> Shortage {
         let volume = &files.volumes[index];
         let mut needed = 2 * self.base_reserve(volume);
@@ -187,7 +190,8 @@ impl Policy {
 
     /// The transaction whose log a learner needs, unless keeping it would soon make the volume low.
     fn kept_for_learners(&self, files: &Inventory) -> Option<Zxid> {
-        self.syncing_from.filter(|_| !self.is_almost_low(files, files.log_volume()))
+        let syncing_from = self.syncing_from?;
+        if self.is_almost_low(files, files.log_volume()) { None } else { Some(syncing_from) }
     }
 
     fn is_almost_low(&self, files: &Inventory, index: usize) -> bool {
@@ -217,6 +221,7 @@ impl Policy {
         if !fits || last_applied <= newest {
             return false;
         }
+
         // Each start and each check of the disk begins a log.
         if files.needed_logs().len() > NEEDED_LOGS_MAX && !self.has_log_size_limit {
             return true;
@@ -224,6 +229,7 @@ impl Policy {
         if !self.may_delete || self.reserve_bytes_max == 0 {
             return false;
         }
+
         let bytes_from = |first: usize| {
             let bytes: u64 = files.logs[first..].iter().map(|log| log.bytes).sum();
             bytes.saturating_sub(self.step_bytes)
@@ -238,6 +244,7 @@ impl Policy {
         {
             return true;
         }
+
         // The history is deleted from one snapshot to the next, which should be a small part of it.
         let current = files.logs.len().saturating_sub(1);
         let since_newest = bytes_from(files.logs_begun(newest).min(current));
@@ -289,9 +296,11 @@ impl Plan {
         if !is_short && !policy.is_purge_due {
             return false;
         }
+
         let log_volume = files.log_volume();
         let log_shortage = policy.shortage(files, log_volume);
         let is_archived = |zxid| policy.archived.is_none_or(|archived| zxid <= archived);
+        // The oldest log, if the oldest snapshot does not need it.
         if let Some(second) = files.logs.get(1)
             && second.zxid <= base.zxid.next()
             && policy.kept_for_learners(files).is_none_or(|kept| second.zxid <= kept)
@@ -302,11 +311,13 @@ impl Plan {
             self.delete.push(log.path);
             return true;
         }
+
+        // Otherwise a snapshot, or the quarantined files.
         let may_replace_base = files.snapshots.get(1).filter(|next| {
             is_severe || (files.snapshots.len() > policy.retain_count && is_archived(next.zxid))
         });
         let is_old = |next: &StoredFile| next.modified.0 <= policy.now.0 - policy.retain_ms;
-        let has_quarantined = files.volumes.iter().any(|it| it.quarantined_bytes > 0);
+        let has_quarantined = files.volumes.iter().any(|volume| volume.quarantined_bytes > 0);
         let only_snapshots_are_short = is_short && log_shortage == Shortage::None;
         let index = if may_replace_base.is_some_and(is_old) {
             0
@@ -325,6 +336,7 @@ impl Plan {
         } else {
             return false;
         };
+
         let snapshot = files.snapshots.remove(index);
         files.volumes[DATA].release(snapshot.bytes);
         self.delete.push(snapshot.path);
@@ -343,7 +355,7 @@ impl Deletion {
     /// `None` if `plan` frees nothing of `planned`. `before` is the inventory just before the deletion.
     pub(crate) fn new(planned: &Inventory, plan: &Plan, before: &Inventory) -> Option<Self> {
         let own_bytes =
-            |files: &Inventory| files.volumes.iter().map(|it| it.own_bytes).sum::<u64>();
+            |files: &Inventory| files.volumes.iter().map(|volume| volume.own_bytes).sum::<u64>();
         let deleted_bytes = own_bytes(planned) - own_bytes(&plan.remaining);
         let other_bytes_max = before.other_bytes() + i128::from(deleted_bytes / 2);
         (deleted_bytes > 0).then_some(Deletion { other_bytes_max })

@@ -153,9 +153,9 @@ fn steady_growth_is_forecast_and_a_burst_is_not() {
         let mut forecast = Forecast::default();
         (0..=1500).map(move |minute| forecast.add(headroom(minute)))
     };
-    let left = Some(Some(Duration::from_secs(1500 * 60)));
-    assert_eq!(forecasts(|minute| 3000 - minute).nth(1500), left);
-    assert_eq!(forecasts(|minute| 3000 - minute / 30 * 30).nth(1500), left);
+    let left = Some(Duration::from_secs(1500 * 60));
+    assert_eq!(forecasts(|minute| 3000 - minute).nth(1500).unwrap(), left);
+    assert_eq!(forecasts(|minute| 3000 - minute / 30 * 30).nth(1500).unwrap(), left);
     let burst = |minute: u64| 3000 - (minute.clamp(400, 410) - 400) * 290;
     assert_eq!(forecasts(burst).flatten().next(), None);
 }
@@ -205,7 +205,7 @@ fn a_low_volume_with_nothing_to_delete_has_no_headroom() {
 fn a_volume_with_only_snapshots_reserves_space_for_one_and_gets_one_after_deletes() {
     let mut files = hourly(1, 900, 0);
     files.volumes = vec![volume(900, 100), volume(100, 5000)];
-    assert_eq!([0, 1].map(|it| POLICY.reserve(&files, it)), [110, 100]);
+    assert_eq!([0, 1].map(|index| POLICY.reserve(&files, index)), [110, 100]);
     let mut policy = POLICY;
     policy.shrunk_bytes = 890;
     assert!(policy.wants_snapshot(&files, Zxid(3050)));

@@ -69,7 +69,8 @@ pub(crate) fn evict(path: &Path) {
 pub(crate) struct Verified(Vec<(StoredFile, Instant)>);
 
 impl Verified {
-    /// Like [`check_file`], unless the snapshot is one of these.
+    /// Checks a snapshot on the disk, unless it was found intact in the last five minutes. `None`
+    /// if it is intact.
     pub(crate) fn check(
         &mut self,
         file: &StoredFile,
@@ -100,7 +101,8 @@ impl Read for Throttled<'_> {
     }
 }
 
-/// Checks a snapshot, or the log before `next_log`. Calls `throttle` with the bytes that it reads.
+/// Checks a snapshot, or the log before `next_log`. Returns the damage, or `None` if the file is
+/// intact. Calls `throttle` with the number of bytes that it reads.
 pub(crate) fn check_file(
     file: &StoredFile,
     next_log: Option<Zxid>,
@@ -144,7 +146,8 @@ fn check_snapshot(file: &StoredFile, throttle: Throttle<'_>) -> Result<(), Stora
     scanned.map(drop).map_err(|problem| problem.in_file(&file.path))
 }
 
-/// `end` is the transaction that the file must reach, if the log `next` tells it.
+/// Checks that a log file is intact and leads to `next`, the first transaction of the next log.
+/// `end` is the transaction that the file must reach, if the next log records it.
 fn check_log(
     file: &StoredFile,
     next: Zxid,

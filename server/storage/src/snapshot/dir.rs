@@ -77,21 +77,23 @@ impl SnapshotDir {
         Self::write(file.sync_in_small_steps(cancel), frozen)
     }
 
-    /// After this, no cancelled snapshot is published.
+    /// Waits until the snapshot that is being written, if any, has ended. Afterwards, no cancelled
+    /// snapshot is published.
     pub(crate) fn wait_for_writer(&self) {
         drop(self.write_lock.lock());
     }
 
     pub(crate) fn estimate_bytes(&self, frozen: &FrozenDatabase) -> u64 {
         // Compressed snapshots usually have a third of the size.
-        let packed = match self.options.compression {
+        let compression_ratio = match self.options.compression {
             Compression::None => 1,
             Compression::Gzip | Compression::Snappy => 3,
         };
-        frozen.snapshot_bytes() / packed
+        frozen.snapshot_bytes() / compression_ratio
     }
 
-    /// To be called before a snapshot is saved that this member's logs do not lead to.
+    /// Records that this member's logs do not lead to `zxid`. Call this before saving the snapshot
+    /// of that position.
     pub(crate) fn mark_gap(&self, zxid: Zxid) -> Result<(), StorageError> {
         files::gaps::mark_gap(&self.snapshots, zxid)
     }

@@ -177,7 +177,8 @@ pub(crate) fn load(
     loaded.map_err(|problem| problem.in_file(&file.path))
 }
 
-/// Source: `FileSnap.java` deserialize.
+/// Builds the database from an uncompressed snapshot of position `zxid`, and checks the snapshot's
+/// seals. Source: `FileSnap.java` deserialize.
 pub(crate) fn read_stream<R: Read>(
     input: R,
     zxid: Zxid,
@@ -233,8 +234,8 @@ struct Sections {
 
 impl Sections {
     fn fuzzy_until(&self, zxid: Zxid) -> Zxid {
-        let said = [self.digest_zxid, self.last_processed].into_iter().flatten().max();
-        said.map_or(zxid, |until| until.max(zxid))
+        let recorded = [self.digest_zxid, self.last_processed].into_iter().flatten().max();
+        recorded.map_or(zxid, |until| until.max(zxid))
     }
 }
 

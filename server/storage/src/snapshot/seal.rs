@@ -96,6 +96,8 @@ impl<R: Read> SealedReader<R> {
         self.bytes
     }
 
+    /// Adds the consumed bytes to the checksum, and refills the buffer. Call this only when the
+    /// whole buffer is consumed.
     fn fill(&mut self) -> io::Result<()> {
         self.sum.write(&self.buffer[self.summed..self.taken]);
         self.summed = 0;

@@ -16,11 +16,11 @@ impl SnapshotDir {
     /// [`StorageError::CantTruncate`], before anything is deleted, if the remaining snapshots and
     /// the log do not lead to `to`. The leader must send a snapshot then.
     pub(crate) fn prepare_truncation(&self, to: Zxid) -> Result<(), StorageError> {
-        let mut behind = Vec::new();
+        let mut to_delete = Vec::new();
         let mut base = None;
         for file in list_snapshots(&self.snapshots)? {
             if file.zxid > to {
-                behind.push(file.path);
+                to_delete.push(file.path);
                 continue;
             }
             match check(&file) {
@@ -29,18 +29,20 @@ impl SnapshotDir {
                     base = Some(file.zxid);
                     break;
                 }
-                Ok(_) | Err(StorageError::InvalidFile { .. }) => behind.push(file.path),
+                Ok(_) | Err(StorageError::InvalidFile { .. }) => to_delete.push(file.path),
                 Err(other) => return Err(other),
             }
         }
-        if behind.is_empty() {
+
+        if to_delete.is_empty() {
             return Ok(());
         }
         match base {
             Some(base) if self.log_connects(base, to)? => {}
             _ => return Err(StorageError::CantTruncate { to }),
         }
-        for path in behind {
+
+        for path in to_delete {
             files::remove(&path)?;
         }
         Ok(())

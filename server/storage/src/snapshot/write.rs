@@ -167,6 +167,8 @@ impl SnapshotWriter {
         self.complete_with(until, None)
     }
 
+    /// Writes the trailer, which records `zxid` and `digest`, and syncs the file. Without a digest,
+    /// the trailer tells Java to compare none up to `zxid`.
     fn complete_with(
         self,
         zxid: Zxid,

@@ -1,4 +1,4 @@
-//! The history in a member's directories, written by Zabra or by Apache's.
+//! The history in a member's directories, written by Zabra or by Apache's server.
 //!
 //! The logs alone are not a history. A member that receives a leader's snapshot keeps its old logs.
 //! They can end in proposals that were never committed. If a new epoch follows the snapshot, the
@@ -37,21 +37,23 @@ impl DataDir {
         self.committed.unwrap_or(Zxid(i64::MAX))
     }
 
-    /// Oldest first.
+    /// The snapshots up to the last committed transaction, oldest first.
     fn snapshot_files(&self) -> Result<Vec<SnapshotFile>, StorageError> {
         let files = list_snapshots(&self.snapshots)?.into_iter().rev();
         Ok(files.filter(|file| file.zxid <= self.end()).collect())
     }
 
-    /// If the logs do not lead from the epoch of `from` to a later epoch's snapshot: the epoch's
-    /// last transaction that is known to be committed.
+    /// Looks for a gap between the epoch of `from` and a later epoch's snapshot. If the logs have
+    /// such a gap, returns the last transaction before it that is known to be committed. Otherwise
+    /// returns `None`.
     fn end_before_gap(
         &self,
         from: Zxid,
         files: &[SnapshotFile],
     ) -> Result<Option<Zxid>, HistoryError> {
         let epoch = from.epoch();
-        let (earlier, later) = files.split_at(files.partition_point(|it| it.zxid.epoch() <= epoch));
+        let (earlier, later) =
+            files.split_at(files.partition_point(|file| file.zxid.epoch() <= epoch));
         let Some(witness) = later.first() else {
             return Ok(None);
         };
@@ -60,6 +62,7 @@ impl DataDir {
             Err(error) if !error.is_loss() => return Err(error),
             Ok(false) | Err(_) => {}
         }
+
         // A transaction that left its zxid in a later snapshot was committed, as were all before it.
         let known = earlier.last().map_or(Zxid::ZERO, |file| file.zxid);
         let mut proven = known;
@@ -68,11 +71,13 @@ impl DataDir {
         };
         let scanned = snapshot::scan(input, witness.zxid, &mut |_, stat| {
             let zxids = [stat.czxid, stat.mzxid, stat.pzxid].into_iter();
-            proven = zxids.filter(|it| it.epoch() == epoch).fold(proven, Zxid::max);
+            proven = zxids.filter(|zxid| zxid.epoch() == epoch).fold(proven, Zxid::max);
         });
         Ok(Some(scanned.map_or(known, |_| proven)))
     }
 
+    /// Whether the logs have all transactions from the epoch of `from` up to the next epoch. `earlier` are
+    /// the snapshots up to the epoch of `from`, and `later` the others.
     fn leads_to_next_epoch(
         &self,
         from: Zxid,
@@ -94,14 +99,17 @@ impl DataDir {
             }
             last = Some(payload);
         }
+
         let digest_of = |file| Some(snapshot::check(file).ok()?.digest?.1);
-        for file in later.iter().take_while(|it| next.is_none_or(|next| it.zxid < next)) {
+        for file in later.iter().take_while(|file| next.is_none_or(|next| file.zxid < next)) {
             if file.zxid.counter() != 0 {
                 return Ok(false);
             }
             // The start of an epoch is no transaction. Only digests show whether any are missing.
             let before = match last.clone() {
-                Some(last) => Transaction::new(last)?.decode()?.digest.map(|it| it.tree_digest),
+                Some(last) => {
+                    Transaction::new(last)?.decode()?.digest.map(|digest| digest.tree_digest)
+                }
                 None if file.zxid == Epoch(1).start() && digest_of(file).is_none() => continue,
                 None => earlier.last().and_then(digest_of),
             };
@@ -144,6 +152,9 @@ impl Source for DataDir {
         Ok(Box::new(file))
     }
 
+    /// Reads the transactions after `after` from the log. Ends with [`HistoryError::Gap`] where the log may
+    /// lack some, for example because the member caught up by a leader's snapshot. Zxids alone can't show
+    /// that an epoch's last transactions are missing, so the snapshots' positions are consulted too.
     fn transactions(&self, after: Zxid) -> Result<Transactions<'_>, HistoryError> {
         let mut files = self.snapshot_files()?;
         // A leader's snapshot counts even if it was damaged and removed since.
@@ -153,6 +164,7 @@ impl Source for DataDir {
         files.extend(received.filter_map(|zxid| SnapshotFile::at(&path(zxid))));
         files.sort_by_key(|file| file.zxid);
         files.dedup_by_key(|file| file.zxid);
+
         let mut gap_after = self.end_before_gap(after, &files)?;
         let mut reader = read_log(&self.logs, after.next())?;
         let mut last = after;
@@ -163,6 +175,7 @@ impl Source for DataDir {
             let gap = Err(HistoryError::Gap { after: last });
             let next = reader.next().transpose()?;
             let next = next.filter(|(zxid, _)| *zxid <= self.end());
+            // The log's part of this epoch ends here. A later snapshot of the epoch proves that it went on.
             if next.as_ref().is_none_or(|(zxid, _)| *zxid != last.next()) {
                 let is_skipped = |zxid: Zxid| zxid > last && zxid.epoch() == last.epoch();
                 if gap_after.is_some() || files.iter().any(|file| is_skipped(file.zxid)) {
@@ -170,9 +183,11 @@ impl Source for DataDir {
                 }
             }
             let Some((zxid, payload)) = next else {
+                // A zxid with the counter 0 is the start of an epoch, and has no record.
                 let is_complete = self.committed.is_none_or(|end| end.counter() == 0);
                 return if is_complete { Ok(None) } else { gap };
             };
+
             if zxid.epoch() != last.epoch() {
                 // If `after` is from another source, purged logs may have had the rest of its epoch.
                 let is_logged = reader
@@ -183,8 +198,10 @@ impl Source for DataDir {
                 }
                 gap_after = self.end_before_gap(zxid, &files)?;
             }
+
             // `end_before_gap` judges a link to a snapshot at the start of an epoch.
-            let lacks_end = reader.previous().is_some_and(|it| it > last && it.counter() > 0);
+            let lacks_end =
+                reader.previous().is_some_and(|previous| previous > last && previous.counter() > 0);
             if lacks_end || !follows(last, zxid) || gap_after.is_some_and(|end| zxid > end) {
                 return gap;
             }

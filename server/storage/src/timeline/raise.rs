@@ -53,6 +53,8 @@ impl<'a> Raiser<'a> {
         (counter.is_some() || !versions.is_empty()).then_some(Later { counter, versions })
     }
 
+    /// Raises the path's sequence counter at once, and notes its later versions for
+    /// [`Raiser::raise_versions`].
     pub(super) fn add(&mut self, path: &str, later: Later) {
         if let Some(counter) = later.counter {
             self.database.raise_sequence_counter(path, counter);
@@ -62,7 +64,8 @@ impl<'a> Raiser<'a> {
         }
     }
 
-    /// Returns the number of nodes whose versions were raised.
+    /// Raises each restored node's versions beyond those that the later history has used. Skips the
+    /// configuration node and sessions' ephemeral nodes. Returns the number of changed nodes.
     pub(super) fn raise_versions(self) -> usize {
         let mut count = 0;
         for (path, used) in self.used {

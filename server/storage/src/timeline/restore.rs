@@ -149,6 +149,7 @@ pub fn prepare_restore(
             return Err(RestoreError::NotEmpty(file.path()));
         }
     }
+
     let snapshots = source.snapshots()?;
     let restore = Restore { source, snapshots, settings, warn };
     let (mut database, position) = restore.rebuild(moment)?;
@@ -159,9 +160,11 @@ pub fn prepare_restore(
     {
         return Err(RestoreError::NoTransaction(zxid, position.zxid));
     }
+
     let mut raiser = Raiser::new(&mut database);
     let end = restore.raise_counters(&mut raiser, position)?;
     let raised_versions = if settings.keeps_versions { 0 } else { raiser.raise_versions() };
+
     let epoch = i32::try_from(end.epoch().0 + SKIPPED_EPOCHS)
         .map_err(|_| RestoreError::NoEpochLeft(end))?;
     let start = Epoch(epoch.into()).start();
@@ -169,6 +172,7 @@ pub fn prepare_restore(
     let mut ephemerals = BTreeMap::new();
     // Readers of the archive know the old key of session passwords. The first leader creates a new one.
     database.start_new_ensemble(start, SessionPasswords::waiting().encode(), &mut |path| {
+        // Counted by the first two components of the parent's path.
         let top =
             path.match_indices('/').nth(2).map_or(paths::parent(path), |(end, _)| &path[..end]);
         *ephemerals.entry(top.to_owned()).or_default() += 1;
@@ -208,12 +212,13 @@ impl Restore<'_> {
             let position = match self.replay(&mut loaded, &base, moment) {
                 // The cause is the unusable snapshot, not the gap before it.
                 Err(RestoreError::History(HistoryError::NotCovered { ranges, .. }))
-                    if unusable.is_some() && ranges.iter().any(|it| it.contains(moment)) =>
+                    if unusable.is_some() && ranges.iter().any(|range| range.contains(moment)) =>
                 {
                     break;
                 }
                 position => position?,
             };
+
             let until = loaded.info.fuzzy_until;
             if until <= position.zxid {
                 return Ok((loaded.database, position));
@@ -243,6 +248,9 @@ impl Restore<'_> {
         })
     }
 
+    /// Applies the transactions after `base` up to `moment`, and returns the last position. Fails
+    /// if the tree's digest matched earlier but does not match at the end, unless the settings
+    /// ignore digests.
     fn replay(
         &self,
         loaded: &mut LoadedSnapshot,
@@ -298,7 +306,8 @@ impl Restore<'_> {
                 Ok(()) => return Ok(last.zxid),
                 Err(error) => tolerate(error)?,
             }
-            let Some(next) = self.snapshots.iter().find(|it| it.zxid > last.zxid) else {
+            let Some(next) = self.snapshots.iter().find(|snapshot| snapshot.zxid > last.zxid)
+            else {
                 return Ok(last.zxid);
             };
             self.raise_from_snapshot(raiser, next).or_else(tolerate)?;
@@ -352,7 +361,7 @@ impl Restore<'_> {
         to: Moment,
         transactions: Transactions<'a>,
     ) -> Transactions<'a> {
-        let later = self.snapshots.iter().find(|it| !to.includes(it.position()));
+        let later = self.snapshots.iter().find(|snapshot| !to.includes(snapshot.position()));
         let end = match (to, later) {
             (Moment::Time(time), _) => time,
             (_, Some(later)) => later.time,

@@ -18,6 +18,8 @@ pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const MALFORMED: StoreError = StoreError::Malformed("JKS");
 const WHITENER: &[u8] = b"Mighty Aphrodite";
 const SHA1_BYTES: usize = 20;
+const PRIVATE_KEY_ENTRY: u32 = 1;
+const TRUSTED_CERTIFICATE_ENTRY: u32 = 2;
 /// 1.3.6.1.4.1.42.2.17.1.1: the JDK's own encryption of keys.
 const KEY_PROTECTOR: [u8; 12] =
     [0x06, 0x0a, 0x2b, 0x06, 0x01, 0x04, 0x01, 0x2a, 0x02, 0x11, 0x01, 0x01];
@@ -25,6 +27,7 @@ const KEY_PROTECTOR: [u8; 12] =
 /// The limit for entries in a store and for certificates in a chain.
 const ENTRIES_MAX: u32 = 100_000;
 
+/// Checks the store's digest with the password, and reads its keys and trusted certificates.
 pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
     let end = bytes.len().checked_sub(SHA1_BYTES).ok_or(MALFORMED)?;
     let (content, digest) = bytes.split_at(end);
@@ -32,19 +35,21 @@ pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
     if store_digest(content, &password) != *digest {
         return Err(StoreError::Password);
     }
+
     let mut input = Input(content);
     input.take(MAGIC.len())?;
     let version = input.int()?;
     if version != 1 && version != 2 {
         return Err(MALFORMED);
     }
+
     let mut store = Store::default();
     for _ in 0..input.count()? {
         let tag = input.int()?;
-        input.text()?;
-        input.take(8)?;
+        let _alias = input.text()?;
+        let _creation_time = input.take(8)?;
         match tag {
-            1 => {
+            PRIVATE_KEY_ENTRY => {
                 let protected = input.bytes()?;
                 let chain: Result<Vec<_>, _> =
                     (0..input.count()?).map(|_| input.certificate(version)).collect();
@@ -52,7 +57,7 @@ pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
                 let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key));
                 store.identities.push(Identity { key, chain: chain? });
             }
-            2 => store.trusted.push(input.certificate(version)?),
+            TRUSTED_CERTIFICATE_ENTRY => store.trusted.push(input.certificate(version)?),
             _ => return Err(MALFORMED),
         }
     }
@@ -93,6 +98,7 @@ fn decrypt_key(protected: &[u8], password: &[u8]) -> Result<Vec<u8>, StoreError>
     let rest = sealed.len().checked_sub(2 * SHA1_BYTES).ok_or(MALFORMED)?;
     let (salt, sealed) = sealed.split_at(SHA1_BYTES);
     let (sealed, check) = sealed.split_at(rest);
+
     let mut key = Vec::with_capacity(sealed.len());
     let mut stream = salt.to_vec();
     for block in sealed.chunks(SHA1_BYTES) {
@@ -102,6 +108,7 @@ fn decrypt_key(protected: &[u8], password: &[u8]) -> Result<Vec<u8>, StoreError>
         stream = hash.finalize().to_vec();
         key.extend(block.iter().zip(&stream).map(|(byte, key)| byte ^ key));
     }
+
     let mut hash = Sha1::new();
     hash.update(password);
     hash.update(&key);

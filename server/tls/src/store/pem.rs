@@ -39,6 +39,7 @@ pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
     Ok(store)
 }
 
+/// Decrypts the PKCS#8 key at the start of `text`. Only PBES2 of a bounded cost is accepted.
 fn decrypt(text: &str, password: &str) -> Result<PrivateKeyDer<'static>, StoreError> {
     let malformed = || StoreError::Malformed("PEM");
     let end = text.find(END_ENCRYPTED).ok_or_else(malformed)? + END_ENCRYPTED.len();
@@ -65,6 +66,7 @@ fn decrypt(text: &str, password: &str) -> Result<PrivateKeyDer<'static>, StoreEr
     Ok(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec())))
 }
 
+/// Whether deriving the key would take too much time or memory. True for an unknown function.
 fn is_too_costly(kdf: &Kdf) -> bool {
     match kdf {
         Kdf::Pbkdf2(params) => params.iteration_count > PBKDF2_ITERATIONS_MAX,

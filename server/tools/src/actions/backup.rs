@@ -61,8 +61,8 @@ impl Backup {
         result["restoreCommand"] = json!(restore);
         let text = format!(
             "The backup {backup} is complete: {}, up to the zxid {zxid}.\n\n\
-             To see what a return to it would change, in / or in another path:\n  {}\n\
-             To create a new ensemble from it:\n  {restore}",
+             To see what restoring this backup would change (replace / to see one subtree):\n  {}\n\
+             To create a new ensemble from this backup:\n  {restore}",
             format_bytes(size),
             target.command("restore", &["/", "--at", &zxid, "--dry-run"]),
         );

@@ -107,7 +107,10 @@ fn state(
             return Err(Failure::new(Exit::Failed, text));
         }
         let mut conditions = elements(&pod["status"]["conditions"]).iter();
-        done += usize::from(conditions.any(|it| it["type"] == "Ready" && it["status"] == "True"));
+        done += usize::from(
+            conditions
+                .any(|condition| condition["type"] == "Ready" && condition["status"] == "True"),
+        );
     }
     let total = cluster.members().len();
     // For a cluster that is Degraded, this condition has the problem.

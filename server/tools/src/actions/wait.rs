@@ -80,7 +80,7 @@ fn no_operator(target: &Target) -> Failure {
     let selector = "app.kubernetes.io/name=zabra-operator";
     let check = target.cluster().kubectl.advice(&["get", "deployments", "-A", "-l", selector]);
     let text = format!(
-        "the operator does not react. It carries out the request once it runs. To check it:\n  {check}"
+        "the operator does not react. The request stays in effect until the operator runs again. To check the operator:\n  {check}"
     );
     Failure::new(Exit::Unavailable, text)
 }

@@ -77,13 +77,13 @@ impl Logs {
         let expected = expected.filter(|pod| self.selects(pod)).chain(pods.iter().map(name));
         let expected = BTreeSet::from_iter(expected);
         let since = self.since.iter().map(|time| format!("--since-time={time}"));
-        let options = Vec::from_iter(since.chain(self.tail.map(|it| format!("--tail={it}"))));
+        let options = Vec::from_iter(since.chain(self.tail.map(|lines| format!("--tail={lines}"))));
         let mut logs = Log::all_of(&pods, self.previous, &options);
         let mut is_partial = false;
         for member in &expected {
             let why = match pods.iter().find(|pod| name(pod) == *member) {
                 None => "the pod does not exist".to_owned(),
-                Some(_) if self.previous || logs.iter().any(|it| it.pod == *member) => continue,
+                Some(_) if self.previous || logs.iter().any(|log| log.pod == *member) => continue,
                 Some(pod) => pod_problem(pod).unwrap_or("no container has started".to_owned()),
             };
             warn(&format!("no log of {member}: {why}"));
@@ -156,12 +156,14 @@ impl Logs {
                 }
             };
             listing.set(list_after(POLL_INTERVAL));
-            let Ok(pods) = pods.inspect_err(|it| warn(&format!("{}; retrying", it.message))) else {
+            let Ok(pods) =
+                pods.inspect_err(|failure| warn(&format!("{}; retrying", failure.message)))
+            else {
                 continue;
             };
             let mut known = std::mem::take(&mut ended);
             for current in Log::all_of(&pods, false, &[]) {
-                let earlier = known.extract_if(.., |it| it.id == current.id).next();
+                let earlier = known.extract_if(.., |log| log.id == current.id).next();
                 let log = match earlier {
                     Some(log) if !log.is_running && log.error.is_none() => {
                         ended.push(log);
@@ -189,7 +191,9 @@ impl Logs {
                 return Ok(None);
             }
         }
-        if let Some(failure) = log.failure().filter(|_| !had_failed) {
+        if let Some(failure) = log.failure()
+            && !had_failed
+        {
             warn(&failure.message);
         }
         Ok(Some(log))
@@ -209,7 +213,8 @@ pub(super) async fn merge(
     logs.iter_mut().for_each(|log| log.open(kubectl, &[]));
     let mut heads = join_all(logs.iter_mut().map(|log| log.next(kubectl.timeout))).await;
     loop {
-        let times = heads.iter().enumerate().filter_map(|(at, it)| Some((it.as_ref()?.time, at)));
+        let times =
+            heads.iter().enumerate().filter_map(|(at, head)| Some((head.as_ref()?.time, at)));
         let Some((at, line)) = times.min().and_then(|(_, at)| Some((at, heads[at].take()?))) else {
             return Ok(true);
         };
@@ -236,18 +241,26 @@ pub(super) struct Log {
 impl Log {
     /// The logs that exist. `options` are those of `kubectl logs`.
     pub(super) fn all_of(pods: &[Value], previous: bool, options: &[String]) -> Vec<Log> {
-        let all = pods.iter().flat_map(|pod| containers(pod).map(move |it| (pod, it)));
-        let existing = all.filter(|(_, it)| {
-            it["lastState"]["terminated"].is_object()
-                || (!previous && it["state"]["waiting"].is_null())
+        let all =
+            pods.iter().flat_map(|pod| containers(pod).map(move |container| (pod, container)));
+        let existing = all.filter(|(_, container)| {
+            container["lastState"]["terminated"].is_object()
+                || (!previous && container["state"]["waiting"].is_null())
         });
-        Vec::from_iter(existing.map(|(pod, it)| Log {
-            id: json!([pod["metadata"]["uid"], it["name"], it["restartCount"]]).to_string(),
-            pod: name(pod).to_owned(),
-            container: text(&it["name"]).to_owned(),
-            is_running: it["state"]["running"].is_object(),
-            options: options.iter().cloned().chain(previous.then(|| "--previous".into())).collect(),
-            ..Log::default()
+        Vec::from_iter(existing.map(|(pod, container)| {
+            Log {
+                id: json!([pod["metadata"]["uid"], container["name"], container["restartCount"]])
+                    .to_string(),
+                pod: name(pod).to_owned(),
+                container: text(&container["name"]).to_owned(),
+                is_running: container["state"]["running"].is_object(),
+                options: options
+                    .iter()
+                    .cloned()
+                    .chain(previous.then(|| "--previous".into()))
+                    .collect(),
+                ..Log::default()
+            }
         }))
     }
 

@@ -97,21 +97,24 @@ impl Member {
         // Apache's pods lack the cluster's label until their adoption has begun.
         let runs_apache = facts.resource.apache_pods().contains(&known.pod);
         let is_missing = facts.pods.is_some() && pod.is_none() && report.is_none() && !runs_apache;
-        let idle = report.filter(|it| !it.serving);
+        let idle = report.filter(|report| !report.serving);
         let problem = (pod.and_then(pod_problem))
             .or(is_missing.then(|| "the pod does not exist".to_owned()))
-            .or(idle.map(|it| it.fault.clone().unwrap_or("does not serve clients".to_owned())))
+            .or(idle
+                .map(|report| report.fault.clone().unwrap_or("does not serve clients".to_owned())))
             .or(pod
-                .and_then(|it| false_condition(it, "Ready"))
+                .and_then(|pod| false_condition(pod, "Ready"))
                 .map(|_| "the pod is not ready".to_owned()));
         let (is_down, problem) = (problem.is_some(), problem.or(unreachable));
+
         let state = match report {
             Some(report) => report.state.to_string(),
             None if problem.is_some() => "unknown".to_owned(),
             None => format!("{:?}", known.mode).to_lowercase(),
         };
         let lag = format!("{}_learner_lag_ms", known.id);
-        let restarts = |pod| containers(pod).filter_map(|it| it["restartCount"].as_u64()).max();
+        let restarts =
+            |pod| containers(pod).filter_map(|container| container["restartCount"].as_u64()).max();
         Member {
             pod: member.to_owned(),
             role: format!("{:?}", known.role).to_lowercase(),
@@ -120,9 +123,15 @@ impl Member {
                 .map_or(known.node.as_deref(), |pod| pod["spec"]["nodeName"].as_str())
                 .map(Into::into),
             zone: known.zone.clone(),
-            lag_ms: facts.monitors.iter().find_map(|it| it[&lag].as_f64()).map(|ms| ms as u64),
-            connections: report.map(|it| it.connections),
-            disk_free_bytes: report.and_then(|it| it.disk.as_ref()).map(|it| it.free_bytes),
+            lag_ms: facts
+                .monitors
+                .iter()
+                .find_map(|monitor| monitor[&lag].as_f64())
+                .map(|ms| ms as u64),
+            connections: report.map(|report| report.connections),
+            disk_free_bytes: report
+                .and_then(|report| report.disk.as_ref())
+                .map(|disk| disk.free_bytes),
             restarts: pod.and_then(restarts),
             problem,
             is_down,
@@ -148,13 +157,13 @@ impl Member {
 pub(super) fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
     ["initContainerStatuses", "containerStatuses"]
         .into_iter()
-        .flat_map(|it| elements(&pod["status"][it]))
+        .flat_map(|key| elements(&pod["status"][key]))
 }
 
 fn false_condition<'a>(pod: &'a Value, kind: &str) -> Option<&'a Value> {
     elements(&pod["status"]["conditions"])
         .iter()
-        .find(|it| it["type"] == kind && it["status"] == "False")
+        .find(|condition| condition["type"] == kind && condition["status"] == "False")
 }
 
 /// Why a pod does not run, according to Kubernetes.
@@ -162,14 +171,14 @@ pub(super) fn pod_problem(pod: &Value) -> Option<String> {
     if !pod["metadata"]["deletionTimestamp"].is_null() {
         return Some("the pod is being deleted".to_owned());
     }
-    if let Some(it) = false_condition(pod, "PodScheduled") {
-        let (spec, why) = (&pod["spec"], text(&it["message"]));
+    if let Some(condition) = false_condition(pod, "PodScheduled") {
+        let (spec, why) = (&pod["spec"], text(&condition["message"]));
         let rules = [(spec, "nodeSelector"), (&spec["affinity"], "nodeAffinity")]
             .map(|(parent, key)| Some(format!(" with the {key} {}", parent.get(key)?)));
         let rules = String::from_iter(rules.into_iter().flatten());
         return Some(format!("the pod{rules} can't be scheduled: {why}"));
     }
-    let container = containers(pod).find(|it| it["state"]["waiting"].is_object())?;
+    let container = containers(pod).find(|container| container["state"]["waiting"].is_object())?;
     let (waiting, last) = (&container["state"]["waiting"], &container["lastState"]["terminated"]);
     let why = [&waiting["reason"], &last["reason"], &waiting["message"]];
     let why = Vec::from_iter(why.into_iter().filter_map(Value::as_str)).join(", ");
@@ -181,8 +190,9 @@ fn undo_from(facts: &Facts) -> Option<Timestamp> {
     let status = &facts.resource.status;
     let recorded = |time: &Option<Time>| Timestamp::from_second(time.as_ref()?.0.as_second()).ok();
     // Rounded up, so that the printed second can be restored.
-    let on_disks = facts.reports.values().filter_map(|it| {
-        Timestamp::from_millisecond(it.disk.as_ref()?.undo_from?.time.0.saturating_add(999)).ok()
+    let on_disks = facts.reports.values().filter_map(|report| {
+        Timestamp::from_millisecond(report.disk.as_ref()?.undo_from?.time.0.saturating_add(999))
+            .ok()
     });
     let on_disks = on_disks.min().or(recorded(&status.undo_from));
     on_disks
@@ -196,27 +206,44 @@ impl Overview {
         let (resource, status) = (&facts.resource, facts.resource.status.clone());
         let conditions = Condition::all_of(resource);
         let stale = staleness(resource, &facts.lease, facts.now);
-        let members =
-            Vec::from_iter(resource.expected_members().iter().map(|it| Member::new(it, facts)));
-        let certificates = || facts.reports.values().map(|it| &it.certificates);
+        let members = Vec::from_iter(
+            resource.expected_members().iter().map(|known| Member::new(known, facts)),
+        );
+        let certificates = || facts.reports.values().map(|report| &report.certificates);
         let expiries = [
-            ("clients", certificates().flat_map(|it| &it.clients).map(|it| it.expires).min()),
-            ("members", certificates().flat_map(|it| &it.members).map(|it| it.expires).min()),
+            (
+                "clients",
+                certificates()
+                    .flat_map(|all| &all.clients)
+                    .map(|certificate| certificate.expires)
+                    .min(),
+            ),
+            (
+                "members",
+                certificates()
+                    .flat_map(|all| &all.members)
+                    .map(|certificate| certificate.expires)
+                    .min(),
+            ),
         ];
+
         let soon = facts.now.as_second() + CERTIFICATE_DAYS_MIN * 86_400;
         let has_warning = stale.is_some()
             || status.warnings.as_ref().is_some_and(|warnings| !warnings.is_empty())
-            || expiries.iter().filter_map(|it| it.1).any(|end| end < soon)
-            || members.iter().any(|it| it.problem.is_some() || it.lag_ms > Some(LAG_MS_MAX));
+            || expiries.iter().filter_map(|(_, end)| *end).any(|end| end < soon)
+            || members
+                .iter()
+                .any(|member| member.problem.is_some() || member.lag_ms > Some(LAG_MS_MAX));
         // Without a running operator, the conditions do not show this.
-        let voters = || members.iter().filter(|it| it.role == "voter");
-        let down = voters().filter(|it| it.is_down).count();
+        let voters = || members.iter().filter(|member| member.role == "voter");
+        let down = voters().filter(|member| member.is_down).count();
         let lacks_quorum = down > 0 && 2 * down >= voters().count();
         let severity = conditions
             .first()
             .and_then(Condition::severity)
             .or(lacks_quorum.then_some(Severity::Error))
             .or(has_warning.then_some(Severity::Warning));
+
         let expiries = expiries.into_iter().filter_map(|(peers, end)| {
             Some((peers, Timestamp::from_second(end?).ok()?.to_string()))
         });
@@ -250,9 +277,9 @@ impl Overview {
     }
 
     fn summary(&self) -> &str {
-        match self.conditions.first().filter(|it| it.severity().is_some()) {
+        match self.conditions.first().filter(|condition| condition.severity().is_some()) {
             Some(worst) => &worst.reason,
-            None if self.members.iter().any(|it| it.is_down) => "NotReady",
+            None if self.members.iter().any(|member| member.is_down) => "NotReady",
             None if self.stale.is_some() => "Unknown",
             None if self.severity.is_some() => "Ready, with warnings",
             None => "Ready",
@@ -265,17 +292,18 @@ impl Overview {
         let stale = self.stale.iter().map(|why| printable(&format!("The status is stale: {why}.")));
         head.extend(stale.map(|line| paint(&line, Color::Yellow)));
 
-        let rows = self.conditions.iter().map(|it| {
-            [&it.name, &it.status, &it.reason, &it.last_transition_time].map(String::clone)
+        let rows = self.conditions.iter().map(|condition| {
+            [&condition.name, &condition.status, &condition.reason, &condition.last_transition_time]
+                .map(String::clone)
         });
         let mut conditions = titled(["CONDITION", "STATUS", "REASON", "SINCE"], rows);
         let mut messages = Vec::new();
-        for (line, it) in conditions.iter_mut().skip(1).zip(&self.conditions) {
-            if let Some(severity) = it.severity() {
+        for (line, condition) in conditions.iter_mut().skip(1).zip(&self.conditions) {
+            if let Some(severity) = condition.severity() {
                 *line = paint(line, severity.colour());
-                if !messages.contains(&&it.message) {
-                    *line += &format!("\n  {}", printable(&it.message));
-                    messages.push(&it.message);
+                if !messages.contains(&&condition.message) {
+                    *line += &format!("\n  {}", printable(&condition.message));
+                    messages.push(&condition.message);
                 }
             }
         }
@@ -283,8 +311,8 @@ impl Overview {
         let titles =
             ["MEMBER", "ROLE", "STATE", "LAG", "CLIENTS", "DISK FREE", "RESTARTS", "NODE", "ZONE"];
         let mut members = titled(titles, self.members.iter().map(Member::row));
-        for (line, it) in members.iter_mut().skip(1).zip(&self.members) {
-            if let Some(problem) = &it.problem {
+        for (line, member) in members.iter_mut().skip(1).zip(&self.members) {
+            if let Some(problem) = &member.problem {
                 *line = format!("{}\n  {}", paint(line, Color::Red), printable(problem));
             }
         }
@@ -350,7 +378,8 @@ fn next_commands(
     {
         next.push(kubectl.in_namespace(operator).advice(&["get", "deployments,pods"]));
     }
-    if let Some(Member { pod, node, restarts, .. }) = members.iter().find(|it| it.problem.is_some())
+    if let Some(Member { pod, node, restarts, .. }) =
+        members.iter().find(|member| member.problem.is_some())
     {
         next.push(kubectl.advice(&["events", "--for", &format!("pod/{pod}")]));
         next.push(match (node, restarts) {
@@ -367,7 +396,7 @@ fn next_commands(
         Reason::Stopped,
     ]
     .map(Reason::name);
-    if conditions.iter().any(|it| needs_edit.contains(&it.reason.as_str())) {
+    if conditions.iter().any(|condition| needs_edit.contains(&condition.reason.as_str())) {
         next.push(edit);
     }
     if !members.is_empty() && resource.apache_pods().is_empty() {
@@ -382,20 +411,24 @@ pub(super) fn list(all: &[Overview]) -> String {
     if all.is_empty() {
         return "No namespace has a ZooKeeperCluster.\n".to_owned();
     }
-    let rows = all.iter().map(|it| {
-        let [ready, voters] = [it.status.ready_replicas, it.status.replicas].map(cell);
+    let rows = all.iter().map(|overview| {
+        let leader = overview.members.iter().find(|member| member.state == "leading");
+        let [ready, voters] = [overview.status.ready_replicas, overview.status.replicas].map(cell);
         [
-            it.namespace.clone(),
-            it.name.clone(),
+            overview.namespace.clone(),
+            overview.name.clone(),
             format!("{ready}/{voters}"),
-            cell(it.members.iter().find(|it| it.state == "leading").map(|it| &it.pod)),
-            cell(it.status.version.as_ref()),
-            cell(it.undo_from.as_ref()),
-            it.summary().to_owned() + if it.stale.is_some() { " (stale)" } else { "" },
+            cell(leader.map(|member| &member.pod)),
+            cell(overview.status.version.as_ref()),
+            cell(overview.undo_from.as_ref()),
+            overview.summary().to_owned() + if overview.stale.is_some() { " (stale)" } else { "" },
         ]
     });
     let titles = ["NAMESPACE", "NAME", "VOTERS", "LEADER", "VERSION", "UNDO FROM", "STATUS"];
-    let next = all.iter().filter(|it| it.severity.is_some()).flat_map(|it| it.next.clone());
+    let next = all
+        .iter()
+        .filter(|overview| overview.severity.is_some())
+        .flat_map(|overview| overview.next.clone());
     paragraphs([titled(titles, rows), advice(&Vec::from_iter(next))])
 }
 

@@ -32,7 +32,7 @@ const FILES: &str = "/data/version-2 /data-log/version-2 /conf/zoo.cfg /commands
 const QUOTED_BYTES_MIN: usize = 5;
 
 fn is_in(list: &str, key: &str) -> bool {
-    list.split(' ').any(|it| it == key)
+    list.split(' ').any(|listed| listed == key)
 }
 
 /// Whether the field `key` of the object `parent` has a value that a person chose freely.
@@ -46,7 +46,7 @@ fn is_private(parent: &str, key: &str, value: &Value) -> bool {
             !is_plain
                 || ["pass", "pwd", "secret", "token", "key", "user", "credential"]
                     .iter()
-                    .any(|it| lower.contains(it))
+                    .any(|word| lower.contains(word))
         }
         "annotations" => true,
         _ => is_in("value args command", key) && value[0] != "/zabra",
@@ -55,8 +55,8 @@ fn is_private(parent: &str, key: &str, value: &Value) -> bool {
 
 /// Whether only the server writes this container's output. The operator has the same rule.
 pub(super) fn is_server(pod: &Value, container: &str) -> bool {
-    let all = ["initContainers", "containers"].map(|it| elements(&pod["spec"][it]));
-    let Some(spec) = all.into_iter().flatten().find(|it| it["name"] == container) else {
+    let all = ["initContainers", "containers"].map(|key| elements(&pod["spec"][key]));
+    let Some(spec) = all.into_iter().flatten().find(|spec| spec["name"] == container) else {
         return false;
     };
     let mut words = elements(&spec["command"]).iter().chain(elements(&spec["args"])).map(text);
@@ -91,10 +91,14 @@ impl Redactor {
 
     fn collect(&mut self, parent: &str, value: &Value, is_secret: bool) {
         match value {
-            Value::Array(all) => all.iter().for_each(|it| self.collect(parent, it, is_secret)),
+            Value::Array(all) => {
+                all.iter().for_each(|element| self.collect(parent, element, is_secret))
+            }
             Value::Object(fields) => {
                 // The last message of a sidecar is a part of its log.
-                for other in containers(value).filter(|it| !is_server(value, text(&it["name"]))) {
+                for other in
+                    containers(value).filter(|status| !is_server(value, text(&status["name"])))
+                {
                     for state in ["state", "lastState"] {
                         self.add(text(&other[state]["terminated"]["message"]));
                     }
@@ -103,7 +107,7 @@ impl Redactor {
                 let repeats = |key: &str| {
                     ["default-container", "helm.sh/", in_api_group!("")]
                         .iter()
-                        .any(|it| key.contains(it))
+                        .any(|part| key.contains(part))
                 };
                 for (key, value) in fields.iter().filter(|(key, _)| !repeats(key)) {
                     self.collect(key, value, is_secret || is_private(parent, key, value));
@@ -116,11 +120,11 @@ impl Redactor {
     }
 
     fn add(&mut self, secret: &str) {
-        let assigned = secret.split_whitespace().filter_map(|it| Some(it.split_once('=')?.1));
-        for part in secret.lines().chain(assigned).filter(|it| it.len() >= QUOTED_BYTES_MIN) {
+        let assigned = secret.split_whitespace().filter_map(|word| Some(word.split_once('=')?.1));
+        for part in secret.lines().chain(assigned).filter(|part| part.len() >= QUOTED_BYTES_MIN) {
             let quoted = format!("{part:?}");
             let forms = [part, &quoted[1..quoted.len() - 1]];
-            self.0.extend(forms.map(|it| (Reverse(it.len()), it.to_owned())));
+            self.0.extend(forms.map(|form| (Reverse(form.len()), form.to_owned())));
         }
     }
 
@@ -128,7 +132,7 @@ impl Redactor {
     pub(super) fn redact(&self, key: &str, value: &mut Value) {
         match value {
             Value::Object(_) if is_in(PUBLIC, key) => {}
-            Value::Array(all) => all.iter_mut().for_each(|it| self.redact(key, it)),
+            Value::Array(all) => all.iter_mut().for_each(|element| self.redact(key, element)),
             Value::Object(fields) => {
                 fields.remove("managedFields");
                 for (field, value) in fields {
@@ -151,12 +155,12 @@ impl Redactor {
     fn sentence(&self, text: &str) -> String {
         // Kubernetes quotes the end of a failed container's log, which includes the audit log.
         let audit = ["\"audit\"", "znode", "\"acl\"", "\"result\"", "operation="];
-        let is_audit = |line: &str| audit.iter().any(|it| line.contains(it));
+        let is_audit = |line: &str| audit.iter().any(|marker| line.contains(marker));
         let lines = text.lines().map(|line| if is_audit(line) { REDACTED } else { line });
         let text = Vec::from_iter(lines).join("\n");
         let text = self.0.iter().fold(text, |text, (_, secret)| text.replace(secret, REDACTED));
         let words = text.split_inclusive(char::is_whitespace);
-        words.map(|it| redact_word(it.trim_end()) + &it[it.trim_end().len()..]).collect()
+        words.map(|word| redact_word(word.trim_end()) + &word[word.trim_end().len()..]).collect()
     }
 }
 
@@ -165,14 +169,17 @@ fn redact_word(word: &str) -> String {
     if let Some((scheme, rest)) = word.split_once("://") {
         let (address, query) = rest.split_once(['?', '#']).unwrap_or((rest, ""));
         // A password may contain `?`, and a query `@`.
-        let address = address.rsplit('@').next().filter(|_| !query.contains('@'));
-        return format!("{scheme}://{}", address.unwrap_or(REDACTED));
+        if query.contains('@') {
+            return format!("{scheme}://{REDACTED}");
+        }
+        let without_login = address.rsplit_once('@').map_or(address, |(_, host)| host);
+        return format!("{scheme}://{without_login}");
     }
     match word.find('/').map(|at| word.split_at(at)) {
         Some((before, path))
             if !before.ends_with(char::is_alphanumeric)
                 && path.contains(char::is_alphanumeric)
-                && !FILES.split(' ').any(|it| path.starts_with(it)) =>
+                && !FILES.split(' ').any(|file| path.starts_with(file)) =>
         {
             format!("{before}{REDACTED}")
         }

@@ -49,7 +49,7 @@ impl Report {
         let missing = Vec::from_iter(report["notRead"].as_object().into_iter().flatten());
         let exit = (!missing.is_empty()).then_some(Exit::Partial);
         let content: String =
-            format!("{report:#}").lines().map(|it| printable_json(it) + "\n").collect();
+            format!("{report:#}").lines().map(|line| printable_json(line) + "\n").collect();
         let file = self.file.unwrap_or_else(|| {
             let time = Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
             format!("zk-report-{}-{time}.json", name(&report["resource"]))
@@ -101,7 +101,7 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
     let mut not_read = NotRead(facts.not_read.into_iter().chain(facts.unreachable).collect());
     let pods = facts.pods.unwrap_or_default();
     let objects =
-        Vec::from_iter(KINDS.iter().zip(lists).flat_map(|(kind, it)| not_read.items(kind, it)));
+        Vec::from_iter(KINDS.iter().zip(lists).flat_map(|(kind, list)| not_read.items(kind, list)));
     let mut names =
         BTreeSet::from_iter(objects.iter().chain(&pods).chain([&resource.json]).map(name));
     names.extend(resource.expected_members().iter().map(|member| member.pod.as_str()));
@@ -143,14 +143,15 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
         let list = kubectl.get(&["pods", "--selector=app.kubernetes.io/component=operator"]).await;
         let pods = list.as_ref().map_or(&[][..], |list| elements(&list["items"]));
         let own = pods.iter().flat_map(operators);
-        report["versions"]["operator"] = own.map(|it| it["image"].clone()).collect();
+        report["versions"]["operator"] = own.map(|container| container["image"].clone()).collect();
         // Other lines may be about the clusters of other teams.
         let is_own = |line: &Line| {
             let suffix = text(&line.fields["name"]).strip_prefix(resource.name());
             line.fields["namespace"] == resource.namespace()
-                && suffix.is_some_and(|it| it.is_empty() || it.starts_with('-'))
+                && suffix.is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('-'))
         };
-        let is_operator = |pod: &Value, name: &str| operators(pod).any(|it| it["name"] == name);
+        let is_operator =
+            |pod: &Value, name: &str| operators(pod).any(|container| container["name"] == name);
         report["operatorLogs"] = read(&kubectl, logs_of(pods, is_operator), &is_own).await?;
         not_read.value("operatorLogs", list);
     }
@@ -161,7 +162,9 @@ async fn gather(target: &Target) -> Result<Value, Failure> {
 
 /// The containers of a pod that run the operator.
 fn operators(pod: &Value) -> impl Iterator<Item = &Value> {
-    elements(&pod["spec"]["containers"]).iter().filter(|it| it["command"][0] == "/zabra-operator")
+    elements(&pod["spec"]["containers"])
+        .iter()
+        .filter(|container| container["command"][0] == "/zabra-operator")
 }
 
 /// The current and previous logs of one program. Other programs may log anything.

@@ -35,6 +35,7 @@ impl Status {
     pub(super) async fn execute(self) -> Result<Option<Exit>, Failure> {
         if self.all_namespaces {
             let mut kubectl = self.selection.kubectl.resolve().await;
+            // The first read has no timeout, because kubectl may ask a person to log in.
             let first = self.read_all(&kubectl).await?;
             kubectl.timeout = Some(self.selection.timeout());
             return self.show(first, async || self.read_all(&kubectl).await).await;
@@ -69,7 +70,7 @@ impl Status {
 
     fn render(&self, all: &[Overview]) -> String {
         match self.printing.output {
-            Output::Json => all.iter().map(|it| json_line(&json!(it))).collect(),
+            Output::Json => all.iter().map(|overview| json_line(&json!(overview))).collect(),
             Output::Text if self.all_namespaces => overview::list(all),
             Output::Text => all.iter().map(Overview::text).collect(),
         }
@@ -83,7 +84,11 @@ impl Status {
         let (mut shown, mut current) = (String::new(), self.render(&first));
         if !self.watch {
             print(&current)?;
-            return Ok(first.iter().filter_map(|it| it.severity).min().map(Severity::exit));
+            return Ok(first
+                .iter()
+                .filter_map(|overview| overview.severity)
+                .min()
+                .map(Severity::exit));
         }
         loop {
             let heading = match self.printing.output {

@@ -66,7 +66,8 @@ pub(super) fn with_help(program: Command) -> Command {
     };
     let examples = EXAMPLES.lines().filter_map(|line| Example::parse(line, prompt));
     let exists = |name: &&str| program.find_subcommand(name).is_some();
-    let examples = Vec::from_iter(examples.filter(|it| it.path.first().is_some_and(exists)));
+    let examples =
+        Vec::from_iter(examples.filter(|example| example.path.first().is_some_and(exists)));
     let exit_codes = section(&program, "Exit codes", EXIT_CODES);
     let program = describe(program, &[], &examples);
     let text = format!("{}\n\n{exit_codes}", program.get_after_help().unwrap_or(&"".into()).ansi());
@@ -74,17 +75,21 @@ pub(super) fn with_help(program: Command) -> Command {
 }
 
 fn describe(command: Command, path: &[&str], examples: &[Example]) -> Command {
-    let is_below = |it: &Example| it.path.starts_with(path);
-    let shown = examples.iter().filter(|it| it.path == path || it.is_in_overview && is_below(it));
-    let lines: String = shown.map(|it| it.text.as_str()).collect();
+    let is_below = |example: &Example| example.path.starts_with(path);
+    let shown = examples
+        .iter()
+        .filter(|example| example.path == path || example.is_in_overview && is_below(example));
+    let lines: String = shown.map(|example| example.text.as_str()).collect();
     let mut text = section(&command, "Examples", &lines);
     if let Some(own) = command.get_after_help() {
         text += &format!("\n\n{}", own.ansi());
     }
     command
         .after_help(text)
-        .display_order(examples.iter().take_while(|it| !is_below(it)).count())
-        .mut_args(|it| if is_connection_option(&it) { it.help_heading("Connection") } else { it })
+        .display_order(examples.iter().take_while(|example| !is_below(example)).count())
+        .mut_args(|option| {
+            if is_connection_option(&option) { option.help_heading("Connection") } else { option }
+        })
         .mut_subcommands(|inner| {
             let name = inner.get_name().to_owned();
             describe(inner, &[path, &[name.as_str()]].concat(), examples)

@@ -70,25 +70,28 @@ fn tips(error: &clap::Error, line: &SortedLine<'_>) -> Vec<String> {
     {
         tips.push("the node's PATH is missing or misplaced; / is the whole tree".to_owned());
     }
-    for hidden in line.outer.iter().flat_map(|it| it.get_arguments()) {
+    for hidden in line.outer.iter().flat_map(|outer| outer.get_arguments()) {
         if let (Some(short), Some(long)) = (hidden.get_short(), hidden.get_long())
             && command.get_arguments().any(|own| own.get_short() == Some(short))
             && line
                 .words
                 .iter()
                 .rev()
-                .take_while(|it| *it != command.get_name())
-                .any(|it| *it == *format!("-{short}"))
+                .take_while(|word| *word != command.get_name())
+                .any(|word| *word == *format!("-{short}"))
         {
             tips.push(format!("{command} has its own -{short}; for the {long}, write --{long}"));
         }
     }
     let unknown = context(ContextKind::InvalidSubcommand);
-    if let Some(inner) = command.get_subcommands().find_map(|it| it.find_subcommand(&unknown)) {
+    if let Some(inner) = command.get_subcommands().find_map(|child| child.find_subcommand(&unknown))
+    {
         command = inner;
     }
     if !command.is_subcommand_required_set() {
-        tips.extend(help::examples_of(command).first().map(|it| format!("for example: {it}")));
+        tips.extend(
+            help::examples_of(command).first().map(|example| format!("for example: {example}")),
+        );
     }
     tips
 }
@@ -97,15 +100,19 @@ fn tips(error: &clap::Error, line: &SortedLine<'_>) -> Vec<String> {
 pub(crate) fn candidates(mut program: Command, before: &[&str], prefix: &str) -> Vec<String> {
     program.build();
     let SortedLine { outer, command, .. } = sort(&program, with_long_options(before));
-    let inherited = outer.iter().flat_map(|it| it.get_arguments()).filter(|it| is_common(it));
+    let inherited =
+        outer.iter().flat_map(|outer| outer.get_arguments()).filter(|option| is_common(option));
     let options = command.get_arguments().chain(inherited).chain(common_options(command));
     let name = |option: &Arg| match option.get_long() {
         Some(long) => Some(format!("--{long}")),
         None => option.get_short().map(|short| format!("-{short}")),
     };
-    let options = options.filter(|_| prefix.starts_with('-')).filter_map(name);
-    let names = command.get_subcommands().map(Command::to_string).chain(options);
-    let mut names = Vec::from_iter(names.filter(|name| name.starts_with(prefix)));
+
+    let mut names = Vec::from_iter(command.get_subcommands().map(Command::to_string));
+    if prefix.starts_with('-') {
+        names.extend(options.filter_map(name));
+    }
+    names.retain(|name| name.starts_with(prefix));
     names.sort();
     names.dedup();
     names

@@ -59,13 +59,16 @@ pub(super) fn common_options(command: &Command) -> Vec<&Arg> {
 /// The option that `word` names, and the value within the word. For `-sv3`, that is `-v` and `3`.
 fn find<'a, 'w>(options: &[&'a Arg], word: &'w str) -> Option<(&'a Arg, Option<&'w str>)> {
     if let Some(long) = word.strip_prefix("--") {
-        let (name, value) = long.split_once('=').map_or((long, None), |it| (it.0, Some(it.1)));
-        return Some((options.iter().find(|it| it.get_long() == Some(name))?, value));
+        let (name, value) = match long.split_once('=') {
+            Some((name, value)) => (name, Some(value)),
+            None => (long, None),
+        };
+        return Some((options.iter().find(|option| option.get_long() == Some(name))?, value));
     }
     let mut letters = word.strip_prefix('-')?.chars();
     loop {
         let letter = letters.next()?;
-        let option = options.iter().find(|it| it.get_short() == Some(letter))?;
+        let option = options.iter().find(|option| option.get_short() == Some(letter))?;
         match letters.as_str() {
             "" => return Some((option, None)),
             value if option.get_action().takes_values() => {
@@ -98,7 +101,7 @@ pub(super) fn sort(program: &Command, words: Vec<OsString>) -> SortedLine<'_> {
             continue;
         };
         let expected = level.command.get_positionals().nth(level.others.len());
-        if own.is_none() && expected.is_some_and(|it| it.get_id() == "data") {
+        if own.is_none() && expected.is_some_and(|argument| argument.get_id() == "data") {
             at_data = Some(text.clone());
         }
         let mut next = None;
@@ -110,7 +113,7 @@ pub(super) fn sort(program: &Command, words: Vec<OsString>) -> SortedLine<'_> {
                 break;
             }
         }
-        let value = value.or(next.as_ref().and_then(|it| it.to_str()));
+        let value = value.or(next.as_ref().and_then(|next| next.to_str()));
         prints_json |= (option.get_long(), value) == (Some("output"), Some("json"));
         let both = [word].into_iter().chain(next);
         match own {
@@ -118,15 +121,18 @@ pub(super) fn sort(program: &Command, words: Vec<OsString>) -> SortedLine<'_> {
             None => misplaced.push((option.get_long(), both)),
         }
     }
+
     for (name, words) in misplaced {
-        let has_option = |it: &Command| it.get_arguments().any(|it| it.get_long() == name);
-        let owner = levels.iter_mut().find(|it| has_option(it.command)).unwrap_or(&mut level);
+        let has_option =
+            |command: &Command| command.get_arguments().any(|option| option.get_long() == name);
+        let owner = levels.iter_mut().find(|level| has_option(level.command)).unwrap_or(&mut level);
         // Without a command, clap prints the help or names the unknown command.
         if !owner.command.is_subcommand_required_set() {
             owner.options.extend(words);
         }
     }
-    let (outer, command) = (levels.iter().map(|it| it.command).collect(), level.command);
-    let words = levels.into_iter().chain([level]).flat_map(|it| [it.options, it.others]).flatten();
+    let (outer, command) = (levels.iter().map(|level| level.command).collect(), level.command);
+    let words =
+        levels.into_iter().chain([level]).flat_map(|level| [level.options, level.others]).flatten();
     SortedLine { outer, command, words: words.collect(), prints_json, ambiguous }
 }

@@ -17,10 +17,10 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut DoctorReport) 
             Error,
             Check::Damage,
             format!("A server can't load this data: {damage}."),
-            "If the server has a dataLogDir, first check that --data-log-dir names it, and --data-dir \
-             the dataDir. If the error stays and the server still serves, don't stop it: first download a \
-             snapshot. Restart a member only if a majority of the voters serves without it; it then copies \
-             the leader's data. If no server serves, restore a backup, or see \
+            "If the server has a dataLogDir, first check that --data-log-dir names that directory, \
+             and --data-dir the dataDir. If the error stays and the server still serves, download a \
+             snapshot before you stop the server. Restart a member only if the other members have a \
+             quorum; the restarted member then copies the leader's data. If no server serves, restore a backup, or see \
              `zabra accept-loss --help`.",
         ),
     }
@@ -81,8 +81,9 @@ pub(super) fn disk_space(disks: &[Disk], report: &mut DoctorReport) {
                 "{} has {free} free of {size}. A member with a full disk stops serving.",
                 disk.name
             ),
-            "Enlarge the disk (spec.storage), or set autopurge.purgeInterval. If an archive fails, repair \
-             it: old logs wait for it. `zabra purge` would delete them without a backup.",
+            "Enlarge the disk (spec.storage), or set autopurge.purgeInterval. If uploads to the \
+             archive fail, repair the archive: members keep old logs until they are uploaded. \
+             `zabra purge` would delete those logs without a backup.",
         );
     }
 }

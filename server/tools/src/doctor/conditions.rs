@@ -33,7 +33,7 @@ impl Condition {
             message: condition.message,
             last_transition_time: condition.last_transition_time.0.to_string(),
         }));
-        all.sort_by_key(|it| (it.severity().is_none(), it.severity()));
+        all.sort_by_key(|condition| (condition.severity().is_none(), condition.severity()));
         all
     }
 
@@ -62,7 +62,8 @@ pub(crate) fn staleness(
     lease: &Value,
     now: Timestamp,
 ) -> Option<String> {
-    let renewed = lease["spec"]["renewTime"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
+    let renewed =
+        lease["spec"]["renewTime"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
     // The operator takes a longer Lease while the API server is slow.
     let seconds = lease["spec"]["leaseDurationSeconds"].as_i64().unwrap_or(0);
     if let Some(renewed) = renewed
@@ -89,7 +90,9 @@ pub(super) fn check(
     let mut reasons = BTreeSet::new();
     for condition in &Condition::all_of(cluster) {
         let Condition { name, status, reason, message, .. } = condition;
-        if let Some(severity) = condition.severity().filter(|_| reasons.insert(reason.clone())) {
+        if let Some(severity) = condition.severity()
+            && reasons.insert(reason.clone())
+        {
             let problem = format!("{subject} has {name}={status} ({reason}): {message}.");
             let advice =
                 "Follow the message. A change continues by itself, unless a pod can't run.";

@@ -147,7 +147,9 @@ fn has_unasked_voters(facts: &EnsembleFacts) -> bool {
 }
 
 fn settings(members: &[MemberFacts], report: &mut DoctorReport) {
-    for setting in BTreeSet::from_iter(members.iter().flat_map(|it| &it.status.settings.missing)) {
+    for setting in
+        BTreeSet::from_iter(members.iter().flat_map(|member| &member.status.settings.missing))
+    {
         report.add(
             Warning,
             Check::Settings,
@@ -333,7 +335,7 @@ fn access(members: &[MemberFacts], report: &mut DoctorReport) {
     // A member that does not serve may have an empty tree.
     let serving = members.iter().filter(|member| member.status.serving);
     let pages: Vec<_> =
-        serving.filter_map(|it| report.require(Check::Access, &it.diagnostics)).collect();
+        serving.filter_map(|member| report.require(Check::Access, &member.diagnostics)).collect();
     if pages.iter().any(|page| page.is_root_unprotected) {
         checks::unprotected_root("the ensemble", report);
     }
@@ -481,7 +483,7 @@ pub(super) fn archive(facts: &EnsembleFacts, report: &mut DoctorReport) {
         |severity, text: String, advice| report.add(severity, Check::Backups, text, advice);
     let mut has_archiver = false;
     for MemberFacts { name, status, .. } in &facts.members {
-        let Some(archive) = status.archive.as_ref().filter(|it| it.active) else {
+        let Some(archive) = status.archive.as_ref().filter(|archive| archive.active) else {
             continue;
         };
         has_archiver = true;
@@ -536,13 +538,14 @@ pub(super) fn archive(facts: &EnsembleFacts, report: &mut DoctorReport) {
 
 /// Members remember downloads only while they run, so this needs an answer from each of them.
 fn backups(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut DoctorReport) {
-    if facts.members.iter().any(|it| it.status.archive.is_some()) {
+    if facts.members.iter().any(|member| member.status.archive.is_some()) {
         return archive(facts, report);
     }
     let hours = facts.members.iter().map(|member| {
         Some(report.require(Check::Backups, &member.diagnostics)?.without_backup_ms / HOUR_MS)
     });
-    if let Some(Some(hours)) = hours.min()
+    // `None` is the minimum, so one member without an answer skips the warning.
+    if let Some(hours) = hours.min().flatten()
         && hours >= thresholds.max_backup_age_hours
         && facts.unreachable.is_empty()
     {

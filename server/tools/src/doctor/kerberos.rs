@@ -47,7 +47,8 @@ pub(super) fn check(
             );
         }
         let (mut missing, mut unsupported, mut outdated) = (Vec::new(), Vec::new(), Vec::new());
-        for principal in BTreeSet::from_iter(keys.iter().map(|it| &it.principal).chain(expected)) {
+        for principal in BTreeSet::from_iter(keys.iter().map(|key| &key.principal).chain(expected))
+        {
             // A KDC issues tickets for the newest version.
             let own = keys.iter().filter(|key| key.principal.eq_ignore_ascii_case(principal));
             match own.max_by_key(|key| (key.version, key.supported)) {

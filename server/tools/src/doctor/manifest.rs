@@ -91,7 +91,10 @@ pub(super) fn check_settings(cluster: &Value, report: &mut DoctorReport) {
         report.add(
             Warning,
             Check::Storage,
-            format!("{name} keeps its data in the pods. The loss of a majority loses all data."),
+            format!(
+                "{name} keeps its data in the pods. The loss of a majority of the pods can lose \
+                 writes, and the loss of all pods loses all data."
+            ),
             "Unless this is a test, create the cluster with spec.storage.type Persistent.",
         );
     }

@@ -99,7 +99,9 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
         report.verdict = report.observer.as_ref().map(|observer| observer.verdict(has_obstacles));
         report.findings.retain(|finding| !skip.contains(&finding.check));
         report.not_checked.retain(|check, _| !skip.contains(check));
-        report.findings.sort_by_key(|it| (it.check != Check::Conditions, it.severity, it.check));
+        report.findings.sort_by_key(|finding| {
+            (finding.check != Check::Conditions, finding.severity, finding.check)
+        });
         let text = match output {
             Output::Json => json_line(&json!(report)),
             Output::Text if io::stdout().is_terminal() => {
@@ -109,7 +111,7 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
             }
             Output::Text => report.text(usize::MAX, false),
         };
-        let exit = report.findings.iter().map(|it| it.severity).min().map(Severity::exit);
+        let exit = report.findings.iter().map(|finding| finding.severity).min().map(Severity::exit);
         if examined.is_ok() || exit.is_some() {
             print(&text)?;
         }
@@ -188,7 +190,8 @@ async fn examine_ensemble(
         }
         Ok(facts) => {
             ensemble::check(facts, thresholds, report);
-            let keytabs = facts.members.iter().map(|it| (&*it.name, it.status.kerberos.as_ref()));
+            let keytabs =
+                facts.members.iter().map(|member| (&*member.name, member.status.kerberos.as_ref()));
             kerberos::check(&Vec::from_iter(keytabs), &principals, report);
         }
         Err(_) => report.skip(Check::Members, "No member was examined."),
@@ -223,6 +226,6 @@ pub(crate) async fn findings(target: &Target) -> Value {
     let mut report = DoctorReport::default();
     let _listed_as_skipped =
         examine_ensemble(target, &Thresholds::DEFAULT, false, &mut report).await;
-    report.findings.retain(|it| !matches!(it.check, Check::LargeNodes | Check::Load));
+    report.findings.retain(|finding| !matches!(finding.check, Check::LargeNodes | Check::Load));
     json!(report)
 }

@@ -60,7 +60,8 @@ pub(super) fn check(
             Error,
             Check::Members,
             format!("The observer does not follow the ensemble: {reason}."),
-            "Until it does, new writes are neither archived nor compared. Its log says why.",
+            "Read the observer's log for the cause. Until the observer follows again, it neither \
+             archives nor compares new writes.",
         );
     }
     ensemble::check_own_state(observer, facts.now, report);

@@ -97,7 +97,9 @@ pub(super) struct DoctorReport {
 
 /// The names of checks are values, because they do not have the style of keys.
 fn as_list<S: serde::Serializer>(all: &BTreeMap<Check, String>, out: S) -> Result<S::Ok, S::Error> {
-    out.collect_seq(all.iter().map(|it| serde_json::json!({"check": it.0, "reason": it.1})))
+    out.collect_seq(
+        all.iter().map(|(check, reason)| serde_json::json!({"check": check, "reason": reason})),
+    )
 }
 
 /// The width of the labels in front of the text.
@@ -150,7 +152,7 @@ impl DoctorReport {
             }
             out += &paragraph("  to do", Color::Cyan, group[0].advice);
             // A wrapped command could not be pasted.
-            out.extend(group[0].command.iter().map(|it| format!("{:INDENT$}{it}\n", "")));
+            out.extend(group[0].command.iter().map(|command| format!("{:INDENT$}{command}\n", "")));
             out.push('\n');
         }
         for (check, reason) in &self.not_checked {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::broadcast::{Receiver, error::RecvError};
 use zk_client::Event;
 
-const EXPIRED: &str = "the session expired, and with it its ephemeral nodes and watches";
+const EXPIRED: &str = "the session expired, so its ephemeral nodes and watches are gone";
 
 pub(super) struct Events {
     pub(super) receiver: Receiver<Event>,

@@ -273,9 +273,9 @@ impl Interpreter {
     /// The editor has the keys that were typed ahead, and it handles Ctrl-C.
     fn confirm(&mut self, question: &str) -> io::Result<bool> {
         match &mut self.editor {
-            Some(editor) => {
-                Ok(editor.readline(&format!("{question} [y/N] ")).is_ok_and(|it| is_yes(&it)))
-            }
+            Some(editor) => Ok(editor
+                .readline(&format!("{question} [y/N] "))
+                .is_ok_and(|answer| is_yes(&answer))),
             None => confirm(question),
         }
     }

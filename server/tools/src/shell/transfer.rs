@@ -86,8 +86,11 @@ impl Content {
             (None, Some(text)) => Some(BASE64_STANDARD.decode(text)?),
             (Some(_), Some(_)) => return Err(InvalidEntry::TwoValues),
         };
-        let entries = entry.acl.iter().filter(|_| with_acl);
-        let acl = entries.map(|text| parse_entry(text)).collect::<Result<_, _>>()?;
+        let acl = if with_acl {
+            entry.acl.iter().map(|text| parse_entry(text)).collect::<Result<_, _>>()?
+        } else {
+            Vec::new()
+        };
         Ok(Content { data, acl })
     }
 
@@ -249,8 +252,8 @@ impl Executor<'_> {
             let applied = try_join_all(changes.iter().map(|change| self.apply(change))).await;
             applied.or_else(|error| {
                 let advice = match error.code {
-                    ErrorCode::NO_AUTH => "repeat it as the superuser",
-                    _ => "repeat it when this error is resolved",
+                    ErrorCode::NO_AUTH => "repeat the import as the superuser",
+                    _ => "repeat the import when this error is resolved",
                 };
                 refuse_as(
                     Exit::Partial,

@@ -67,7 +67,8 @@ impl Target {
 
     /// Removes options and their values from later advice.
     pub(super) fn deselect(&mut self, options: &[&str]) {
-        while let Some(at) = self.selection.iter().position(|it| options.contains(&it.as_str())) {
+        while let Some(at) = self.selection.iter().position(|word| options.contains(&word.as_str()))
+        {
             self.selection.drain(at..self.selection.len().min(at + 2));
         }
     }
@@ -125,6 +126,6 @@ mod tests {
         let versions =
             [zk_admin_api::member::VERSION, "3.9.3-c26634f34490bb0e", "3.8.0-${mvngit.commit.id}"];
         let line = |version| format!("Zookeeper version: {version}, built on 2024-10-17 23:21 UTC");
-        assert_eq!(versions.map(|it| has_own_version(&line(it))), [true, false, false]);
+        assert_eq!(versions.map(|version| has_own_version(&line(version))), [true, false, false]);
     }
 }

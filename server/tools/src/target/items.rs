@@ -31,7 +31,7 @@ impl Target {
         if let 401 | 403 = response.status().as_u16() {
             return Err(self.login_error(member));
         }
-        if response.headers().get("content-type").is_none_or(|it| it != ITEMS_TYPE) {
+        if response.headers().get("content-type").is_none_or(|kind| kind != ITEMS_TYPE) {
             let text = "the server has no history for this tool; use the same release for both";
             return Err(TargetError::Stream(name(), text.to_owned()));
         }

@@ -49,7 +49,7 @@ impl KubectlOptions {
         // move a running shell to another cluster. In a pod, there is no context.
         if kubectl.context.is_none() {
             let current = kubectl.run(&["config", "current-context"]).await;
-            kubectl.context = current.ok().map(|it| it.trim().to_owned());
+            kubectl.context = current.ok().map(|name| name.trim().to_owned());
         }
         kubectl
     }
@@ -435,6 +435,6 @@ fn kubectl_error(text: String) -> TargetError {
 
 /// klog begins a line with its level and date, such as `E1229`.
 fn is_log_line(line: &str) -> bool {
-    let date = line.strip_prefix(['I', 'W', 'E']).and_then(|it| it.get(..4));
+    let date = line.strip_prefix(['I', 'W', 'E']).and_then(|rest| rest.get(..4));
     date.is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()))
 }

@@ -65,7 +65,9 @@ pub(super) fn listening_users(port: u16) -> Vec<u32> {
             let [_, address, _, "0A", _, _, _, user, ..] = fields[..] else {
                 break;
             };
-            users.extend(user.parse::<u32>().ok().filter(|_| address.ends_with(&suffix)));
+            if address.ends_with(&suffix) {
+                users.extend(user.parse::<u32>().ok());
+            }
         }
     }
     users

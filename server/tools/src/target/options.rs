@@ -116,7 +116,7 @@ impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
             format!("{}{name}", if endpoint.uses_tls { "https://" } else { "" })
         });
         let mut words = option_words([
-            ("--server", self.server.as_ref().map(|it| it.text.clone())),
+            ("--server", self.server.as_ref().map(|server| server.text.clone())),
             ("--admin", admins.reduce(|all, next| format!("{all},{next}"))),
             ("--observer", path_text(&self.observer)),
         ]);
@@ -137,8 +137,8 @@ impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
                 dev.addresses(|member| member.client_port),
                 dev.addresses(|member| member.admin_port),
             ),
-            Local::Member(it) => {
-                ("the installed member", it.client.to_string(), it.admin.to_string())
+            Local::Member(member) => {
+                ("the installed member", member.client.to_string(), member.admin.to_string())
             }
         };
         // Otherwise the same command goes to localhost:2181, which may be another ensemble.

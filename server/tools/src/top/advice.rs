@@ -43,7 +43,7 @@ impl Advice {
 pub(super) fn advice(target: &Target, view: &View, live: &Settings) -> Vec<Advice> {
     let flood = MEASURES.into_iter().find_map(|measure| flood(target, view, live, measure));
     let limits = live.iter().filter_map(|(key, user)| {
-        let limit = key.strip_suffix(".user").filter(|it| it.starts_with(PREFIX))?;
+        let limit = key.strip_suffix(".user").filter(|limit| limit.starts_with(PREFIX))?;
         let rates = MEASURES.map(|(measure, field, _)| {
             Some(format!(", at {} {measure}/s", live.get(&format!("{limit}.{field}"))?))
         });
@@ -81,13 +81,13 @@ fn flood(
         finding += " If that is the real superuser, no limit applies: stop the client.";
     }
     if address.is_none() && user.starts_with("digest:") {
-        finding += " Any client can claim a digest name, so a limit on it could hit others.";
+        finding += " Any client can claim a digest name, so a limit on that name could slow down other clients.";
         return Some(Advice { finding, steps: Vec::new() });
     }
     let user = address.map_or_else(|| user.clone(), |ip| format!("ip:{ip}"));
     let is_limited = live.iter().any(|(key, value)| {
-        let limit = key.strip_suffix(".user").filter(|it| it.starts_with(PREFIX));
-        *value == user && limit.is_some_and(|it| live.contains_key(&format!("{it}.{field}")))
+        let limit = key.strip_suffix(".user").filter(|limit| limit.starts_with(PREFIX));
+        *value == user && limit.is_some_and(|limit| live.contains_key(&format!("{limit}.{field}")))
     });
     // A client can choose a name that zoo.cfg can't express.
     if is_limited || printable(&user).contains('\\') || user.trim_end().ends_with(':') {
@@ -103,7 +103,7 @@ fn flood(
     keys.extend(client.map(|_| (format!("{limit}.perSession"), "true".to_owned())));
     let (how, command) = match target.kubernetes() {
         Some(cluster) => (
-            "It takes up to 2 minutes, and no restart",
+            "The limit takes effect within 2 minutes, without a restart",
             cluster.patch_command(&json!({"config": keys})),
         ),
         None => ("Add to each member's zoo.cfg, without a restart", zoo_cfg(keys.iter())),

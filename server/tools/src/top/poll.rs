@@ -124,7 +124,8 @@ impl<'a> Poller<'a> {
     }
 
     pub(super) fn require_an_answer(&self) -> Result<(), TopError> {
-        let errors: Option<Vec<_>> = self.members.values().map(|it| it.error.as_ref()).collect();
+        let errors: Option<Vec<_>> =
+            self.members.values().map(|member| member.error.as_ref()).collect();
         let Some(errors) = errors else { return Ok(()) };
         let is_denied = errors.iter().any(|error| error.exit() == Exit::Denied);
         let exit = if is_denied { Exit::Denied } else { Exit::Unavailable };

@@ -21,7 +21,9 @@ pub(super) fn lines(view: &View, sort: Measure, rows: usize, width: usize) -> Ve
     let label = |name: &str, role: &str| format!("{name:name_width$}  {role}");
     let mut members = vec![Row::heading(&label("MEMBER", "ROLE"), MEMBER_HEADINGS)];
     members.extend(
-        view.members.iter().map(|it| Row::new(&label(&it.name, &it.role), member_cells(it))),
+        view.members
+            .iter()
+            .map(|member| Row::new(&label(&member.name, &member.role), member_cells(member))),
     );
     lines.extend(align(&members, width));
     let problems = view.members.iter().flat_map(|member| &member.problem);
@@ -29,7 +31,7 @@ pub(super) fn lines(view: &View, sort: Measure, rows: usize, width: usize) -> Ve
 
     let mut load =
         LoadTable { rows: Vec::new(), rows_max: rows, sort, total: view.total.get(sort) };
-    let client = |it: &Client| format!("{} {} {}", it.address, it.session, it.user);
+    let client = |client: &Client| format!("{} {} {}", client.address, client.session, client.user);
     load.add("CLIENT", &view.clients, client);
     load.add("USER", &view.users, String::clone);
     load.add("PATH", &view.paths, String::clone);

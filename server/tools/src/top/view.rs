@@ -173,7 +173,10 @@ impl MemberReadings {
     }
 
     fn current(&self, now: Instant) -> Option<&Reading> {
-        self.latest.as_ref().filter(|_| self.stale_seconds(now).is_none())
+        if self.stale_seconds(now).is_some() {
+            return None;
+        }
+        self.latest.as_ref()
     }
 
     fn row(&self, name: &str, leader: Option<&Reading>, now: Instant) -> MemberRow {

@@ -1,19 +1,27 @@
 //! Groups destructive changes into series, and chooses those that were probably mistakes. No I/O.
 
 use super::authors::{Author, ENSEMBLE};
+use super::nodes::{Nodes, replay};
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
-use zk_admin_api::history::Node;
+use zk_admin_api::history::{Item, Node};
+use zk_protocol::client::describe::operation_name;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_protocol::moment::Position;
 use zk_protocol::paths::{is_same_or_below, parent};
 
 /// Changes of one session with shorter pauses than this count as one series.
-const PAUSE_MS: i64 = 60_000;
+pub(super) const PAUSE_MS: i64 = 60_000;
 /// A busy application must not displace the series of other sessions.
 const SERIES_PER_SESSION: usize = 3;
 const OFFERS_MAX: usize = 5;
+
+/// The zxid that names the state just before a transaction. For the first transaction of an epoch,
+/// that is the epoch's start, which `--at` accepts too.
+pub(super) fn preceding(zxid: Zxid) -> Zxid {
+    Zxid(zxid.0.max(1) - 1)
+}
 
 /// A change of one node.
 pub(super) struct Change {
@@ -28,6 +36,23 @@ pub(super) struct Change {
 }
 
 impl Change {
+    /// If the item is a change, applies it to `nodes` and returns it with the node's two states.
+    pub(super) fn replay(nodes: &mut Nodes, item: Item) -> Option<Self> {
+        let Item::Change(entry) = &item else { return None };
+        let (header, path) = (entry.header, entry.txn.path().unwrap_or_default().to_owned());
+        let before = nodes.get(&path).cloned();
+        replay(nodes, item);
+        let after = nodes.get(&path).cloned();
+        Some(Change {
+            session: Some(header.client_id),
+            at: Position { zxid: header.zxid, time: header.time },
+            operation: operation_name(header.op),
+            path,
+            before,
+            after,
+        })
+    }
+
     pub(super) fn author(&self) -> Option<Author> {
         self.session.map(|session| Author { session, at: self.at })
     }
@@ -40,8 +65,10 @@ impl Change {
             (Some(session), EphemeralKind::Session(owner)) => session == owner,
             (Some(session), _) => session == ENSEMBLE || node.czxid == self.at.zxid,
         };
-        let is_same =
-            self.after.as_ref().is_some_and(|it| it.data == node.data && it.acl == node.acl);
+        let is_same = self
+            .after
+            .as_ref()
+            .is_some_and(|after| after.data == node.data && after.acl == node.acl);
         (!is_routine && !is_same).then_some(node)
     }
 }
@@ -70,6 +97,17 @@ pub(super) struct Series {
     is_listed: bool,
 }
 
+impl Series {
+    /// The value for `restore --at` that undoes the whole series.
+    pub(super) fn undo_zxid(&self) -> Zxid {
+        match self.author {
+            Some(_) => preceding(self.start.zxid),
+            // `start` already is the last transaction before the gap.
+            None => self.start.zxid,
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Accidents {
     /// The last series by session and `is_deletion`.
@@ -80,26 +118,29 @@ pub(super) struct Accidents {
 }
 
 impl Accidents {
-    pub(super) fn add(&mut self, change: &Change, is_listed: bool) {
+    /// Returns the series that the change begins or continues, or `None` if it destroys nothing.
+    pub(super) fn add(&mut self, change: &Change, is_listed: bool) -> Option<&Series> {
         let Change { session, at, .. } = *change;
         if change.before.is_none()
             && session.is_some()
-            && let Some(series) = self.recent.get_mut(&(session, true)).and_then(|it| it.last_mut())
+            && let Some(series) =
+                self.recent.get_mut(&(session, true)).and_then(|all| all.last_mut())
         {
             series.first_create.get_or_insert(at.zxid);
             series.is_interrupted = true;
         }
-        let Some(victim) = change.victim() else { return };
+
+        let victim = change.victim()?;
         let is_deletion = change.after.is_none();
         let recent = self.recent.entry((session, is_deletion)).or_default();
-        let continued = recent.pop_if(|it| match session {
+        let continued = recent.pop_if(|series| match session {
             // A session that keeps creating and deleting nodes does not form one long series.
             Some(_) => {
-                at.time.0.saturating_sub(it.last_time.0) < PAUSE_MS
-                    && (!it.is_interrupted || Some(victim.czxid) < it.first_create)
+                at.time.0.saturating_sub(series.last_time.0) < PAUSE_MS
+                    && (!series.is_interrupted || Some(victim.czxid) < series.first_create)
             }
             // In a gap, only the nodes of one subtree are known to belong together.
-            None => it.start == at && is_same_or_below(&change.path, &it.root),
+            None => series.start == at && is_same_or_below(&change.path, &series.root),
         });
         let mut series = continued.unwrap_or_else(|| Series {
             author: change.author(),
@@ -114,20 +155,24 @@ impl Accidents {
             last_time: at.time,
             is_listed,
         });
-        (series.last_time, series.count) = (at.time, series.count + 1);
+
+        series.last_time = at.time;
+        series.count += 1;
         series.is_interrupted = false;
         if !victim.kind.is_session() {
             series.sample.get_or_insert_with(|| change.path.clone());
         }
-        (series.oldest, series.is_listed) = (series.oldest.min(victim.czxid), is_listed);
+        series.oldest = series.oldest.min(victim.czxid);
+        series.is_listed = is_listed;
         while series.root.len() > 1 && !is_same_or_below(&change.path, &series.root) {
             series.root = parent(&series.root).to_owned();
         }
+
         if is_listed && is_deletion {
-            if self.largest_deletion.iter().all(|it| series.count >= it.count) {
+            if self.largest_deletion.iter().all(|largest| series.count >= largest.count) {
                 self.largest_deletion = Some(series.clone());
             }
-            if self.oldest_node_deletion.iter().all(|it| series.oldest <= it.oldest) {
+            if self.oldest_node_deletion.iter().all(|other| series.oldest <= other.oldest) {
                 self.oldest_node_deletion = Some(series.clone());
             }
         }
@@ -135,14 +180,16 @@ impl Accidents {
             recent.remove(0);
         }
         recent.push(series);
+        recent.last()
     }
 
     /// The series that [`Accidents::likely`] chooses from, newest first.
     pub(super) fn candidates(&self) -> Vec<&Series> {
         /// Limits the requests for their authors.
         const RECENT_MAX: usize = 5000;
-        let mut all = Vec::from_iter(self.recent.values().flatten().filter(|it| it.is_listed));
-        all.sort_by_key(|it| (Reverse(it.start.zxid), &it.root));
+        let mut all =
+            Vec::from_iter(self.recent.values().flatten().filter(|series| series.is_listed));
+        all.sort_by_key(|series| (Reverse(series.start.zxid), &series.root));
         all.truncate(RECENT_MAX);
         all.extend(self.largest_deletion.iter().chain(&self.oldest_node_deletion));
         all
@@ -151,14 +198,16 @@ impl Accidents {
     /// What people did last, the two unusual deletions, and other sessions' last deletions, in this order.
     pub(super) fn likely(&self, is_person: impl Fn(Author) -> bool) -> Vec<&Series> {
         let (mut by_people, others): (Vec<_>, Vec<_>) =
-            self.candidates().into_iter().partition(|it| it.author.is_some_and(&is_person));
+            self.candidates().into_iter().partition(|series| series.author.is_some_and(&is_person));
         let (mut sessions, mut offered) = (HashSet::new(), HashSet::new());
         by_people.truncate(OFFERS_MAX - 2);
         let unusual = self.oldest_node_deletion.iter().chain(&self.largest_deletion);
-        let others = others
-            .into_iter()
-            .filter(|it| it.is_deletion && sessions.insert(it.author.map(|it| it.session)));
+        let others = others.into_iter().filter(|series| {
+            series.is_deletion && sessions.insert(series.author.map(|author| author.session))
+        });
         let all = by_people.into_iter().chain(unusual).chain(others);
-        all.filter(|it| offered.insert((it.start.zxid, &it.root))).take(OFFERS_MAX).collect()
+        all.filter(|series| offered.insert((series.start.zxid, &series.root)))
+            .take(OFFERS_MAX)
+            .collect()
     }
 }

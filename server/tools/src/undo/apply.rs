@@ -228,11 +228,14 @@ async fn send_separately(
     bytes_max: usize,
 ) -> Result<(), RequestError> {
     let fail = |code| Err(request_error(path, code));
-    let mut check =
-        async |now: &Node, aversion| match writer.repeat(async |it| it.stat(path).await).await? {
-            stat if (stat.czxid, stat.aversion) == (now.czxid, aversion) => Ok(()),
-            _ => fail(ErrorCode::BAD_VERSION),
-        };
+    let mut check = async |now: &Node, aversion| {
+        let stat = writer.repeat(async |session| session.stat(path).await).await?;
+        if (stat.czxid, stat.aversion) == (now.czxid, aversion) {
+            Ok(())
+        } else {
+            fail(ErrorCode::BAD_VERSION)
+        }
+    };
     let set_data = |then: &Node, version| {
         let request = SetDataRequest { path: path.to_owned(), data: then.data.clone(), version };
         (OpCode::SET_DATA, request.to_vec())
@@ -356,7 +359,7 @@ fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
 }
 
 fn set_data(path: String, then: &Node, expected: Option<Expected>) -> (WriteOp, RestoreOptions) {
-    let version = expected.map_or(0, |it| it.version);
+    let version = expected.map_or(0, |expected| expected.version);
     let request = SetDataRequest { path, data: then.data.clone(), version };
     (
         WriteOp::SetData(request),

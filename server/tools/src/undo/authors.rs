@@ -33,15 +33,16 @@ impl Authors {
     /// Asks all members, because a session may have been connected to any of them.
     pub(super) async fn read(sources: &Sources, wanted: &[Author]) -> Outcome<Self> {
         let mut authors = Authors { entries: BTreeMap::new(), errors: sources.errors.clone() };
-        let wanted = wanted.iter().filter(|it| it.session != ENSEMBLE);
+        let wanted = wanted.iter().filter(|author| author.session != ENSEMBLE);
         for source in &sources.all {
-            let wanted =
-                wanted.clone().filter(|it| !source.is_archive || authors.of(**it).is_none());
-            let times = wanted.clone().map(|it| it.at.time.0);
+            let wanted = wanted
+                .clone()
+                .filter(|author| !source.is_archive || authors.of(**author).is_none());
+            let times = wanted.clone().map(|author| author.at.time.0);
             let Some((since, until)) = times.clone().min().zip(times.max()) else {
                 continue;
             };
-            let sessions: BTreeSet<_> = wanted.map(|it| it.session.to_string()).collect();
+            let sessions: BTreeSet<_> = wanted.map(|author| author.session.to_string()).collect();
             for sessions in Vec::from_iter(sessions).chunks(SESSIONS_PER_REQUEST) {
                 let sessions = sessions.join(",");
                 let query =
@@ -81,12 +82,14 @@ impl Authors {
         let login = match entry.identities.as_slice() {
             [] => "anonymous".to_owned(),
             all => {
-                let shown = all.iter().filter(|it| *it != "digest:super" || !is_superuser(entry));
-                Vec::from_iter(shown.map(|it| escape_identity(it))).join(",")
+                let shown = all
+                    .iter()
+                    .filter(|identity| *identity != "digest:super" || !is_superuser(entry));
+                Vec::from_iter(shown.map(|identity| escape_identity(identity))).join(",")
             }
         };
         // The address of a forwarded port says nothing.
-        let is_local = entry.address.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+        let is_local = entry.address.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         printable(&match &entry.person {
             Some(person) if is_local => format!("{person} as {login}"),
             Some(person) => format!("{person} as {login}@{}", entry.address),
@@ -98,15 +101,15 @@ impl Authors {
         let entry = self.of(author);
         json!({
             "session": author.session.to_string(),
-            "address": entry.map(|it| &it.address),
-            "identities": entry.map(|it| &it.identities),
-            "person": entry.map(|it| &it.person),
+            "address": entry.map(|entry| &entry.address),
+            "identities": entry.map(|entry| &entry.identities),
+            "person": entry.map(|entry| &entry.person),
         })
     }
 }
 
 fn is_superuser(entry: &JournalEntry) -> bool {
-    entry.identities.iter().any(|it| it == "super")
+    entry.identities.iter().any(|identity| identity == "super")
 }
 
 /// Anybody can choose a `digest` name. It must not look like a column, an identity or an address.

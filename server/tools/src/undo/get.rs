@@ -2,9 +2,9 @@
 
 use super::nodes::{data, node_json};
 use super::sources::Sources;
-use super::timeline::{State, Timeline, When};
+use super::timeline::{State, Timeline};
 use super::{UndoError, parse_path, print_json};
-use crate::arguments::{Output, Printing};
+use crate::arguments::{Output, Printing, moment};
 use crate::process::{Failure, print, run};
 use crate::shell::hex_dump;
 use crate::target::{Location, TargetOptions};
@@ -13,6 +13,7 @@ use clap::Args;
 use serde_json::json;
 use std::io::{self, IsTerminal};
 use zk_admin_api::history::Selection;
+use zk_protocol::moment::Moment;
 
 #[derive(Args)]
 #[command(allow_missing_positional = true)]
@@ -22,8 +23,10 @@ pub struct GetCommand<L: Location> {
     /// The node. It need not exist any more.
     #[arg(value_parser = parse_path)]
     path: String,
-    #[command(flatten)]
-    when: When,
+    /// The moment: an age such as 10m, a time such as 2026-12-17T10:00:00Z, or the zxid of the last
+    /// transaction to include.
+    #[arg(long, value_name = "MOMENT", default_value = "latest", value_parser = moment)]
+    at: Moment,
     #[command(flatten)]
     printing: Printing,
 }
@@ -36,10 +39,11 @@ impl<L: Location> GetCommand<L> {
     async fn run(self) -> Result<(), Failure> {
         let (path, sources) = (self.path, &Sources::find(self.target.resolve().await?).await?);
         let selection = Selection { path: path.clone(), ..Selection::default() };
-        let State { nodes, position } = Timeline { sources, selection }.state(&self.when).await?;
+        let State { nodes, position } = Timeline { sources, selection }.state(self.at).await?;
         let Some(node) = nodes.get(&path) else {
             let history = sources.target.command("history", &[&path]);
-            let phrase = format!("did not exist at {position}. To see when it did:\n  {history}");
+            let phrase =
+                format!("did not exist at {position}. To see when the node existed:\n  {history}");
             return Err(UndoError::NoNode(path, phrase).into());
         };
         if self.printing.output == Output::Json {

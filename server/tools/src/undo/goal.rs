@@ -45,7 +45,7 @@ impl Goal {
         }
         self.lost_ephemerals.retain(|session, paths| {
             paths.retain(|path| {
-                now.get(path).is_none_or(|it| it.kind != EphemeralKind::Session(*session))
+                now.get(path).is_none_or(|node| node.kind != EphemeralKind::Session(*session))
             });
             paths.sort();
             paths.dedup();

@@ -3,7 +3,7 @@
 use super::accidents::{Accidents, Change, Series};
 use super::apply::TEMPORARY_CHILD;
 use super::authors::{Authors, ENSEMBLE};
-use super::nodes::{Nodes, describe, node_json, paths_of_both, replay};
+use super::nodes::{Nodes, describe, node_json, paths_of_both};
 use super::sources::Sources;
 use super::timeline::{Gap, State, Timeline, Visitor};
 use super::{Outcome, UndoError, indent, parse_path, print_json};
@@ -14,8 +14,8 @@ use crate::text::{count, printable, table};
 use clap::Args;
 use serde_json::json;
 use std::collections::VecDeque;
-use zk_admin_api::history::{Item, Selection};
-use zk_protocol::client::describe::{cut, operation_name};
+use zk_admin_api::history::{Item, Node, Selection};
+use zk_protocol::client::describe::cut;
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_protocol::moment::{Moment, Position, Range, format_time};
 use zk_protocol::paths::is_same_or_below;
@@ -69,14 +69,10 @@ struct Changes<'a> {
 
 impl Visitor for Changes<'_> {
     fn visit(&mut self, item: Item) {
-        let Item::Change(entry) = &item else { return };
-        let (header, path) = (entry.header, entry.txn.path().unwrap_or_default().to_owned());
-        let before = self.nodes.get(&path).cloned();
-        replay(&mut self.nodes, item);
-        let after = self.nodes.get(&path).cloned();
-        let (session, operation) = (Some(header.client_id), operation_name(header.op));
-        let at = Position { zxid: header.zxid, time: header.time };
-        self.add(Change { session, at, operation, path, before, after }, self.is_listed(at));
+        if let Some(change) = Change::replay(&mut self.nodes, item) {
+            let is_listed = self.is_listed(change.at);
+            self.add(change, is_listed);
+        }
     }
 
     /// The states before and after a gap show the result of its changes.
@@ -86,20 +82,31 @@ impl Visitor for Changes<'_> {
             self.gaps.push((Range { from, to: to.position }, reasons));
             for path in paths_of_both(&old, &to.nodes) {
                 let (old, new) = (old.get(path), to.nodes.get(path));
-                let is_replaced = old.map(|it| it.czxid) != new.map(|it| it.czxid);
-                let steps: &[_] = match (old, new) {
-                    _ if is_replaced => &[("delete", old, None), ("create", None, new)],
-                    (Some(a), Some(b)) if a.version != b.version => &[("setData", old, new)],
-                    (Some(a), Some(b)) if a.aversion != b.aversion => &[("setAcl", old, new)],
-                    _ => &[],
-                };
-                for &(operation, before, after) in steps.iter().filter(|it| it.1.or(it.2).is_some())
-                {
+                let mut add = |operation: &'static str,
+                               before: Option<&Node>,
+                               after: Option<&Node>| {
                     let (path, before, after) = (path.to_owned(), before.cloned(), after.cloned());
                     self.add(
                         Change { session: None, at: from, operation, path, before, after },
                         true,
                     );
+                };
+                match (old, new) {
+                    (Some(earlier), Some(later)) if earlier.czxid == later.czxid => {
+                        if earlier.version != later.version {
+                            add("setData", old, new);
+                        } else if earlier.aversion != later.aversion {
+                            add("setAcl", old, new);
+                        }
+                    }
+                    _ => {
+                        if old.is_some() {
+                            add("delete", old, None);
+                        }
+                        if new.is_some() {
+                            add("create", None, new);
+                        }
+                    }
                 }
             }
         }
@@ -108,13 +115,15 @@ impl Visitor for Changes<'_> {
 }
 
 impl Changes<'_> {
+    /// Whether a transaction is later than `--since`.
     fn is_listed(&self, position: Position) -> bool {
         !self.options.since.is_some_and(|since| since.includes(position))
     }
 
     fn add(&mut self, change: Change, is_listed: bool) {
         if !is_same_or_below(&change.path, &self.options.path) {
-            let is_highest = self.deleted_ancestor.iter().all(|it| change.path.len() < it.len());
+            let is_highest =
+                self.deleted_ancestor.iter().all(|ancestor| change.path.len() < ancestor.len());
             if is_listed && is_highest && change.after.is_none() && change.session != Some(ENSEMBLE)
             {
                 self.deleted_ancestor = Some(change.path);
@@ -134,6 +143,7 @@ impl Changes<'_> {
         }
     }
 
+    /// Whether the path neither exists nor has changed in the period.
     fn has_no_trace(&self) -> bool {
         self.total == 0 && !self.nodes.contains_key(&self.options.path)
     }
@@ -151,18 +161,23 @@ impl Changes<'_> {
     fn check(&self, sources: &Sources) -> Outcome {
         let describe = |(gap, reasons): &(Range, Vec<_>)| {
             format!(
-                "the history has a gap from {gap}; the list shows only the result of its changes{}",
+                "the history has a gap from {gap}; for that period, the list shows only how the \
+                 nodes differ before and after, not each change or its client{}",
                 indent(reasons)
             )
         };
-        let (mut problems, errors) =
-            (Vec::from_iter(self.gaps.iter().map(describe)), indent(&sources.errors));
-        let is_from_birth = [Zxid::ZERO, Epoch(1).start()].contains(&self.start.zxid);
-        if self.options.since.is_some() && self.is_listed(self.start) && !is_from_birth {
-            problems
-                .push(format!("the history begins later than --since, at {}{errors}", self.start));
+        let mut problems = Vec::from_iter(self.gaps.iter().map(describe));
+        let errors = indent(&sources.errors);
+
+        let starts_at_creation = [Zxid::ZERO, Epoch(1).start()].contains(&self.start.zxid);
+        if self.options.since.is_some() && self.is_listed(self.start) && !starts_at_creation {
+            problems.push(format!(
+                "the history begins later than --since, at {}, so earlier changes are not \
+                 listed{errors}",
+                self.start
+            ));
         }
-        if !self.start_errors.is_empty() && !is_from_birth {
+        if !self.start_errors.is_empty() && !starts_at_creation {
             problems.push(format!(
                 "the history before {} can't be read{}",
                 self.start,
@@ -192,19 +207,19 @@ impl HistoryArguments {
         // An archive can have months of transactions. Without --since, it is the last resort.
         let mut earlier = sources
             .archive_start()
-            .filter(|it| self.since.is_none() && it.zxid < changes.start.zxid);
-        if let Some(start) =
-            earlier.take_if(|_| changes.has_no_trace() || !self.until.includes(changes.start))
-        {
+            .filter(|start| self.since.is_none() && start.zxid < changes.start.zxid);
+        let needs_archive = changes.has_no_trace() || !self.until.includes(changes.start);
+        if needs_archive && let Some(start) = earlier.take() {
             changes = self.read(sources, Some(Moment::Zxid(start.zxid))).await?;
         }
         if !self.until.includes(changes.start) {
             return Err(UndoError::TooEarly(changes.start, sources.errors.clone()).into());
         }
+
         let mut wanted = Vec::from_iter(changes.newest.iter().filter_map(Change::author));
-        wanted.extend(changes.accidents.candidates().iter().filter_map(|it| it.author));
+        wanted.extend(changes.accidents.candidates().iter().filter_map(|series| series.author));
         let authors = Authors::read(sources, &wanted).await?;
-        let accidents = changes.accidents.likely(|it| authors.is_person(it));
+        let accidents = changes.accidents.likely(|author| authors.is_person(author));
         let listing = Listing { changes: &changes, accidents, authors, target: &sources.target };
         match self.printing.output {
             Output::Json => listing.print_json()?,
@@ -249,8 +264,7 @@ struct Listing<'a> {
 
 impl Listing<'_> {
     fn undo(&self, series: &Series) -> String {
-        let option = if series.author.is_some() { "--before" } else { "--at" };
-        self.target.command("restore", &[&series.root, option, &series.start.zxid.to_string()])
+        self.target.command("restore", &[&series.root, "--at", &series.undo_zxid().to_string()])
     }
 
     fn print_table(&self) -> Result<(), Failure> {
@@ -263,17 +277,17 @@ impl Listing<'_> {
                 None => ["in the gap after".to_owned(), at.zxid.to_string(), "unknown".to_owned()],
             };
             let mut node = format!("{}  {}", cut(path), describe(before.as_ref(), after.as_ref()));
-            node.extend(
-                path.ends_with(TEMPORARY_CHILD).then_some("(raises its parent's sequence counter)"),
-            );
+            node.extend(path.ends_with(TEMPORARY_CHILD).then_some(
+                "(a restore's temporary node, which raises the parent's sequence counter)",
+            ));
             rows.push([time, zxid, client, (*operation).to_owned(), node]);
         }
         if rows.len() > 1 { print(&(table(&rows).join("\n") + "\n")) } else { Ok(()) }
     }
 
     fn print_summary(&self, archive_start: Option<Position>) {
-        let (Changes { newest, total, options, .. }, period) =
-            (self.changes, self.changes.period());
+        let Changes { newest, total, options, .. } = self.changes;
+        let period = self.changes.period();
         match newest.len() {
             listed if listed == *total => eprintln!("{} {period}.", count(listed, "change")),
             listed => {
@@ -282,15 +296,24 @@ impl Listing<'_> {
         }
         if !self.authors.errors.is_empty() {
             eprintln!(
-                "Older changes and the names of clients may be missing:{}",
+                "Some sources can't be read, so older changes and the names of clients may \
+                 be missing:{}",
                 indent(&self.authors.errors)
             );
         }
         if let Some(Position { zxid, time }) = archive_start {
             let command =
                 self.target.command("history", &[&options.path, "--since", &zxid.to_string()]);
-            eprintln!("The archive reaches back to {}:\n  {command}", format_time(time));
+            eprintln!(
+                "The archive reaches back to {}. To list the changes since then:\n  {command}",
+                format_time(time)
+            );
         }
+        self.print_accidents();
+        self.print_deleted_ancestor();
+    }
+
+    fn print_accidents(&self) {
         if !self.accidents.is_empty() {
             eprintln!("\nLikely accidents, and how to undo each:");
         }
@@ -310,24 +333,28 @@ impl Listing<'_> {
                 |path: &&String| series.is_deletion && self.changes.nodes.contains_key(*path);
             let doubt = match (series.sample.as_ref().filter(is_back), series.author) {
                 (Some(path), _) => {
-                    format!(" (may be undone: {} exists again)", printable(&cut(path)))
+                    format!(" (perhaps already undone: {} exists again)", printable(&cut(path)))
                 }
                 (_, Some(author)) if !self.authors.is_person(author) => {
-                    " (may be an application's routine)".to_owned()
+                    " (perhaps an application's normal work)".to_owned()
                 }
                 _ => String::new(),
             };
             eprintln!("{who} {what}{doubt}\n  {}", self.undo(series));
         }
+    }
+
+    fn print_deleted_ancestor(&self) {
         if let Some(ancestor) = &self.changes.deleted_ancestor {
-            let since = options.since.map(|since| ["--since".to_owned(), since.to_string()]);
+            let since =
+                self.changes.options.since.map(|since| ["--since".to_owned(), since.to_string()]);
             let arguments = Vec::from_iter(
                 [ancestor].into_iter().chain(since.iter().flatten()).map(String::as_str),
             );
             let (ancestor, command) =
                 (printable(ancestor), self.target.command("history", &arguments));
             eprintln!(
-                "\n{ancestor} was deleted, too. To see and undo all of that accident:\n  {command}"
+                "\nThe ancestor {ancestor} was deleted, too. To see that whole deletion, and how to undo it:\n  {command}"
             );
         }
     }
@@ -340,7 +367,7 @@ impl Listing<'_> {
                 "time": change.at.time,
                 "zxid": change.at.zxid,
                 "inGap": change.session.is_none(),
-                "client": change.author().map(|it| self.authors.json(it)),
+                "client": change.author().map(|author| self.authors.json(author)),
                 "operation": change.operation,
                 "path": change.path,
                 "before": change.before.as_ref().map(node_json),
@@ -351,7 +378,7 @@ impl Listing<'_> {
             json!({
                 "time": series.start.time,
                 "zxid": series.start.zxid,
-                "client": series.author.map(|it| self.authors.json(it)),
+                "client": series.author.map(|author| self.authors.json(author)),
                 "operation": if series.is_deletion { "delete" } else { "change" },
                 "path": series.root,
                 "count": series.count,

@@ -8,6 +8,7 @@
 //! | `nodes` | *pure*: replays changes, and describes them |
 //! | `history`, `accidents` | the command; *pure*: the changes that were probably mistakes |
 //! | `restore`, `goal`, `plan` | the command; *pure*: the state that it aims at, and the writes |
+//! | `included` | notices a moment whose own transaction deleted or changed a node |
 //! | `apply`, `writer` | sends the writes in batches, each exactly once |
 //! | `get` | the command |
 //! | `compare` | for `doctor`: compares an observer's tree with what a client reads from the members |
@@ -19,6 +20,7 @@ mod compare;
 mod get;
 mod goal;
 mod history;
+mod included;
 mod nodes;
 mod plan;
 mod restore;

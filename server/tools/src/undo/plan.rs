@@ -167,21 +167,23 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
 impl<'a> Plan<'a> {
     /// The nodes whose list has the right entries after the stages, but too low a version.
     pub(super) fn low_list_versions(&self) -> impl Iterator<Item = (&'a str, &'a Node)> {
-        self.differences.iter().filter_map(|it| {
-            let then = it.then?;
-            let version = match it.action {
+        self.differences.iter().filter_map(|difference| {
+            let then = difference.then?;
+            let version = match difference.action {
                 Action::Create | Action::Replace => 0,
-                Action::Change => it.now.filter(|now| now.acl == then.acl)?.aversion,
+                Action::Change => difference.now.filter(|now| now.acl == then.acl)?.aversion,
                 Action::Delete | Action::Keep => return None,
             };
-            (version < then.aversion).then_some((it.path, then))
+            (version < then.aversion).then_some((difference.path, then))
         })
     }
 
     /// An ephemeral node that prevents the return of an old node, and its session.
     pub(super) fn find_obstacle<'n>(&self, now: &'n Nodes) -> Option<(&'n str, SessionId)> {
         let mut differences = self.differences.iter();
-        let kept = differences.find(|it| it.action == Action::Keep && it.then.is_some())?.path;
+        let kept = differences
+            .find(|difference| difference.action == Action::Keep && difference.then.is_some())?
+            .path;
         now.iter().find_map(|(path, node)| match node.kind {
             EphemeralKind::Session(session)
                 if is_same_or_below(path, kept) || is_same_or_below(kept, path) =>

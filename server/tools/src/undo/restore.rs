@@ -3,13 +3,14 @@
 use super::apply::apply;
 use super::authors::{Author, Authors};
 use super::goal::Goal;
+use super::included::IncludedChange;
 use super::nodes::{describe, node_json};
 use super::plan::{Action, Difference, Plan, plan};
 use super::sources::{Current, Sources};
-use super::timeline::{State, Timeline, When};
+use super::timeline::{State, Timeline};
 use super::writer::OnceWriter;
 use super::{UndoError, parse_path, print_line};
-use crate::arguments::{Output, Printing, zxid};
+use crate::arguments::{Output, Printing, moment, zxid};
 use crate::process::{Failure, print, run};
 use crate::target::{Location, TargetOptions};
 use crate::terminal::{can_ask, confirm, paint};
@@ -39,7 +40,7 @@ const ACTIONS: [(Action, &str, Color); 5] = [
 ];
 
 #[derive(Args)]
-#[command(allow_missing_positional = true, mut_group("When", |group| group.required(true)))]
+#[command(allow_missing_positional = true)]
 pub struct RestoreCommand<L: Location> {
     #[command(flatten)]
     target: TargetOptions<L>,
@@ -52,8 +53,10 @@ struct RestoreArguments {
     /// The root of the subtree.
     #[arg(value_parser = parse_path)]
     path: String,
-    #[command(flatten)]
-    when: When,
+    /// The moment to return to: an age such as 10m, a time such as 2026-12-17T10:00:00Z, or the zxid
+    /// of the last transaction to keep. `history` suggests commands with the right zxid.
+    #[arg(long, value_name = "MOMENT", value_parser = moment)]
+    at: Moment,
     /// Do not ask.
     #[arg(short, long)]
     yes: bool,
@@ -85,21 +88,27 @@ impl<L: Location> RestoreCommand<L> {
         let selection =
             Selection { path: path.clone(), recursive: true, context: true, brief: false };
         let mut timeline = Timeline { sources, selection };
-        let State { nodes, position: moment } = timeline.state(&options.when).await?;
+        let State { nodes, position: moment } = timeline.state(options.at).await?;
+        let included = IncludedChange::find(&timeline, moment).await?;
+
         let mut goal = Goal::new(nodes);
         timeline.selection.brief = true;
         timeline.walk(moment, Moment::Latest, &mut goal).await?;
         let current = &sources.read_current(&timeline.selection).await?;
         goal.finish(&current.nodes);
+
         if !goal.nodes.contains_key(path) && !current.nodes.contains_key(path) {
             let history = sources.target.command("history", &[path]);
-            let phrase = format!(
-                "exists neither now nor at {moment}; check the path, or see when it did:\n  {history}"
+            let mut phrase = format!(
+                "exists neither now nor at {moment}; check the path, or see when the node existed:\n  {history}"
             );
+            if let Some(included) = &included {
+                phrase += &format!("\nnote: {}", printable(&included.explain()));
+            }
             return Err(UndoError::NoNode(path.clone(), phrase).into());
         }
         let plan = plan(path, &goal.nodes, &current.nodes);
-        Restore { options, sources, moment, goal: &goal, current, plan }.run().await
+        Restore { options, sources, moment, included, goal: &goal, current, plan }.run().await
     }
 }
 
@@ -146,6 +155,7 @@ struct Restore<'a> {
     options: &'a RestoreArguments,
     sources: &'a Sources,
     moment: Position,
+    included: Option<IncludedChange>,
     goal: &'a Goal,
     current: &'a Current,
     plan: Plan<'a>,
@@ -155,14 +165,23 @@ impl Restore<'_> {
     async fn run(&self) -> Result<(), Failure> {
         self.print_actions()?;
         let mut problems = Vec::from_iter(self.print_lost_ephemerals().await?);
-        problems.extend(self.goal.gaps.iter().map(|gap| {
-format!("the history has a gap from {gap}; its versions and sequence numbers may be used again")
-}));
+        if let Some(included) = &self.included
+            && included.splits_series()
+        {
+            problems.push(printable(&included.explain()));
+        }
+        for gap in &self.goal.gaps {
+            problems.push(format!(
+                "the history has a gap from {gap}; versions and sequence numbers that clients saw \
+                 during the gap may be used again"
+            ));
+        }
         if let Some((path, session)) = self.plan.find_obstacle(&self.current.nodes) {
             let (path, again) = (printable(&cut(path)), self.resume_command());
-            problems.push(format!("the kept nodes can't be restored while session {session} has the ephemeral node {path}. Stop its client, and run:\n  {again}"));
+            problems.push(format!("the kept nodes can't be restored while session {session} has the ephemeral node {path}. Stop that session's client, and run:\n  {again}"));
         }
         self.print_summary()?;
+
         let has_writes = !self.plan.stages.is_empty() || self.written().next().is_some();
         let mut low_numbers = None;
         if has_writes && !self.options.dry_run {
@@ -175,7 +194,9 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
             Some(example) if problems.is_empty() => Err(UndoError::LowVersions(example).into()),
             _ => {
                 problems.extend(
-                    low_numbers.map(|example| format!("{example}: Apache's leader can't raise it")),
+                    low_numbers.map(|example| {
+                        format!("{example}: Apache's leader can't raise that number")
+                    }),
                 );
                 Err(UndoError::Partial(problems.join("\n")).into())
             }
@@ -183,7 +204,7 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
     }
 
     fn written(&self) -> impl Iterator<Item = &Difference<'_>> {
-        self.plan.differences.iter().filter(|it| it.action != Action::Keep)
+        self.plan.differences.iter().filter(|difference| difference.action != Action::Keep)
     }
 
     fn ask(&self, problems: &[String]) -> Result<(), UndoError> {
@@ -201,12 +222,13 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
     /// The state before the restore's first run, and the subtree that has all of its writes.
     fn origin(&self) -> (Zxid, &str) {
         let root = self.options.path.as_str();
-        let first = self.plan.differences.first().map(|it| it.path);
+        let first = self.plan.differences.first().map(|difference| difference.path);
         match &self.options.resume {
             Some((zxid, path)) => (*zxid, path),
-            None => {
-                (self.current.zxid, first.filter(|it| is_same_or_below(root, it)).unwrap_or(root))
-            }
+            None => (
+                self.current.zxid,
+                first.filter(|first| is_same_or_below(root, first)).unwrap_or(root),
+            ),
         }
     }
 
@@ -258,7 +280,8 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
             .iter()
             .map(|(path, reason)| (*path, json!({"reason": reason}), (*reason).to_owned()));
         self.print_list("skip", Color::Red, lines)?;
-        let restored = self.written().filter(|it| !skipped.contains_key(it.path)).count();
+        let restored =
+            self.written().filter(|difference| !skipped.contains_key(difference.path)).count();
         let json = json!({"restored": restored, "skipped": skipped.len()});
         self.print(&json, &format!("Restored {}.", count(restored, "node")))?;
         if !skipped.is_empty() {
@@ -340,7 +363,7 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
     }
 
     fn with_action(&self, action: Action) -> impl Iterator<Item = &Difference<'_>> {
-        self.plan.differences.iter().filter(move |it| it.action == action)
+        self.plan.differences.iter().filter(move |difference| difference.action == action)
     }
 
     fn print_actions(&self) -> Result<(), Failure> {
@@ -383,7 +406,7 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
         });
         self.print_list("omit", Color::Red, lines)?;
         let mut clients =
-            Vec::from_iter(BTreeSet::from_iter(owners.iter().map(|it| authors.name(*it))));
+            Vec::from_iter(BTreeSet::from_iter(owners.iter().map(|owner| authors.name(*owner))));
         if clients.len() > LINES_MAX {
             let more = clients.drain(LINES_MAX..).count();
             clients.push(format!("and {more} more"));
@@ -426,14 +449,15 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
         };
         let created = |has_kind: fn(EphemeralKind) -> bool| {
             let all = self.with_action(Action::Create).chain(self.with_action(Action::Replace));
-            all.filter(move |it| it.then.is_some_and(|node| has_kind(node.kind))).map(|it| it.path)
+            all.filter(move |difference| difference.then.is_some_and(|node| has_kind(node.kind)))
+                .map(|difference| difference.path)
         };
         note(
-            &mut self.with_action(Action::Replace).map(|it| it.path),
+            &mut self.with_action(Action::Replace).map(|difference| difference.path),
             "deleted and created again, because only a create sets a node's kind",
         );
         note(
-            &mut self.with_action(Action::Keep).map(|it| it.path),
+            &mut self.with_action(Action::Keep).map(|difference| difference.path),
             "kept because of ephemeral nodes",
         );
         note(&mut created(|_| true), "created with new zxids and times");
@@ -442,7 +466,7 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
         let parents = BTreeSet::from_iter(lasting.map(|(path, _)| parent(path)));
         note(
             &mut created(|kind| kind == EphemeralKind::Container)
-                .filter(|it| !parents.contains(it)),
+                .filter(|path| !parents.contains(path)),
             "an empty container, which the ensemble may soon delete again",
         );
         if self.sources.has_apache_leader() {
@@ -469,6 +493,11 @@ format!("the history has a gap from {gap}; its versions and sequence numbers may
             &mut ended.map(|(path, _)| path.as_str()),
             "ephemeral, and not restored. Its session has deleted it or has ended",
         );
+        if let Some(included) = &self.included
+            && !included.splits_series()
+        {
+            notes.push(included.explain());
+        }
         notes
     }
 }

@@ -46,7 +46,7 @@ impl Sources {
             return Err(UndoError::Chroot);
         }
         let members = target.members().await?;
-        let pages = join_all(members.iter().map(|it| target.member_report(it))).await;
+        let pages = join_all(members.iter().map(|member| target.member_report(member))).await;
         // Otherwise there may be an election, which the members wait for.
         let has_quorum = pages.iter().flatten().any(|page| page.serving);
         let (mut all, mut errors, mut reports) = (Vec::new(), Vec::new(), Vec::new());
@@ -60,8 +60,8 @@ impl Sources {
                 Ok(page) => {
                     match &page.archive {
                         // Without `canContinue`, the archive may be another ensemble's.
-                        Some(it) if it.can_continue => archive = Some(member.clone()),
-                        Some(it) => archive_error = it.error.clone().or(archive_error),
+                        Some(status) if status.can_continue => archive = Some(member.clone()),
+                        Some(status) => archive_error = status.error.clone().or(archive_error),
                         None => {}
                     }
                     all.push(Source { member, is_archive: false });
@@ -69,7 +69,9 @@ impl Sources {
                 }
             }
         }
-        errors.extend(archive_error.map(|it| format!("the archive: {}", printable(&it.message))));
+        errors.extend(
+            archive_error.map(|error| format!("the archive: {}", printable(&error.message))),
+        );
         all.extend(archive.map(|member| Source { member, is_archive: true }));
 
         let serving = reports.iter().filter(|report| report.serving);
@@ -88,7 +90,7 @@ impl Sources {
     }
 
     fn disks(&self) -> impl Iterator<Item = &Source> {
-        self.all.iter().filter(|it| !it.is_archive)
+        self.all.iter().filter(|source| !source.is_archive)
     }
 
     /// Fails unless the session belongs to these members' ensemble.
@@ -116,13 +118,14 @@ impl Sources {
 
     /// Whether the zxid is the start of the current epoch or an earlier one.
     pub(super) fn starts_epoch(&self, zxid: Zxid) -> bool {
-        let has_reached =
-            |it: &MemberReport| it.current_epoch >= zxid.epoch() || it.last_zxid >= zxid;
+        let has_reached = |report: &MemberReport| {
+            report.current_epoch >= zxid.epoch() || report.last_zxid >= zxid
+        };
         zxid.counter() == 0 && self.reports.iter().any(has_reached)
     }
 
     pub(super) fn archive_start(&self) -> Option<Position> {
-        self.reports.iter().find_map(|it| Some(it.archive.as_ref()?.restorable?.from))
+        self.reports.iter().find_map(|report| Some(report.archive.as_ref()?.restorable?.from))
     }
 
     /// Reads a stream of items, and shows its progress. If only this source is at fault, adds the

@@ -4,24 +4,10 @@
 use super::nodes::{Nodes, replay};
 use super::sources::{Source, Sources};
 use super::{Outcome, UndoError};
-use crate::arguments::{moment, zxid};
-use clap::Args;
 use zk_admin_api::history::{Item, Selection};
 use zk_os::now;
 use zk_protocol::ids::Zxid;
 use zk_protocol::moment::{Moment, Position};
-
-/// The options that name a moment.
-#[derive(Args)]
-#[group(multiple = false)]
-pub(super) struct When {
-    /// The moment: an age such as 10m, a time such as 2026-12-17T10:00:00Z, or a zxid.
-    #[arg(long, value_name = "MOMENT", value_parser = moment)]
-    at: Option<Moment>,
-    /// The moment just before this transaction. `history` lists the zxids.
-    #[arg(long, value_name = "ZXID", value_parser = zxid)]
-    before: Option<Zxid>,
-}
 
 /// The selected nodes after a transaction.
 pub(super) struct State {
@@ -53,27 +39,23 @@ pub(super) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// The exact state at a moment. Without options, that is the present.
-    pub(super) async fn state(&self, when: &When) -> Outcome<State> {
-        let before = when.before.map(|zxid| Moment::Zxid(Zxid(zxid.0.max(1) - 1)));
-        let moment = before.or(when.at).unwrap_or(Moment::Latest);
+    /// The exact state at a moment. For a zxid, that is the state after its transaction.
+    pub(super) async fn state(&self, moment: Moment) -> Outcome<State> {
         if matches!(moment, Moment::Time(time) if time > now()) {
             return Err(UndoError::Future(moment));
         }
-        let (state, next) = self.replay_to(moment).await?;
-        match (when.before, moment) {
-            (Some(zxid), _) if next != Some(zxid) => Err(UndoError::NoTransaction(zxid)),
-            (None, Moment::Zxid(zxid))
-                if zxid != state.position.zxid && !self.sources.starts_epoch(zxid) =>
-            {
-                Err(UndoError::NoTransaction(zxid))
-            }
-            _ => Ok(state),
+        let state = self.replay_to(moment).await?;
+        if let Moment::Zxid(zxid) = moment
+            && zxid != state.position.zxid
+            && !self.sources.starts_epoch(zxid)
+        {
+            return Err(UndoError::NoTransaction(zxid));
         }
+        Ok(state)
     }
 
-    /// Also returns the transaction after the moment.
-    async fn replay_to(&self, moment: Moment) -> Outcome<(State, Option<Zxid>)> {
+    /// Loads the best snapshot up to the moment, and replays the transactions after that snapshot.
+    async fn replay_to(&self, moment: Moment) -> Outcome<State> {
         let (mut errors, mut oldest, mut gap) = (self.sources.errors.clone(), Vec::new(), None);
         // Listing an archive can take long.
         for is_archive in [false, true] {
@@ -87,20 +69,20 @@ impl<'a> Timeline<'a> {
                     continue;
                 };
                 let visit = |item| replay(&mut state.nodes, item);
-                let next = match self.follow(&mut state.position, moment, visit).await {
+                match self.follow(&mut state.position, moment, visit).await {
                     Err(UndoError::Gap(from, reasons)) => {
                         (gap, errors) = (Some(from), reasons);
                         continue;
                     }
-                    next => next?,
-                };
+                    end => end?,
+                }
                 if state.position.zxid >= fuzzy_until {
-                    return Ok((state, next));
+                    return Ok(state);
                 }
                 errors.push(format!("a snapshot has parts of transactions up to {fuzzy_until}; choose a later moment"));
             }
         }
-        Err(match (gap, oldest.into_iter().min_by_key(|it| it.zxid)) {
+        Err(match (gap, oldest.into_iter().min_by_key(|position| position.zxid)) {
             (Some(gap), _) => UndoError::Gap(gap, errors),
             (_, Some(oldest)) if !moment.includes(oldest) => UndoError::TooEarly(oldest, errors),
             _ => UndoError::Unavailable(errors),
@@ -138,9 +120,9 @@ impl<'a> Timeline<'a> {
     ) -> Outcome {
         while until.includes(last) {
             let (from, mut reasons) =
-                match self.follow(&mut last, until, |it| visitor.visit(it)).await {
+                match self.follow(&mut last, until, |item| visitor.visit(item)).await {
                     Err(UndoError::Gap(from, reasons)) => (from, reasons),
-                    end => return end.map(drop),
+                    end => return end,
                 };
             let mut later = self.list(&[false, true], &mut reasons).await?;
             later.retain(|(position, _)| position.zxid > from.zxid);
@@ -156,18 +138,18 @@ impl<'a> Timeline<'a> {
         Ok(())
     }
 
-    /// Visits the transactions after `last` up to `until`, and advances it. Returns the next one.
+    /// Visits the transactions after `last` up to `until`, and advances `last`.
     pub(super) async fn follow(
         &self,
         last: &mut Position,
         until: Moment,
         mut visit: impl FnMut(Item),
-    ) -> Outcome<Option<Zxid>> {
+    ) -> Outcome {
         let (mut errors, mut index) = (self.sources.errors.clone(), 0);
         // The source whose log has ended at `last`.
         let mut exhausted = None;
         while let Some(source) = self.sources.all.get(index) {
-            let (start, mut next, mut items) = (last.zxid, None, Vec::new());
+            let (start, mut has_next, mut items) = (last.zxid, false, Vec::new());
             let query =
                 self.sources.query(&self.selection, &format!("log&zxid={start}&until={until}"));
             let mut failure = Vec::new();
@@ -177,12 +159,12 @@ impl<'a> Timeline<'a> {
                     items.drain(..).for_each(&mut visit);
                     *last = position;
                 }
-                Item::Next(position) => next = Some(position.zxid),
+                Item::Next(_) => has_next = true,
                 item => items.push(item),
             });
             // Only a disk's log ends with the present.
-            if read.await? && (next.is_some() || !source.is_archive) {
-                return Ok(next);
+            if read.await? && (has_next || !source.is_archive) {
+                return Ok(());
             }
             if last.zxid == start {
                 index += 1;
@@ -193,13 +175,13 @@ impl<'a> Timeline<'a> {
             index += usize::from(exhausted == Some(index));
             errors.extend(failure);
         }
-        if until == Moment::Zxid(last.zxid) { Ok(None) } else { Err(UndoError::Gap(*last, errors)) }
+        if until == Moment::Zxid(last.zxid) { Ok(()) } else { Err(UndoError::Gap(*last, errors)) }
     }
 
     /// The snapshots of the sources whose `is_archive` is among `kinds`, oldest first.
     async fn list(&self, kinds: &[bool], errors: &mut Vec<String>) -> Outcome<Vec<Snapshot<'a>>> {
         let (query, mut snapshots) = (self.sources.query(&self.selection, "snapshots"), Vec::new());
-        for source in self.sources.all.iter().filter(|it| kinds.contains(&it.is_archive)) {
+        for source in self.sources.all.iter().filter(|source| kinds.contains(&source.is_archive)) {
             let add = |item| {
                 if let Item::Snapshot(position) = item {
                     snapshots.push((position, source));
@@ -227,7 +209,7 @@ impl<'a> Timeline<'a> {
                 let query =
                     self.sources.query(&self.selection, &format!("log&zxid={zxid}&until={zxid}"));
                 let check =
-                    |item| is_proven |= matches!(item, Item::Next(it) if moment.includes(it));
+                    |item| is_proven |= matches!(item, Item::Next(next) if moment.includes(next));
                 self.sources.read(source, &query, &mut Vec::new(), check).await?;
             }
             if is_proven {

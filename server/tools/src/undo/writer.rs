@@ -107,8 +107,9 @@ impl<'a> OnceWriter<'a> {
         timeout(RECOVERY_MAX, recovery).await.or(Err(error))
     }
 
-    /// The nodes can't tell whether a write was applied, because other clients may have changed them
-    /// since. The log can, once it has the end of the session.
+    /// Closes the session, and returns whether the write whose reply was lost has been applied. The nodes
+    /// can't tell, because other clients may have changed them since. The log can, once it has the end of
+    /// the session: after `start`, the session has sent no other write.
     async fn close_and_find_write(&mut self) -> bool {
         let (id, mut has_written, mut is_closed) = (self.session.first_id, false, false);
         while !is_closed {

@@ -77,6 +77,7 @@ fn is_open(acl: &Acl) -> bool {
     acl.id.scheme == "world" && acl.id.id == "anyone"
 }
 
+/// [`AccessList::allows`] for a list without an index.
 fn scan(list: &[Acl], wanted: Perms, ids: &[Id]) -> bool {
     if list.is_empty() {
         return true;
@@ -105,6 +106,8 @@ struct Index {
     networks: [(Perms, Box<[Network]>); 5],
 }
 
+/// For each permission, the sorted networks of the `ip` entries that give it. Leaves out those that
+/// another one contains, so that a binary search finds an address.
 fn networks_by_permission(entries: &[Acl]) -> [(Perms, Box<[Network]>); 5] {
     let of_ip = entries.iter().filter(|acl| acl.id.scheme == "ip");
     let mut all: Vec<_> =
@@ -144,6 +147,7 @@ impl Index {
         index
     }
 
+    /// Adds the permissions of `acl`, the entry at index `place`, to those of its identity.
     fn add_named(&mut self, entries: &[Acl], place: u32, acl: &Acl) {
         let hasher = &self.hasher;
         let id_at = |place: u32| &entries[place as usize].id;
@@ -156,6 +160,8 @@ impl Index {
         named.get_mut().1.add(acl.perms);
     }
 
+    /// Whether an entry that matches `id` gives any of the `wanted` permissions. The caller checks
+    /// `world:anyone` and the superuser.
     fn allows(&self, entries: &[Acl], wanted: Perms, id: &Id) -> bool {
         match id.scheme.as_str() {
             "ip" => Address::parse(&id.id).is_some_and(|address| {
@@ -169,8 +175,8 @@ impl Index {
             "sasl" if id.id == "super" => self.sasl_super.allows(wanted),
             "sasl" | "digest" | "x509" => {
                 let hash = self.hasher.hash_one(id);
-                let is_it = |(place, _): &(u32, Perms)| entries[*place as usize].id == *id;
-                let named = self.named.find(hash, is_it);
+                let is_wanted = |(place, _): &(u32, Perms)| entries[*place as usize].id == *id;
+                let named = self.named.find(hash, is_wanted);
                 named.is_some_and(|(_, perms)| perms.allows(wanted))
             }
             _ => false,

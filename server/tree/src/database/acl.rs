@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use zk_auth::x509;
 use zk_protocol::client::{Acl, Id};
 
-/// Every access list allows such an identity.
+/// Whether the identity is the superuser's, which every access list allows.
 pub(crate) fn is_super(id: &Id) -> bool {
     id.scheme == "super"
 }
@@ -109,6 +109,7 @@ impl AuthExpansionLimit {
         AuthExpansionLimit(bytes.min(AUTH_EXPANSION_BYTES_MAX))
     }
 
+    /// Takes `len_bytes` from the limit. `None` if too few are left.
     fn consume(&mut self, len_bytes: usize) -> Option<()> {
         self.0 = self.0.checked_sub(len_bytes)?;
         Some(())
@@ -210,6 +211,7 @@ fn java_int(text: &str) -> Option<i32> {
     text.parse().ok()
 }
 
+/// Whether the address `id` is in the network `expression`. False if either is invalid.
 fn ip_matches(id: &str, expression: &str) -> bool {
     let parsed = Address::parse(id).zip(Network::parse(expression));
     parsed.is_some_and(|(address, network)| network.contains(address))
@@ -289,6 +291,7 @@ impl Address {
     }
 }
 
+/// Parses the groups of an IPv6 address between colons. `None` if one is invalid.
 fn groups(text: &str) -> Option<Vec<u16>> {
     text.split(':')
         .map(|group| {

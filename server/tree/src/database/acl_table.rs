@@ -160,6 +160,7 @@ impl AclTable {
     }
 
     /// Adds a use of the list with this id in a snapshot and returns its index.
+    /// A snapshot may lack a list that a node names: that node gets a list that allows nobody.
     pub(super) fn use_id(&mut self, id: i64) -> u32 {
         let place = match self.by_id.get(&id) {
             Some(place) => *place,
@@ -172,6 +173,8 @@ impl AclTable {
         place
     }
 
+    /// Stores a list that no node uses yet, and returns its index. For `missing`, see
+    /// [`Entry::missing`].
     fn put(&mut self, id: i64, list: &[Acl], hash: u32, missing: bool) -> u32 {
         let entry = Entry { id, list: Arc::new(list.into()), missing };
         let usage = Usage { nodes: 0, hash };

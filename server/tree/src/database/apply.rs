@@ -134,7 +134,7 @@ impl Applied {
     #[must_use]
     pub fn session_moved(&self) -> bool {
         match &self.outcome {
-            Outcome::Multi(parts) => parts.iter().any(|p| p.err == ErrorCode::SESSION_MOVED),
+            Outcome::Multi(parts) => parts.iter().any(|part| part.err == ErrorCode::SESSION_MOVED),
             _ => self.err == ErrorCode::SESSION_MOVED,
         }
     }
@@ -184,13 +184,18 @@ impl Database {
         }
     }
 
+    /// Compares the tree's digest with the one in the transaction that was just applied. A tree
+    /// from a fuzzy snapshot is first compared when it becomes consistent, with the snapshot's
+    /// digest.
     fn check_digest(
         &mut self,
         zxid: Zxid,
         digest: Option<&zk_protocol::txn::TxnDigest>,
     ) -> DigestCheck {
         let actual = self.tree.digest();
-        let logged = digest.filter(|it| it.version == DIGEST_VERSION).map(|it| it.tree_digest);
+        let logged = digest
+            .filter(|digest| digest.version == DIGEST_VERSION)
+            .map(|digest| digest.tree_digest);
         self.matches_last_digest = logged == Some(actual);
         let expected = match self.fuzzy_until {
             // A fuzzy snapshot has parts of later transactions. The tree is consistent at `until`,
@@ -221,6 +226,8 @@ struct ApplyContext<'a> {
 type ApplyResult = Result<Outcome, ErrorCode>;
 
 impl ApplyContext<'_> {
+    /// Applies a transaction that concerns one node, alone or as a part of a multi, and fires its
+    /// watches.
     fn apply_one(&mut self, op: OpCode, txn: &Txn) -> ApplyResult {
         if txn.path().is_some_and(is_reserved) {
             return Err(self.tree.apply_reserved(self.header, txn));
@@ -316,6 +323,8 @@ impl ApplyContext<'_> {
         Ok(Outcome::SetData(stat))
     }
 
+    /// The ACLs of a node and of its parent, which decide who gets its events. The root counts as
+    /// its own parent.
     fn acls_of(&self, slot: Slot) -> (Arc<AccessList>, Arc<AccessList>) {
         let node = self.tree.slab.get(slot);
         let acl = self.tree.acls.list(node.acl);
@@ -326,7 +335,7 @@ impl ApplyContext<'_> {
         (Arc::clone(acl), Arc::clone(parent))
     }
 
-    /// All or nothing: one error refuses all.
+    /// Applies a multi, and returns the result of each part. If any part is an error, applies none.
     fn apply_multi(&mut self, txns: &[(OpCode, Txn)]) -> Vec<OpResult> {
         let refused = txns.iter().any(|(op, _)| *op == OpCode::ERROR);
         let mut failed = false;

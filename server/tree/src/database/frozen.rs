@@ -89,7 +89,10 @@ impl FrozenDatabase {
 
     /// The identities in all access lists, with repetitions.
     pub fn acl_identities(&self) -> impl Iterator<Item = &Id> {
-        self.lists.iter().filter(|it| !it.missing).flat_map(|it| it.list.iter().map(|acl| &acl.id))
+        self.lists
+            .iter()
+            .filter(|entry| !entry.missing)
+            .flat_map(|entry| entry.list.iter().map(|acl| &acl.id))
     }
 
     /// The length of the longest data. Visits every node.

@@ -28,8 +28,8 @@ impl Index {
 
     pub(super) fn find(&self, slab: &Slab, path: &str) -> Option<Slot> {
         let hash = self.hash(path.as_bytes());
-        let is_it = |slot: &Slot| is_at(slab, *slot, hash, path);
-        self.slots.find(spread(hash), is_it).copied()
+        let is_wanted = |slot: &Slot| is_at(slab, *slot, hash, path);
+        self.slots.find(spread(hash), is_wanted).copied()
     }
 
     /// Like [`Index::find`], but reads no node. So a few percent of the results are other nodes.
@@ -38,21 +38,24 @@ impl Index {
         self.slots.find(spread(hash), |_| true).copied()
     }
 
+    /// Adds a node to the index.
     /// The node must be in the slab with its `path_hash` set, and not in the index.
     pub(super) fn insert(&mut self, slab: &Slab, slot: Slot) {
         let hash_of = |slot: &Slot| spread(slab.get(*slot).path_hash);
         self.slots.insert(hash_of(&slot), slot, hash_of);
     }
 
+    /// Removes a node from the index.
     /// The node must still be in the slab.
     pub(super) fn remove(&mut self, slab: &Slab, slot: Slot) {
         let hash_of = |slot: &Slot| spread(slab.get(*slot).path_hash);
-        let is_it = |other: &Slot| *other == slot;
-        self.slots.remove(hash_of(&slot), is_it, hash_of);
+        let is_wanted = |other: &Slot| *other == slot;
+        self.slots.remove(hash_of(&slot), is_wanted, hash_of);
     }
 }
 
-/// Compares the path with the names of the node and its ancestors, last name first.
+/// Whether the node at `slot` has this path, whose hash is `hash`. Compares the names of the node
+/// and its ancestors, last name first.
 fn is_at(slab: &Slab, slot: Slot, hash: u32, path: &str) -> bool {
     let mut node = slab.get(slot);
     if node.path_hash != hash {

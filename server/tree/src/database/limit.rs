@@ -40,7 +40,8 @@ impl Limit {
     }
 }
 
-/// As in an access list, but the hash of a digest is optional.
+/// Whether a client's identity matches one that a limit names. The rules are those of an access
+/// list, but `digest:NAME` without a hash matches too.
 fn matches(id: &Id, named: &Id) -> bool {
     let is_digest = id.scheme == "digest" && named.scheme == "digest";
     acl::matches(id, named) || (is_digest && id.id.split(':').next() == Some(&named.id))

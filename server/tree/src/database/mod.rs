@@ -154,6 +154,7 @@ impl Database {
         self.digest_log.iter().copied()
     }
 
+    /// Records the tree's digest at every 128th zxid, so that members can be compared.
     /// Source: `DataTree.java` logZxidDigest.
     fn log_digest(&mut self, zxid: Zxid) {
         const INTERVAL: i64 = 128;

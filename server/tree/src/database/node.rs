@@ -213,7 +213,8 @@ impl Node {
         self.set_body(name, data);
     }
 
-    /// Fails if the length differs, or if a frozen view shares the old data.
+    /// Replaces the data in place, without an allocation. Returns false and changes nothing if the
+    /// length differs, or if a frozen view shares the old data.
     fn overwrite_data(&mut self, data: &[u8]) -> bool {
         let start = self.name_length();
         let overwritten = self.body.as_mut().and_then(|body| {
@@ -281,6 +282,7 @@ impl Node {
         }
     }
 
+    /// The node's [`Extra`], which is allocated on first use.
     pub(super) fn extra_mut(&mut self) -> &mut Extra {
         let none = self.default_extra();
         self.extra.get_or_insert_with(|| Box::new(none))

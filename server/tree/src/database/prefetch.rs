@@ -51,6 +51,7 @@ impl Tree {
         slots.filter_map(|(slot, path)| slot.or_else(|| guess_parent(path))).collect()
     }
 
+    /// Reads these nodes and their nearest ancestors, only to bring them into the CPU's cache.
     fn load_nodes(&self, mut slots: Group<Slot>) {
         for _ in 0..LEVELS {
             let nodes = Group::from_iter(slots.iter().map(|slot| self.slab.get(*slot)));

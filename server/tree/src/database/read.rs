@@ -24,7 +24,7 @@ impl<'a> Nodes<'a> {
         NodeRef { nodes: self, slot, node: self.slab.get(slot) }
     }
 
-    /// Newest first.
+    /// The nodes of an [`OwnedList`], newest first.
     pub(super) fn owned(self, owned: OwnedList) -> impl Iterator<Item = NodeRef<'a>> + use<'a> {
         let mut next = owned.first;
         std::iter::from_fn(move || {
@@ -167,7 +167,8 @@ impl<'a> NodeRef<'a> {
         nodes.walk(self.slot).map(move |(slot, _)| nodes.at(slot))
     }
 
-    /// Valid in the tree, and in a view that is taken before the tree changes.
+    /// The node's place, for [`FrozenDatabase::at`](super::FrozenDatabase::at). It is valid in a
+    /// view that is taken before the tree changes.
     pub fn slot(&self) -> NodeSlot {
         NodeSlot(self.slot)
     }

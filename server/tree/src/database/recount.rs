@@ -64,6 +64,8 @@ pub struct RecountResult {
 }
 
 impl Recount {
+    /// Counts the subtree in the frozen view. Returns the difference to the counts that the view
+    /// had, because later writes keep updating the tree's counts.
     pub fn run(self) -> RecountResult {
         let (mut nodes, mut bytes) = (0, 0);
         let top = self.top.map(|top| self.view.at(top));
@@ -108,7 +110,8 @@ impl Database {
         self.tree.recounts.waiting.extend(subjects);
     }
 
-    /// `None` if the quota has been deleted. Only one recount may run at a time.
+    /// Freezes the tree to count the subtree at `subject`. `None` if its quota has been deleted.
+    /// Only one recount may run at a time.
     pub fn begin_recount(&mut self, subject: String) -> Option<Recount> {
         let stats = self.tree.get(&quota::stat_path(&subject))?.slot();
         let top = self.tree.get(&subject).map(|top| top.slot());
@@ -147,7 +150,8 @@ impl Tree {
         self.slab.get_mut(slot).set_data(Some(stats.to_data().as_bytes()));
     }
 
-    /// `None` where the subtree is too large for this transaction.
+    /// Counts a subtree's nodes and bytes. `None` if that takes more visits than this transaction
+    /// has left.
     fn count_now(&mut self, subject: &str) -> Option<StatsTrack> {
         let visits_left = mem::take(&mut self.recounts.visits_left);
         let (mut visits, mut nodes, mut bytes) = (0, 0, 0);

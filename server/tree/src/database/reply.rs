@@ -22,6 +22,7 @@ pub fn write_reply(op: OpCode, request: &[u8], applied: &Applied, out: &mut Writ
     }
 }
 
+/// Appends the reply's record for an operation of type `op`. Only a multi reads `request`.
 fn write_outcome(op: OpCode, request: &[u8], outcome: &Outcome, out: &mut Writer) {
     match outcome {
         Outcome::Created { path, stat } => {
@@ -54,6 +55,8 @@ fn write_outcome(op: OpCode, request: &[u8], outcome: &Outcome, out: &mut Writer
     }
 }
 
+/// Appends one result of a multi, with its header. `requested` is the client's operation, which is
+/// needed because several types of requests are stored as a create or a check.
 fn write_part(part: &OpResult, requested: Option<&Operation<'_>>, out: &mut Writer) {
     // A part that is not an error transaction fails only in a replay, which sends no replies.
     if part.op == OpCode::ERROR || part.err != ErrorCode::OK {

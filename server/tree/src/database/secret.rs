@@ -61,8 +61,9 @@ impl Tree {
         self.secret.as_ref().map(|secret| secret.stat.version)
     }
 
-    /// Applies a transaction for a reserved path. Clients of Apache's servers can cause some. Those
-    /// change only the parent.
+    /// Applies a transaction for a reserved path. The ensemble's own transactions (session 0) set
+    /// or delete the secret, and return `OK`. Clients of Apache's servers can cause others, which
+    /// change only the parent and return `NO_AUTH`.
     pub(super) fn apply_reserved(&mut self, header: &TxnHeader, txn: &Txn) -> ErrorCode {
         let data = match txn {
             Txn::Create { data, .. } | Txn::SetData { data, .. }
@@ -203,7 +204,7 @@ mod tests {
         // A snapshot of Apache's server with a node that a client has created.
         let mut bytes = snapshot(&database);
         let scheme = b"ensemble-secret";
-        let at = bytes.windows(scheme.len()).position(|it| it == scheme);
+        let at = bytes.windows(scheme.len()).position(|window| window == scheme);
         bytes[at.unwrap()] = b'E';
         let loaded = read_snapshot(&mut &bytes[..]).unwrap();
         assert_eq!(loaded.tree.secret(), None);
@@ -248,7 +249,7 @@ mod tests {
             apply(&mut database, 7, txn);
         }
         let mut bytes = snapshot(&database);
-        let at = bytes.windows(replaced.len()).position(|it| it == replaced.as_bytes());
+        let at = bytes.windows(replaced.len()).position(|window| window == replaced.as_bytes());
         let at = at.unwrap();
         bytes[at..at + replaced.len()].copy_from_slice(SECRET_NODE.as_bytes());
         let loaded = read_snapshot(&mut &bytes[..]).unwrap();

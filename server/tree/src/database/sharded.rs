@@ -14,7 +14,8 @@ pub(super) struct ShardedTable<T> {
     len: usize,
 }
 
-/// From the middle bits: the shard's own table uses those at both ends.
+/// The shard for a hash. Uses the middle bits, because the shard's own table uses those at both
+/// ends.
 fn shard_index(hash: u64) -> usize {
     #[allow(clippy::cast_possible_truncation)] // Ten bits are left.
     let shard = (hash >> 32) as usize % (1 << SHARD_BITS);
@@ -32,12 +33,16 @@ impl<T> ShardedTable<T> {
         self.len
     }
 
-    pub(super) fn find(&self, hash: u64, is_it: impl FnMut(&T) -> bool) -> Option<&T> {
-        self.shards.get(shard_index(hash))?.find(hash, is_it)
+    pub(super) fn find(&self, hash: u64, is_wanted: impl FnMut(&T) -> bool) -> Option<&T> {
+        self.shards.get(shard_index(hash))?.find(hash, is_wanted)
     }
 
-    pub(super) fn find_mut(&mut self, hash: u64, is_it: impl FnMut(&T) -> bool) -> Option<&mut T> {
-        self.shards.get_mut(shard_index(hash))?.find_mut(hash, is_it)
+    pub(super) fn find_mut(
+        &mut self,
+        hash: u64,
+        is_wanted: impl FnMut(&T) -> bool,
+    ) -> Option<&mut T> {
+        self.shards.get_mut(shard_index(hash))?.find_mut(hash, is_wanted)
     }
 
     /// `entry` must not be in the table. `hash_of` rehashes entries that move.
@@ -50,15 +55,16 @@ impl<T> ShardedTable<T> {
         shard.insert_unique(hash, entry, hash_of).into_mut()
     }
 
-    /// Also shrinks the entry's shard where that is mostly empty.
+    /// Removes and returns the entry that `is_wanted` selects. Shrinks its shard if that is mostly
+    /// empty.
     pub(super) fn remove(
         &mut self,
         hash: u64,
-        is_it: impl FnMut(&T) -> bool,
+        is_wanted: impl FnMut(&T) -> bool,
         hash_of: impl Fn(&T) -> u64,
     ) -> Option<T> {
         let shard = self.shards.get_mut(shard_index(hash))?;
-        let (removed, _) = shard.find_entry(hash, is_it).ok()?.remove();
+        let (removed, _) = shard.find_entry(hash, is_wanted).ok()?.remove();
         self.len -= 1;
         if let Some(capacity) = shrunk_capacity(shard.len(), shard.capacity()) {
             shard.shrink_to(capacity, hash_of);
@@ -66,7 +72,8 @@ impl<T> ShardedTable<T> {
         Some(removed)
     }
 
-    /// For callers that must not hold a lock while they read all entries.
+    /// The number of shards, for callers that release a lock between shards while they read all
+    /// entries.
     pub(super) fn shard_count(&self) -> usize {
         self.shards.len()
     }

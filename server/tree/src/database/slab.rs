@@ -39,12 +39,13 @@ impl Slab {
         self.nodes.leaf_owners(slot.0 as usize)
     }
 
-    /// At 2^32 - 1 nodes.
+    /// Whether all 2^32 - 1 slots are in use.
     pub(super) fn is_full(&self) -> bool {
         self.free == Slot::NONE && self.nodes.len() >= Slot::NONE.0 as usize
     }
 
-    /// The caller has checked [`Slab::is_full`].
+    /// Stores a node in a free slot, or else in a new one. The caller has checked
+    /// [`Slab::is_full`].
     pub(super) fn insert(&mut self, node: Node) -> Slot {
         self.live += 1;
         if let Some(slot) = self.free.to_option() {

@@ -183,6 +183,7 @@ pub fn read_leader_snapshot(
     Ok(database)
 }
 
+/// Builds a database from a snapshot. Calls `visit` with the stat of each node of the tree.
 fn read_database(
     input: &mut dyn Read,
     extended_types: bool,
@@ -341,6 +342,7 @@ impl StreamReader<'_> {
         SnapshotError::Field { nodes: self.nodes, source }
     }
 
+    /// Reads the length of a list. -1 is Java's null, which counts as empty.
     fn count(&mut self) -> Result<usize, SnapshotError> {
         match self.int()? {
             -1 => Ok(0),
@@ -348,6 +350,7 @@ impl StreamReader<'_> {
         }
     }
 
+    /// Reads a buffer. `None` is Java's null, which has the length -1.
     fn bytes(&mut self) -> Result<Option<Vec<u8>>, SnapshotError> {
         let length = self.int()?;
         if length == -1 {

@@ -139,7 +139,8 @@ impl Tree {
         self.attach(path, parent, name, data, stat, acl).is_some()
     }
 
-    /// `None` where the tree is full or the name too long.
+    /// Adds a node to the tree, its index, its digest and its counts. Only the root has no
+    /// `parent`. Returns the node's slot, or `None` if the tree is full or the name too long.
     fn attach(
         &mut self,
         path: &str,
@@ -182,6 +183,8 @@ impl Tree {
         });
     }
 
+    /// The list of nodes with this owner, created for a session's first node. `None` for persistent
+    /// nodes.
     fn owned_mut(&mut self, owner: SessionId) -> Option<&mut OwnedList> {
         match EphemeralKind::of(owner, self.extended_types) {
             EphemeralKind::Persistent => None,
@@ -191,6 +194,7 @@ impl Tree {
         }
     }
 
+    /// Adds a node to its owner's list, unless the node is persistent.
     fn link_owned(&mut self, slot: Slot, owner: SessionId) {
         let Some(owned) = self.owned_mut(owner) else {
             return;
@@ -205,7 +209,8 @@ impl Tree {
         self.ephemerals_count += usize::from(kind.is_session());
     }
 
-    /// `extra` is that of a node already removed from the slab.
+    /// Removes a node from its owner's list. `extra` is that of the node, which has already left
+    /// the slab.
     fn unlink_owned(&mut self, extra: &Extra) {
         let Some(owned) = self.owned_mut(extra.ephemeral_owner) else {
             return;
@@ -272,6 +277,7 @@ impl Tree {
         }
     }
 
+    /// Creates a node, and updates its parent and its quota.
     /// Source: `DataTree.java` createNode.
     ///
     /// # Errors
@@ -367,7 +373,7 @@ impl Tree {
         Ok(acls)
     }
 
-    /// `None` where `slot` itself has no children.
+    /// A descendant of `slot` without children. `None` if `slot` itself has no children.
     fn find_leaf_below(&self, slot: Slot) -> Option<Slot> {
         let mut at = self.slab.get(slot).first_child().to_option()?;
         while let Some(child) = self.slab.get(at).first_child().to_option() {
@@ -393,6 +399,8 @@ impl Tree {
 
     /// Source: `DataTree.java` setData.
     // Inlined, because copying a stat that was just written field by field stalls the CPU.
+    /// Replaces a node's data, and updates the digest and all counts. Source: `DataTree.java`
+    /// setData.
     #[inline(always)]
     pub(super) fn set_data(
         &mut self,
@@ -444,6 +452,8 @@ impl Tree {
         Ok(slot)
     }
 
+    /// Counts a new node for its quota. A limit node starts a quota, and a stat node has its
+    /// subtree counted.
     fn update_quotas_after_create(
         &mut self,
         path: &str,
@@ -462,6 +472,7 @@ impl Tree {
         self.add_to_quota_counts(path, 1, bytes_of(data));
     }
 
+    /// Adds to the counts of the deepest quota that contains `path`, if there is one.
     /// Source: `DataTree.java` updateQuotaStat.
     fn add_to_quota_counts(&mut self, path: &str, nodes: i64, bytes: i64) {
         let Some(subject) = self.quotas.deepest(path) else {
@@ -478,7 +489,7 @@ impl Tree {
         self.slab.get_mut(slot).set_data(Some(stats.to_data().as_bytes()));
     }
 
-    /// Parents first.
+    /// The slots of a node and all below it, parents first.
     pub(super) fn subtree(&self, top: Slot) -> impl Iterator<Item = Slot> + '_ {
         self.nodes().walk(top).map(|(slot, _)| slot)
     }

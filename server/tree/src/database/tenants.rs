@@ -81,6 +81,7 @@ impl Tenants {
         }
     }
 
+    /// Replaces a tenant's settings, or removes them with `None`. Updates its namespace's quota.
     fn set(&mut self, tenant: Tenant<'_>, settings: Option<TenantSettings>) {
         let Namespace { settings: by_name, quota } =
             self.namespaces.entry(tenant.namespace.to_owned()).or_default();
@@ -164,6 +165,8 @@ impl Tree {
         }
     }
 
+    /// Updates `tenants` after the node at `path` has changed. The ensemble is shared while
+    /// [`SETTINGS_ROOT`] exists.
     #[cold]
     fn read_tenant_settings(&mut self, path: &str) {
         let settings = self.get(path).and_then(|node| TenantSettings::parse(node.data()?));

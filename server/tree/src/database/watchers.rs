@@ -28,7 +28,7 @@ impl Watchers {
         }
     }
 
-    /// 0 where the connection does not watch.
+    /// The connection's modes as bits; 0 if it does not watch the path.
     pub(super) fn modes(&self, conn: ConnId) -> u8 {
         let modes = match self {
             Watchers::Few(list) => list.iter().find(|(one, _)| *one == conn).map(|(_, m)| m),
@@ -37,7 +37,7 @@ impl Watchers {
         modes.copied().unwrap_or(0)
     }
 
-    /// 0 removes the connection.
+    /// Replaces the connection's modes. 0 removes the connection.
     pub(super) fn set(&mut self, conn: ConnId, modes: u8) {
         match self {
             Watchers::Few(list) => {
@@ -60,7 +60,7 @@ impl Watchers {
         }
     }
 
-    /// `keep` may change the modes.
+    /// Keeps the connections for which `keep` returns true. `keep` may change their modes.
     pub(super) fn retain(&mut self, mut keep: impl FnMut(ConnId, &mut u8) -> bool) {
         match self {
             Watchers::Few(list) => list.retain_mut(|(conn, modes)| keep(*conn, modes)),
@@ -71,7 +71,8 @@ impl Watchers {
         }
     }
 
-    /// Only at half of [`FEW_MAX`], so as not to switch back and forth.
+    /// Turns a table back into a list. Waits until half of [`FEW_MAX`], so as not to switch back
+    /// and forth.
     fn shrink(&mut self) {
         if let Watchers::Many(table) = self
             && table.len() <= FEW_MAX / 2
@@ -101,6 +102,7 @@ pub(super) struct Recipients {
 }
 
 impl Recipients {
+    /// Adds a connection, or counts one more matching watch for a known one.
     pub(super) fn add(&mut self, conn: ConnId) {
         let end = self.conns.len();
         let mut known = self.conns.iter().map(|(known, _)| *known);

@@ -204,13 +204,13 @@ impl Table {
     }
 
     fn watched(&self, path: &str) -> Option<&PathWatches> {
-        let is_it = |watched: &PathWatches| *watched.path == *path;
-        self.by_path.find(self.hash(path), is_it)
+        let is_wanted = |watched: &PathWatches| *watched.path == *path;
+        self.by_path.find(self.hash(path), is_wanted)
     }
 
     fn watched_mut(&mut self, path: &str) -> Option<&mut PathWatches> {
-        let is_it = |watched: &PathWatches| *watched.path == *path;
-        self.by_path.find_mut(self.hash(path), is_it)
+        let is_wanted = |watched: &PathWatches| *watched.path == *path;
+        self.by_path.find_mut(self.hash(path), is_wanted)
     }
 
     fn add(&mut self, path: &Arc<str>, conn: ConnId, mode: WatchMode) {
@@ -234,13 +234,15 @@ impl Table {
             self.total += 1;
             self.bytes += WATCHER_BYTES;
         }
-        if !before & mode.bit() & WatchMode::PersistentRecursive.bit() != 0 {
+        let added_modes = mode.bit() & !before;
+        if added_modes & WatchMode::PersistentRecursive.bit() != 0 {
             self.recursive.add(path);
             self.recursive_watchers.entry(Arc::clone(path)).or_default().set(conn, mode.bit());
         }
     }
 
-    /// Visits all watches for each subtree that was not counted before.
+    /// Makes `subtrees` match `limits`. Visits all watches for each subtree that was not counted
+    /// before.
     fn count_subtrees(&mut self, limits: &[Limit]) {
         self.subtrees.retain(|subtree| limits.iter().any(|limit| limit.path == subtree.root));
         for limit in limits {
@@ -254,6 +256,8 @@ impl Table {
         }
     }
 
+    /// Adds `change` to the connection's number of watches in each limited subtree that contains
+    /// `path`.
     fn update_subtrees(&mut self, conn: ConnId, path: &str, change: i64) {
         let all = self.subtrees.iter_mut();
         for subtree in all.filter(|subtree| is_same_or_below(path, &subtree.root)) {
@@ -284,7 +288,7 @@ impl Table {
         true
     }
 
-    /// `after` has fewer modes than `before`.
+    /// Lowers a connection's modes at `path` from `before` to `after`. Does not update `by_conn`.
     fn reduce_modes(&mut self, path: &str, conn: ConnId, before: u8, after: u8) {
         if let Some(watched) = self.watched_mut(path) {
             watched.watchers.set(conn, after);
@@ -292,7 +296,8 @@ impl Table {
                 self.drop_path(path);
             }
         }
-        if before & !after & WatchMode::PersistentRecursive.bit() != 0 {
+        let removed_modes = before & !after;
+        if removed_modes & WatchMode::PersistentRecursive.bit() != 0 {
             self.recursive.remove(path);
             if let Some(watchers) = self.recursive_watchers.get_mut(path) {
                 watchers.set(conn, 0);
@@ -306,13 +311,14 @@ impl Table {
 
     fn drop_path(&mut self, path: &str) {
         let (hash, hasher) = (self.hash(path), &self.hasher);
-        let is_it = |watched: &PathWatches| *watched.path == *path;
+        let is_wanted = |watched: &PathWatches| *watched.path == *path;
         let hash_of = |watched: &PathWatches| hasher.hash_one(&*watched.path);
-        if self.by_path.remove(hash, is_it, hash_of).is_some() {
+        if self.by_path.remove(hash, is_wanted, hash_of).is_some() {
             self.bytes -= path.len() + PATH_BYTES;
         }
     }
 
+    /// Updates `by_conn` and all counts after a connection has lost its last mode at `path`.
     fn remove_from_conn(&mut self, conn: ConnId, path: &str) {
         self.update_subtrees(conn, path, -1);
         self.total -= 1;
@@ -426,9 +432,14 @@ impl Watches {
 
     /// The bytes that [`Watches::charge`] would move to `account`, as after a login.
     pub fn uncharged_bytes(&self, conn: ConnId, account: &impl WatchAccount) -> usize {
-        let owned = [&self.data, &self.child].into_iter().filter_map(|it| it.by_conn.get(&conn));
-        let is_other = |it: &Arc<dyn WatchAccount>| !std::ptr::addr_eq(Arc::as_ptr(it), account);
-        owned.filter(|it| it.account.as_ref().is_none_or(is_other)).map(|it| it.bytes).sum()
+        let is_other =
+            |charged: &Arc<dyn WatchAccount>| !std::ptr::addr_eq(Arc::as_ptr(charged), account);
+        [&self.data, &self.child]
+            .into_iter()
+            .filter_map(|table| table.by_conn.get(&conn))
+            .filter(|owned| owned.account.as_ref().is_none_or(is_other))
+            .map(|owned| owned.bytes)
+            .sum()
     }
 
     /// Counts the connection's present watches in `account` until they end.
@@ -664,7 +675,8 @@ impl Watches {
         self.trigger_children_changed(at, fired);
     }
 
-    /// A connection that watches both the data and the children gets one event.
+    /// Fires the events for a deleted node and for its parent. A connection that watches both the
+    /// node's data and its children gets one event.
     pub(super) fn trigger_deleted(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
         let mut recipients = Recipients::default();
         self.data.trigger(at.path, &mut recipients);
@@ -679,6 +691,8 @@ impl Watches {
         self.fire(at.zxid, EventKind::NodeDataChanged, at.path, &recipients, at.acl, fired);
     }
 
+    /// Passes one event for each recipient to `fired`. Removes the matching watches of closed
+    /// connections.
     fn fire(
         &mut self,
         zxid: Zxid,

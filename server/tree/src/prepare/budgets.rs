@@ -10,7 +10,8 @@ use zk_protocol::tenant::Principal;
 const SMALL_WRITE_BYTES: i64 = 1 << 10;
 
 impl PrepareContext<'_, '_> {
-    /// To be called once a request is prepared. A refusal rolls back its changes.
+    /// Counts a prepared request against the budgets that apply, if any. If a budget refuses the
+    /// request, rolls back its changes.
     #[inline]
     pub(super) fn spend_budgets(&mut self) -> Result<(), ErrorCode> {
         let Some(cost) = self.cost.take() else {
@@ -19,6 +20,8 @@ impl PrepareContext<'_, '_> {
         self.spend(cost).inspect_err(|_| self.changes.roll_back(self.zxid))
     }
 
+    /// Counts a transaction against its namespace's share of the log, and against the budget for
+    /// small writes while disks or memory are almost full. Fails if either is used up.
     fn spend(&mut self, mut cost: WriteCost) -> Result<(), ErrorCode> {
         // A session must be able to end, whatever the body of its request is.
         let body_bytes =

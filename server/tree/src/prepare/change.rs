@@ -16,8 +16,9 @@ use zk_protocol::quota;
 use zk_protocol::tenant::{Access, Usage};
 use zk_protocol::txn::Txn;
 
-/// The version after a change. Source: checkAndIncVersion; 3.9.5 wraps from the largest number to
-/// the smallest. Later releases skip -1, which in a request means any version (ZOOKEEPER-4743).
+/// The version after a change. Fails unless `expected` is the current version, or -1 for any.
+/// Source: checkAndIncVersion; 3.9.5 wraps from the largest number to the smallest. Later releases
+/// skip -1, as this function does (ZOOKEEPER-4743).
 fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     if expected != -1 && expected != current {
         return Err(ErrorCode::BAD_VERSION);
@@ -28,9 +29,13 @@ fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     })
 }
 
-/// Java, too, stores any version that a transaction has. Source: `DataTree.java` setData, setACL.
+/// Raises `version` to the one that a restore asks for. Java, too, stores any version that a
+/// transaction has. Source: `DataTree.java` setData, setACL.
 fn raise(version: i32, options: Option<&RestoreOptions>) -> i32 {
-    options.filter(|it| it.version > 0).map_or(version, |it| it.version.max(version))
+    match options {
+        Some(options) if options.version > 0 => options.version.max(version),
+        _ => version,
+    }
 }
 
 /// The parent of a node that may be deleted. Source: getParentPathAndValidate, `DataTree.java`
@@ -56,6 +61,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.delete(path, version)
     }
 
+    /// Prepares the deletion of a node without children. A `version` of -1 matches any.
     pub(super) fn delete(&mut self, path: Cow<'r, str>, version: i32) -> Prepared<'r> {
         self.check_session()?;
         let parent_path = parent_of_deletable(&path)?;
@@ -70,8 +76,8 @@ impl<'r> PrepareContext<'_, 'r> {
         Ok(Txn::Delete { path })
     }
 
-    /// The leader sends this for unused containers and TTL nodes. Clients are refused; Java lets
-    /// them delete any empty node without permission.
+    /// Prepares the deletion of an unused container or TTL node, which only the leader may request
+    /// (as session 0). Java lets clients delete any empty node this way, without permission.
     pub(super) fn delete_container(&mut self) -> Prepared<'r> {
         if self.request.session != SessionId(0) {
             return Err(ErrorCode::UNIMPLEMENTED);
@@ -124,6 +130,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.set_data(request, None)
     }
 
+    /// Prepares a setData. Only a restore has `options`, which can raise the new version.
     #[inline(always)]
     pub(super) fn set_data(
         &mut self,
@@ -157,6 +164,7 @@ impl<'r> PrepareContext<'_, 'r> {
         let path = input.text().map_err(marshalling_error)?;
         let acl = AclBytes::read(&mut input).map_err(marshalling_error)?;
         let version = input.int().map_err(marshalling_error)?;
+
         self.check_session()?;
         validate_path(&path)?;
         let options = self.restore_options(input.rest())?;
@@ -166,6 +174,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_expected(&path, options.first())?;
         let acl = self.fix_up(&acl)?;
         let version = raise(next_version(node.stat().aversion, version)?, options.first());
+
         node.change_stat(|stat| stat.aversion = version);
         let released = -node.usage(&path);
         // Later requests are checked against the new list, as the order of transactions demands.
@@ -179,6 +188,8 @@ impl<'r> PrepareContext<'_, 'r> {
         Ok(Txn::SetAcl { path, acl, version })
     }
 
+    /// Prepares a check of a node's version, and with `stat` also Keeper's check of its stat. As in
+    /// Java, the transaction has the node's version plus one, although the node does not change.
     pub(super) fn check(
         &mut self,
         path: Cow<'r, str>,

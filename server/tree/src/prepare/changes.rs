@@ -95,6 +95,15 @@ struct Change {
     previous: Option<u64>,
 }
 
+/// What one change adds to a tenant's subtree.
+#[derive(Debug)]
+struct UsageChange {
+    zxid: Zxid,
+    /// The root of the subtree.
+    root: Box<str>,
+    added: Usage,
+}
+
 /// All changes that are proposed but not applied, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
@@ -108,8 +117,8 @@ pub(super) struct Changes {
     /// By owner, the changes after which a node has that owner, oldest first. The end of a session
     /// must not search all changes.
     owned: HashMap<SessionId, VecDeque<u64>>,
-    /// What the changes add to tenants' subtrees, with the root of each, oldest first.
-    usage_changes: VecDeque<(Zxid, Box<str>, Usage)>,
+    /// What the changes add to tenants' subtrees, oldest first.
+    usage_changes: VecDeque<UsageChange>,
     /// Their sums.
     usage: UsageTable,
 }
@@ -153,19 +162,21 @@ impl Paths {
     }
 }
 
-/// "" and "/" are one node. Java keeps their changes apart, so that there a setData on the root and
-/// a create below it, prepared together, give a wrong digest.
+/// The path under which a node's changes are stored: "" for the root, which "/" names too. Java
+/// keeps the two apart, so that there a setData on the root and a create below it, prepared
+/// together, give a wrong digest.
 fn key(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
 
+/// The node's `ephemeralOwner`. `None` if that is 0, or if the node is deleted.
 fn owner(state: Option<&NodeState>) -> Option<SessionId> {
     state.map(|state| state.stat.ephemeral_owner).filter(|owner| owner.0 != 0)
 }
 
 // Some functions are inlined, because copying a state that was just written stalls the CPU.
 impl Changes {
-    /// `None` where the node will not exist.
+    /// The node as it will be after all changes. `None` if it will not exist.
     #[inline(always)]
     pub(super) fn state(&self, tree: &Tree, path: &str) -> Option<NodeState> {
         if let Some(change) = self.last_change(path) {
@@ -203,7 +214,8 @@ impl Changes {
         Some(self.change(*number))
     }
 
-    /// `latest` and `owned` have only numbers of changes in the queue.
+    /// The change with this number, which must be in the queue. `latest` and `owned` have only such
+    /// numbers.
     fn change(&self, number: u64) -> &Change {
         &self.queue[(number - self.first) as usize]
     }
@@ -231,16 +243,19 @@ impl Changes {
         self.push_change(zxid, path, None, tree_digest);
     }
 
+    /// Appends a change to the queue, and indexes it by path and owner. `after` is `None` for a
+    /// deletion.
     #[inline(always)]
     fn push_change(&mut self, zxid: Zxid, path: &str, after: Option<NodeState>, tree_digest: i64) {
-        let (path, path_hash) = (key(path), self.hasher.hash_one(key(path)));
+        let path = key(path);
+        let path_hash = self.hasher.hash_one(path);
         let number = self.first + self.queue.len() as u64;
         if let Some(owner) = owner(after.as_ref()) {
             self.owned.entry(owner).or_default().push_back(number);
         }
         let change = |number: &u64| &self.queue[(number - self.first) as usize];
         let is_at_path = |number: &u64| self.paths.get(&change(number).path) == path;
-        let entry = self.latest.entry(path_hash, is_at_path, |it| change(it).path_hash);
+        let entry = self.latest.entry(path_hash, is_at_path, |number| change(number).path_hash);
         let previous = mem::replace(entry.or_insert(number).get_mut(), number);
         self.queue.push_back(Change {
             zxid,
@@ -260,19 +275,21 @@ impl Changes {
     /// Adds to the usage of the tenant with this root. A change of a node by `zxid` must follow.
     pub(super) fn push_usage(&mut self, zxid: Zxid, root: &str, change: Usage) {
         self.usage.add(root, || change);
-        self.usage_changes.push_back((zxid, root.into(), change));
+        self.usage_changes.push_back(UsageChange { zxid, root: root.into(), added: change });
     }
 
     /// Removes all changes of a refused request.
     pub(super) fn roll_back(&mut self, zxid: Zxid) {
-        while let Some((_, root, change)) = self.usage_changes.pop_back_if(|it| it.0 == zxid) {
-            self.usage.add(&root, || -change);
+        while let Some(change) = self.usage_changes.pop_back_if(|change| change.zxid == zxid) {
+            self.usage.add(&change.root, || -change.added);
         }
         while let Some(change) = self.queue.pop_back_if(|change| change.zxid == zxid) {
             self.remove_from_owner(owner(change.state.as_ref()), VecDeque::pop_back);
             self.paths.truncate(change.path.start);
             let number = self.first + self.queue.len() as u64;
-            if let Ok(mut entry) = self.latest.find_entry(change.path_hash, |it| *it == number) {
+            if let Ok(mut entry) =
+                self.latest.find_entry(change.path_hash, |latest| *latest == number)
+            {
                 match change.previous.filter(|previous| *previous >= self.first) {
                     Some(previous) => *entry.get_mut() = previous,
                     None => drop(entry.remove()),
@@ -281,11 +298,13 @@ impl Changes {
         }
     }
 
+    /// Removes the changes up to `zxid`, which the tree has by now.
     pub(super) fn remove_applied(&mut self, zxid: Zxid) {
         let mut count = 0;
         while let Some(change) = self.queue.get(count).filter(|change| change.zxid <= zxid) {
             let number = self.first + count as u64;
-            if let Ok(entry) = self.latest.find_entry(change.path_hash, |it| *it == number) {
+            if let Ok(entry) = self.latest.find_entry(change.path_hash, |latest| *latest == number)
+            {
                 entry.remove();
             }
             self.remove_from_owner(owner(change.state.as_ref()), VecDeque::pop_front);
@@ -295,13 +314,14 @@ impl Changes {
             self.paths.release_before(self.queue[count - 1].path.end);
             self.queue.drain(..count);
             self.first += count as u64;
-            while let Some((_, root, change)) = self.usage_changes.pop_front_if(|it| it.0 <= zxid) {
-                self.usage.add(&root, || -change);
+            while let Some(change) = self.usage_changes.pop_front_if(|change| change.zxid <= zxid) {
+                self.usage.add(&change.root, || -change.added);
             }
         }
     }
 
-    /// `pop` removes the owner's oldest or newest change, which was also the queue's.
+    /// Removes a change that has left the queue from its owner's list. `pop` must take it from the
+    /// same end as in the queue.
     fn remove_from_owner(
         &mut self,
         owner: Option<SessionId>,
@@ -334,6 +354,7 @@ impl Changes {
         numbers.map(|number| self.paths.get(&self.change(*number).path))
     }
 
+    /// The number of changes that have left the front of the queue so far.
     pub(super) fn removed(&self) -> u64 {
         self.first
     }

@@ -44,13 +44,16 @@ impl Compatibility {
         Ok(())
     }
 
-    /// Later releases read more, but their messages don't show the release.
-    /// Source: `BinaryInputArchive.java` checkLength, of 3.5.6.
+    /// The longest transaction that all members can read, or `None` without a limit. For Apache's
+    /// members, it is `jute.maxbuffer` plus 1024 bytes. Later releases read more, but their
+    /// messages don't show the release. Source: `BinaryInputArchive.java` checkLength, of
+    /// 3.5.6.
     pub(super) fn txn_bytes_max(&self) -> Option<usize> {
         let has_limit = !self.dialect.has(Capability::LongTransactions);
         has_limit.then_some(self.request_bytes_max + 1024)
     }
 
+    /// Whether all members can read the transaction. A check of the request is not enough.
     /// Sequence numbers and the scheme `auth` make a transaction longer than its request.
     #[inline]
     pub(super) fn is_readable(&self, entry: &TxnEntry) -> bool {
@@ -58,6 +61,7 @@ impl Compatibility {
     }
 }
 
+/// Whether the request, or a part of a multi, has a type that Apache ZooKeeper 3.4 does not know.
 /// Source: `SerializeUtils.java` deserializeTxn and `DataTree.java` processTxn, of 3.4.14.
 fn needs_3_5(request: &Request) -> bool {
     const ADDED: [OpCode; 5] = [

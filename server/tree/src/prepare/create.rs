@@ -22,7 +22,8 @@ impl<'r> PrepareContext<'_, 'r> {
         self.create(op, request, None)
     }
 
-    /// For an existing node, a check orders the reply with the session's other writes.
+    /// Prepares Keeper's createIfNotExists. If the node exists, the transaction is a check: it
+    /// changes nothing, but orders the reply with the session's other writes.
     pub(super) fn create_if_not_exists(&mut self, request: Create<'r>) -> Prepared<'r> {
         let mode = CreateMode::from_flags(request.flags);
         if !matches!(mode, Some(CreateMode::Persistent | CreateMode::Ephemeral)) {
@@ -37,19 +38,23 @@ impl<'r> PrepareContext<'_, 'r> {
             Err(ErrorCode::NO_AUTH) if self.request.op == OpCode::MULTI => self.find_visible(&path),
             _ => None,
         };
-        node.map_or(result, |node| {
-            Ok(Txn::Check { path, version: node.stat().version.wrapping_add(1) })
-        })
+        match node {
+            Some(node) => Ok(Txn::Check { path, version: node.stat().version.wrapping_add(1) }),
+            None => result,
+        }
     }
 
     /// The node, if the client's exists would succeed.
     fn find_visible(&self, path: &str) -> Option<NodeState> {
-        self.state(path).ok().filter(|node| match self.check_isolation(path, Access::Read) {
-            Ok(()) => self.check_acl(node, Perms::READ).is_ok(),
+        let node = self.state(path).ok()?;
+        let is_visible = match self.check_isolation(path, Access::Read) {
+            Ok(()) => self.check_acl(&node, Perms::READ).is_ok(),
             Err(_) => Principal::of(&self.request.auth).has_ancestor(path),
-        })
+        };
+        is_visible.then_some(node)
     }
 
+    /// Prepares a create of any kind.
     /// Only a multi has `options`, which can raise the parent's counter: Java, too, stores
     /// any higher one that a transaction has. Source: `DataTree.java` createNode.
     ///
@@ -66,8 +71,10 @@ impl<'r> PrepareContext<'_, 'r> {
         if self.is_path_null() {
             return Err(ErrorCode::MARSHALLING_ERROR);
         }
-        let (parent_path, _) =
-            paths::split(&path).filter(|_| !path.contains('\0')).ok_or(ErrorCode::BAD_ARGUMENTS)?;
+        let (parent_path, _) = paths::split(&path).ok_or(ErrorCode::BAD_ARGUMENTS)?;
+        if path.contains('\0') {
+            return Err(ErrorCode::BAD_ARGUMENTS);
+        }
         self.check_list(&acl, options)?;
         let mut parent = self.state_for(parent_path, Access::ReadWrite)?;
         self.check_acl(&parent, Perms::CREATE)?;
@@ -81,6 +88,7 @@ impl<'r> PrepareContext<'_, 'r> {
         let counter_min = options.map_or(0, |options| options.parent_counter);
         let parent_cversion =
             if counter_min > counter.max(0) { counter_min } else { counter.wrapping_add(1) };
+
         paths::validate(&path).map_err(|_| ErrorCode::BAD_ARGUMENTS)?;
         if is_reserved(&path) {
             return Err(ErrorCode::NO_AUTH);
@@ -120,6 +128,7 @@ impl<'r> PrepareContext<'_, 'r> {
                 cost.ephemeral_bytes += node.usage(&path).bytes;
             }
         }
+
         // Applying never lowers the counter, so it stays at its maximum.
         if parent_cversion > counter {
             parent.change_stat(|stat| {
@@ -130,6 +139,7 @@ impl<'r> PrepareContext<'_, 'r> {
         parent.num_children = parent.num_children.saturating_add(1);
         self.push(parent_path, parent);
         self.push(&path, node);
+
         let data = data.map(Cow::Borrowed);
         Ok(match op {
             OpCode::CREATE_CONTAINER => Txn::CreateContainer { path, data, acl, parent_cversion },
@@ -155,6 +165,8 @@ impl<'r> PrepareContext<'_, 'r> {
         self.request.op != OpCode::MULTI && self.request.body.starts_with(&(-1_i32).to_be_bytes())
     }
 
+    /// Checks that a create's mode and TTL fit together, and that its session may create such a
+    /// node.
     /// Source: validateCreateRequest, `EphemeralType.java` validateTTL.
     fn validate(&self, op: OpCode, mode: CreateMode, ttl_ms: i64) -> Result<(), ErrorCode> {
         if mode.is_ttl() && !self.settings.extended_types {
@@ -163,12 +175,12 @@ impl<'r> PrepareContext<'_, 'r> {
         let has_ttl = ttl_owner(ttl_ms).is_some();
         // Java accepts a createTTL whose mode and number both say "no TTL", and throws when it
         // applies the transaction.
-        let wrong = if mode.is_ttl() || op == OpCode::CREATE_TTL {
+        let is_invalid = if mode.is_ttl() || op == OpCode::CREATE_TTL {
             !has_ttl || !mode.is_ttl()
         } else {
             ttl_ms >= 0
         };
-        if wrong {
+        if is_invalid {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
         if mode.is_ephemeral() && self.session == SessionCheck::Local {

@@ -42,7 +42,8 @@ impl Bucket {
         self.level + i128::from(bytes) * DAY_MS <= self.capacity
     }
 
-    /// What exceeds the capacity leaves no debt, so that a refusal ends soon after its cause.
+    /// Counts written bytes. The level stops at the capacity, so that a refusal ends soon after its
+    /// cause.
     pub(super) fn add(&mut self, bytes: i64) {
         self.level = (self.level + i128::from(bytes) * DAY_MS).min(self.capacity);
     }

@@ -264,7 +264,7 @@ impl Preparer {
         self.changes.remove_applied(zxid);
     }
 
-    /// How many changes of nodes were added and removed so far.
+    /// How many changes of nodes were added so far, and how many of them were removed.
     #[must_use]
     pub fn change_counts(&self) -> (u64, u64) {
         let removed = self.changes.removed();
@@ -331,10 +331,12 @@ impl<'r> PrepareContext<'_, 'r> {
         }
     }
 
+    /// Records the exceeded limit for the log, and returns the client's error.
     fn refuse(&mut self, limit: OwnLimit) -> ErrorCode {
         self.exceeded.insert(limit).code()
     }
 
+    /// Fails if the request's session has expired, or has moved to another member.
     /// Source: `SessionTrackerImpl.java` checkSession.
     fn check_session(&self) -> Result<(), ErrorCode> {
         match self.session {
@@ -344,10 +346,12 @@ impl<'r> PrepareContext<'_, 'r> {
         }
     }
 
+    /// Fails unless the node's ACL gives the client one of the `wanted` permissions, or `skipACL`
+    /// is on.
     /// Source: `ZooKeeperServer.java` checkACL.
     fn check_acl(&self, state: &NodeState, wanted: Perms) -> Result<(), ErrorCode> {
-        let acl = state.acl.as_ref().filter(|_| !self.settings.skip_acl);
-        if acl.is_none_or(|acl| acl.allows(wanted, &self.request.auth)) {
+        let acl = state.acl.as_ref();
+        if self.settings.skip_acl || acl.is_none_or(|acl| acl.allows(wanted, &self.request.auth)) {
             Ok(())
         } else {
             Err(ErrorCode::NO_AUTH)
@@ -362,6 +366,8 @@ impl<'r> PrepareContext<'_, 'r> {
         RestoreOptions::parse(rest).map_err(marshalling_error)
     }
 
+    /// Fails with `BAD_VERSION` if the node is no longer in the state that a restore expects. Does
+    /// nothing for other requests.
     fn check_expected(
         &self,
         path: &str,
@@ -396,7 +402,8 @@ impl<'r> PrepareContext<'_, 'r> {
         }
     }
 
-    /// To be called after the permission check. Source: fixupACL.
+    /// The ACL to store: without duplicates, and with the client's identities in place of `auth`.
+    /// It can allocate much, so call it after the permission check. Source: fixupACL.
     fn fix_up(&mut self, list: &AclBytes<'_>) -> Result<Cow<'r, [Acl]>, ErrorCode> {
         let (ids, schemes) = (&self.request.auth, self.settings.schemes);
         acl::fix_up(list.decode(), ids, schemes, &mut self.auth_expansion_limit)
@@ -415,7 +422,9 @@ impl<'r> PrepareContext<'_, 'r> {
         self.changes.push(&self.db.tree, self.zxid, path, node);
     }
 
-    /// Checks only applied counts, as in Java. Source: `ZooKeeperServer.java` checkQuota.
+    /// Fails if `count` more nodes and `bytes` more data at `path` exceed a hard limit in
+    /// `/zookeeper/quota`. As in Java, only applied transactions count as used. Source:
+    /// `ZooKeeperServer.java` checkQuota.
     fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
         if !self.settings.enforce_quota {
             return Ok(());

@@ -22,6 +22,7 @@ pub(super) fn stored_op(requested: OpCode, txn: &Txn) -> OpCode {
 }
 
 impl<'r> PrepareContext<'_, 'r> {
+    /// Prepares a multi.
     /// Each operation sees the changes of those before it. If one fails, all changes are rolled
     /// back, and it and all later ones become errors. Those before it stay in the transaction, but
     /// members do not apply them.

@@ -24,25 +24,25 @@ impl OwnLimit {
     pub fn reason(self) -> &'static str {
         match self {
             OwnLimit::Children => {
-                "the parent has as many children as a key limit.NAME.children allows"
+                "the parent znode already has the maximum number of children (the setting limit.NAME.children)"
             }
             OwnLimit::AuthExpansion => {
-                "the client's identities make the entries with the scheme auth too long"
+                "the ACL is too long once its entries with the scheme `auth` are replaced by the client's identities"
             }
             OwnLimit::TenantPath => "a path in a tenant's subtree may have at most 4096 bytes",
             OwnLimit::TenantSettings => {
                 "a child of /zookeeper/config/tenants needs the name NAMESPACE.NAME, and a JSON object with any of nodes, bytes, requestsPerSecond, bytesPerSecond, namespace and grants"
             }
             OwnLimit::LogShare => {
-                "its namespace has used its logBytesPerDay, so only small writes and deletes succeed"
+                "the client's namespace has used up its logBytesPerDay, so only small writes and deletes succeed"
             }
             OwnLimit::ComputablePasswords => zk_protocol::tenant::SHARING_WAITS,
-            OwnLimit::ReconfigLength => "the reconfig is too long",
+            OwnLimit::ReconfigLength => "the reconfig request is longer than 128 KiB",
             OwnLimit::ReconfigSecurePort => {
                 "a reconfig can't add or change a secure port in server.N, or keep one while a member may run Apache's server: set secureClientPort in zoo.cfg instead"
             }
             OwnLimit::ApacheLength => {
-                "it is too long for a member that runs Apache's server, or is down and may run it. That server ignores jute.maxbuffer in zoo.cfg: start all members with -Djute.maxbuffer=BYTES"
+                "the request is too long for a member that runs Apache's server, or is down and may run it. That server ignores jute.maxbuffer in zoo.cfg: start all members with -Djute.maxbuffer=BYTES"
             }
             OwnLimit::ApacheOperation => {
                 "a member runs Apache ZooKeeper 3.4, which has no create2, containers, TTL nodes and reconfig: replace that member first"

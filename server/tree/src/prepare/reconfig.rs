@@ -42,6 +42,7 @@ impl EnsembleView {
 }
 
 impl<'r> PrepareContext<'_, 'r> {
+    /// Prepares a reconfig, as a setData of the configuration's node.
     /// Java checks the permission last, and clients' tests rely on the order of errors, so short
     /// requests are checked in that order. A long one without permission is refused before it is
     /// parsed: otherwise anybody could have the leader parse a megabyte of members.
@@ -69,6 +70,7 @@ impl<'r> PrepareContext<'_, 'r> {
             return Err(ErrorCode::RECONFIG_IN_PROGRESS);
         }
         let expected = request.current_config_id;
+        // -1 matches any version.
         if expected != -1 && expected != view.ensemble.version {
             return Err(ErrorCode::BAD_VERSION);
         }
@@ -79,7 +81,8 @@ impl<'r> PrepareContext<'_, 'r> {
         };
         next.version = self.zxid.0;
         let voters = next.voters().count();
-        if voters < if view.standalone_enabled { 2 } else { 1 } {
+        let voters_min = if view.standalone_enabled { 2 } else { 1 };
+        if voters < voters_min {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
         if !view.is_quorum_synced(&next) {
@@ -101,13 +104,14 @@ impl<'r> PrepareContext<'_, 'r> {
     }
 }
 
+/// Whether every secure port in `next` is unchanged from `last`, and all members can parse it.
 /// A member without a key store would not start again with a new secure port, and Apache's server
 /// before 3.10 can't parse any.
 fn are_secure_ports_usable(last: &Ensemble, next: &Ensemble, least_capable: Dialect) -> bool {
     next.members.values().filter(|member| member.secure_client.is_some()).all(|member| {
         let before = last.members.get(&member.id);
         least_capable.has(Capability::SecureClientAddress)
-            && before.is_some_and(|it| it.secure_client == member.secure_client)
+            && before.is_some_and(|before| before.secure_client == member.secure_client)
     })
 }
 
@@ -154,7 +158,8 @@ fn parse_joiner(text: &str) -> Result<Member, ErrorCode> {
     let id = key.rsplit('.').next().unwrap_or_default().trim();
     let id = id.parse().map_err(|_| ErrorCode::MARSHALLING_ERROR)?;
     let member = Member::parse(ServerId(id), value.trim(), true);
-    let has_client_port = |it: &Member| it.client.is_some() || it.secure_client.is_some();
+    let has_client_port =
+        |member: &Member| member.client.is_some() || member.secure_client.is_some();
     member.ok().filter(has_client_port).ok_or(ErrorCode::BAD_ARGUMENTS)
 }
 
@@ -191,6 +196,7 @@ impl Addresses {
         }
     }
 
+    /// Whether a member with another id has one of this member's addresses.
     fn conflicts_with(&self, member: &Member) -> bool {
         addresses_of(member).any(|address| {
             let (first, last) = (ServerId(i64::MIN), ServerId(i64::MAX));
@@ -200,6 +206,7 @@ impl Addresses {
     }
 }
 
+/// A member's quorum, election and client addresses, except those that every machine has.
 fn addresses_of(member: &Member) -> impl Iterator<Item = HostPort> {
     let peers = member.addresses.iter();
     let peers = peers.flat_map(|address| [address.quorum(), address.election()]);

@@ -26,12 +26,11 @@ impl<'r> PrepareContext<'_, 'r> {
         Ok(Txn::CreateSession { timeout_ms })
     }
 
-    /// Also deletes the session's nodes, even those whose creation is not applied yet. Does not
-    /// check the session: the leader sends this request too, when a session expires.
-    ///
-    /// A session with very many nodes needs several transactions: `createSession` with
-    /// [`ENDING_TIMEOUT_MS`], deletions, and `closeSession` for the last nodes. The caller repeats
-    /// the request until it gets the `closeSession`.
+    /// Prepares the end of a session and the deletion of its nodes, even those whose creation is
+    /// not applied yet. Does not check the session: the leader sends this request too, when a
+    /// session expires. A session with very many nodes needs several transactions: `createSession`
+    /// with [`ENDING_TIMEOUT_MS`], deletions, and `closeSession` for the last nodes. The caller
+    /// repeats the request until it gets the `closeSession`.
     pub(super) fn close_session(&mut self) -> Prepared<'r> {
         let session = self.request.session;
         if session == SessionId(0) {
@@ -74,6 +73,7 @@ impl<'r> PrepareContext<'_, 'r> {
             if !is_owned || paths.contains(&path) {
                 continue;
             }
+            // Each path is preceded by its length.
             bytes += 4 + path.len();
             let is_full = paths.len() == DELETED_NODES_MAX || bytes > bytes_max;
             if is_full && !paths.is_empty() {

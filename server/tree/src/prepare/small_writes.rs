@@ -41,6 +41,8 @@ impl Used {
         self.written_bytes += more.written_bytes;
     }
 
+    /// Whether both numbers stay within `bytes_max` with `more`. A number that does not grow always
+    /// fits.
     fn allows(self, more: Used, bytes_max: i64) -> bool {
         let fits = |used, more| more <= 0 || used + more <= bytes_max;
         fits(self.grown_bytes, more.grown_bytes) && fits(self.written_bytes, more.written_bytes)

@@ -18,6 +18,8 @@ impl PrepareContext<'_, '_> {
         self.state(path)
     }
 
+    /// Fails with `NO_AUTH` if the ensemble is shared and the client may not use `path` in this
+    /// way.
     #[inline(always)]
     pub(super) fn check_isolation(&self, path: &str, access: Access) -> Result<(), ErrorCode> {
         match self.db.tree.tenants() {
@@ -28,7 +30,8 @@ impl PrepareContext<'_, '_> {
         }
     }
 
-    /// Checks the new data of a node, if it has settings of tenants.
+    /// Checks a write to the tenants' settings: the superuser must send it, and a tenant's node
+    /// needs valid data. Other paths always pass.
     #[inline(always)]
     pub(super) fn check_settings(
         &mut self,
@@ -71,8 +74,9 @@ impl PrepareContext<'_, '_> {
         self.charge_tenant(tenants, path, change)
     }
 
-    /// A shared ensemble resumes no session with Apache's password, because every tenant could. So
-    /// sharing must not begin while clients depend on such sessions.
+    /// Fails unless new sessions get keyed passwords, and no other session still has Apache's. A
+    /// shared ensemble can't resume such sessions, because any tenant could compute their
+    /// passwords. The superuser can accept their loss by creating [`CONSENT_NODE`].
     #[cold]
     pub(super) fn check_sharing_may_begin(&mut self) -> Result<(), ErrorCode> {
         let passwords = SessionPasswords::of(self.db);
@@ -84,22 +88,27 @@ impl PrepareContext<'_, '_> {
         if may_begin { Ok(()) } else { Err(self.refuse(OwnLimit::ComputablePasswords)) }
     }
 
+    /// Adds `change` to the usage of the tenant that owns `path`, if any. Refuses growth beyond the
+    /// tenant's or the namespace's quota, except to the superuser.
     fn charge_tenant(
         &mut self,
         tenants: &Tenants,
         path: &str,
         change: Usage,
     ) -> Result<(), ErrorCode> {
-        let Some(((tenant, _), roots)) = Tenant::of_path(path).zip(usage_roots(path)) else {
+        let (Some((tenant, _)), Some([tenant_root, namespace_root])) =
+            (Tenant::of_path(path), usage_roots(path))
+        else {
             return Ok(());
         };
+
         // The superuser must be able to restore a subtree.
         if change.bytes > 0 && !self.request.auth.iter().any(acl::is_super) {
             if path.len() > PATH_BYTES_MAX {
                 return Err(self.refuse(OwnLimit::TenantPath));
             }
-            let [own, namespace] =
-                roots.map(|root| self.changes.usage(&self.db.tree, root) + change);
+            let own = self.changes.usage(&self.db.tree, tenant_root) + change;
+            let namespace = self.changes.usage(&self.db.tree, namespace_root) + change;
             let fits = |used, limit: Option<i64>| limit.is_none_or(|limit| used <= limit);
             let is_within = |quota: &TenantSettings| {
                 (change.nodes == 0 || fits(own.nodes, quota.nodes))
@@ -110,7 +119,7 @@ impl PrepareContext<'_, '_> {
                 return Err(ErrorCode::QUOTA_EXCEEDED);
             }
         }
-        self.changes.push_usage(self.zxid, roots[0], change);
+        self.changes.push_usage(self.zxid, tenant_root, change);
         Ok(())
     }
 }

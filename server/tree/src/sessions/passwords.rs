@@ -194,8 +194,8 @@ impl SessionPasswords {
         self.has_keys() && self.mode != KeyingMode::Keyed
     }
 
-    /// Changes the mode. [`KeyingMode::Keyed`] begins a generation with the key `new_key` that none of the
-    /// existing `sessions` has; `None` if there is no such generation.
+    /// Changes the mode. [`KeyingMode::Keyed`] also begins a generation with the key `new_key`. Its number
+    /// must differ from those in the ids of the existing `sessions`: returns `None` if they use all numbers.
     #[must_use]
     pub fn with_mode(
         &self,
@@ -217,8 +217,7 @@ impl SessionPasswords {
             let mut numbers = later.into_iter().chain(earlier);
             let number = numbers.find(|number| !is_used[usize::from(*number)])?;
             next.generations.retain(|other| other.number != number);
-            let key = new_key;
-            next.generations.push(Generation { number, key });
+            next.generations.push(Generation { number, key: new_key });
         }
         Some(next)
     }
@@ -227,12 +226,12 @@ impl SessionPasswords {
     /// if the leader is another server, which cannot change the mode.
     #[must_use]
     pub fn mark(&self, session: SessionId, leader_checks_keyed: bool) -> SessionId {
-        match self.current().filter(|_| leader_checks_keyed) {
-            Some(current) => {
+        match self.current() {
+            Some(current) if leader_checks_keyed => {
                 let others = session.0 & !(0xff << GENERATION_SHIFT);
                 SessionId(others | i64::from(current.number) << GENERATION_SHIFT)
             }
-            None => SessionId(session.0 | NO_GENERATION),
+            _ => SessionId(session.0 | NO_GENERATION),
         }
     }
 
@@ -272,7 +271,7 @@ impl SessionPasswords {
 
     /// The generation of new sessions.
     fn current(&self) -> Option<&Generation> {
-        self.generations.last().filter(|_| self.mode == KeyingMode::Keyed)
+        if self.mode == KeyingMode::Keyed { self.generations.last() } else { None }
     }
 }
 
@@ -411,7 +410,7 @@ mod tests {
 
     #[test]
     fn without_a_free_generation_the_mode_stays() {
-        let all = GENERATIONS.map(|it| SessionId(i64::from(it) << GENERATION_SHIFT));
+        let all = GENERATIONS.map(|number| SessionId(i64::from(number) << GENERATION_SHIFT));
         let none = SessionPasswords::default();
         assert_eq!(none.with_mode(KeyingMode::Keyed, KEY, all), None);
     }

@@ -105,6 +105,7 @@ impl Lease {
     }
 }
 
+/// When a timeout that starts at `from_ms` has passed on every clock, in spite of drift.
 fn timeout_end_ms(from_ms: i64, timeout_ms: i32) -> i64 {
     from_ms.saturating_add(at_least_ms(timeout_ms.into()))
 }
@@ -148,6 +149,8 @@ impl Tracked {
         self.expires_ms.max(timeout_end_ms(self.inherited_end_ms, self.timeout_ms))
     }
 
+    /// Records a lease, or extends the holder's existing one. A new holder also clears out the
+    /// leases that no client can rely on any more.
     fn grant(&mut self, new: Lease, now_ms: i64) {
         self.granted_end_ms = self.granted_end_ms.max(new.end_ms);
         if let Some(lease) = self.leases.iter_mut().find(|lease| lease.holder == new.holder) {
@@ -161,12 +164,18 @@ impl Tracked {
         self.leases.push(new);
     }
 
+    /// Whether the session's timeout has passed, and each holder of a lease has either reported all
+    /// activity until then, or can't be relied on any more. See the rule in the module's
+    /// documentation.
     fn is_expired(&self, reports: &BTreeMap<Reporter, Report>, now_ms: i64) -> bool {
         let has_reported = |holder| {
             reports.get(holder).is_some_and(|report: &Report| report.until_ms >= self.expires_ms)
         };
         self.due_ms() <= now_ms
-            && self.leases.iter().all(|it| has_reported(&it.holder) || !it.is_relied_on(now_ms))
+            && self
+                .leases
+                .iter()
+                .all(|lease| has_reported(&lease.holder) || !lease.is_relied_on(now_ms))
     }
 }
 
@@ -281,7 +290,8 @@ impl SessionTracker {
         true
     }
 
-    /// Has the session checked when it expires, but not before `from_ms`.
+    /// Puts the session into the bucket in which it can first expire, but not before `from_ms`
+    /// (`i64::MIN` for no such bound). A session in an earlier bucket stays there.
     fn schedule(&mut self, session: SessionId, from_ms: i64) {
         let Some(known) = self.sessions.get_mut(&session) else {
             return;

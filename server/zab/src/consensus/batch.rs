@@ -67,7 +67,7 @@ impl Batch {
     /// The total length of the payloads.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
-        self.ranges().iter().map(|it| it.end - it.start).sum()
+        self.ranges().iter().map(|range| range.end - range.start).sum()
     }
 
     /// The positions and payloads, oldest first.
@@ -162,7 +162,7 @@ mod tests {
             for high in (low.0..12).map(Zxid) {
                 let rest = batch.clone().split_after(low).1;
                 let middle = rest.and_then(|rest| rest.split_after(high).0);
-                let expected = all.iter().filter(|it| low < it.zxid && it.zxid <= high);
+                let expected = all.iter().filter(|entry| low < entry.zxid && entry.zxid <= high);
                 assert!(middle.iter().flat_map(Batch::entries).eq(expected.cloned()));
             }
         }

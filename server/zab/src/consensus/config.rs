@@ -40,7 +40,7 @@ impl Config {
 
     fn with_version(&self, version: Zxid) -> Self {
         // The version is the text's last line.
-        let members = self.text.rsplit_once("version=").map_or("", |(m, _)| m);
+        let members = self.text.rsplit_once("version=").map_or("", |(members, _)| members);
         Config { version, text: format!("{members}version={:x}", version.0), ..self.clone() }
     }
 
@@ -315,6 +315,8 @@ impl Core {
         }
     }
 
+    /// Makes `config` the active configuration, and drops the proposed and reported ones that are
+    /// not newer. Returns whether that changes this member's role.
     pub(super) fn activate(&mut self, config: Arc<Config>, out: &mut Vec<Output>) -> Activated {
         let me = self.settings.me;
         let role = self.configs.role(me);

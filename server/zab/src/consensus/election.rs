@@ -123,6 +123,8 @@ impl Election {
         self.start_round(core, now, begin, out);
     }
 
+    /// Starts the next round with the vote that `begin` asks for, then counts the notifications
+    /// that arrived early for that round.
     fn start_round(&mut self, core: &Core, now: NowMs, begin: RoundStart, out: &mut Vec<Output>) {
         self.lost_leader = match begin {
             RoundStart::LeaderLost(departed) => Some(departed),
@@ -148,6 +150,7 @@ impl Election {
         }
     }
 
+    /// Discards the votes of the last round and supports `vote`. The caller has set the new round.
     fn begin_round(&mut self, core: &Core, now: NowMs, vote: Vote, out: &mut Vec<Output>) {
         self.received.clear();
         self.support(core, now, vote, out);
@@ -172,7 +175,8 @@ impl Election {
         self.notify(core, now, core.configs.election_peers(), out);
     }
 
-    /// `peers` must include all members that we hear from.
+    /// Sends our vote to `peers`. They must include all members that we hear from, because this
+    /// restarts the timer that repeats our [`Reach`] to those members.
     fn notify(
         &mut self,
         core: &Core,
@@ -204,6 +208,10 @@ impl Election {
         }
     }
 
+    /// Applies the rules of [`super::reachability`] to our vote. Starts a new round if our
+    /// candidate is no longer eligible. Otherwise supports the best eligible candidate if its vote
+    /// is better, or if we vote for ourselves, can't lead, and have the same history as that
+    /// candidate.
     fn choose_candidate(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) {
         let supports_other = self.proposal.leader != core.settings.me;
         // The candidate of a handover has its own limit.
@@ -283,7 +291,9 @@ impl Election {
         self.refused = Some((self.proposal, until));
     }
 
-    /// A leader's vote changes when it is elected again, and when it establishes its epoch.
+    /// Whether we avoid the leader of `vote` for now, because it has stalled or was unreachable.
+    /// The refusal of a stalled leader ends early when its vote changes: when it is elected again,
+    /// or establishes its epoch.
     fn is_refused(&self, vote: &Vote, now: NowMs) -> bool {
         let key = |vote: &Vote| (vote.leader, vote.round, vote.peer_epoch);
         self.refused.is_some_and(|(refused, until)| now < until && key(&refused) == key(vote))
@@ -326,15 +336,11 @@ impl Election {
                 let adopts_any_round = self.proposal.leader == NO_CANDIDATE;
                 let lags = vote.round < self.round && !adopts_any_round;
                 if lags {
-                    out.push(Output::Notify {
-                        to: from,
-                        notification: Box::new(self.own_notification(
-                            core,
-                            now,
-                            PeerState::Looking,
-                        )),
-                    });
+                    let notification =
+                        Box::new(self.own_notification(core, now, PeerState::Looking));
+                    out.push(Output::Notify { to: from, notification });
                 }
+
                 // A member on an uninitialised disk neither votes nor can be elected.
                 let may_lead = configs.may_lead(vote.leader)
                     || configs.may_lead_as_reported(vote.leader)
@@ -342,6 +348,7 @@ impl Election {
                 if lags || !may_lead || vote.zxid == UNINITIALIZED || is_uninitialized_voter(core) {
                     return;
                 }
+
                 let is_adoptable = self.adopts_relayed(core, now, &vote)
                     || self.reachability.candidates(core, now, vote.round).contains(&vote);
                 if vote.round > self.round || (adopts_any_round && vote.round != self.round) {
@@ -354,7 +361,7 @@ impl Election {
                 } else if vote.rank() < self.proposal.rank()
                     && self.out_of_election.contains_key(&from)
                 {
-                    // It had a leader when our vote arrived, and would wait for the next resend.
+                    // The sender had a leader when our vote arrived, and would wait for the next resend.
                     let notification =
                         Box::new(self.own_notification(core, now, PeerState::Looking));
                     out.push(Output::Notify { to: from, notification });
@@ -462,6 +469,8 @@ impl Election {
         }
     }
 
+    /// Sets when our proposal wins: now if no better vote can come, after [`FINALIZE_WAIT_MS`] if a
+    /// quorum shares it, and never without a quorum.
     fn count_votes(&mut self, core: &Core, now: NowMs) {
         let configs = &core.configs;
         let supports = |id| {
@@ -487,6 +496,8 @@ impl Election {
         }
     }
 
+    /// Votes for this member again if another candidate has not won in time, and resends our vote
+    /// at growing intervals.
     pub(super) fn tick(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) {
         let undecided = self.finalize_at.is_none() && self.winner.is_none();
         if undecided && self.supports_other_until.is_some_and(|until| now >= until) {
@@ -506,6 +517,8 @@ impl Election {
         self.finalize_at.unwrap_or(resend_at).min(self.repeat_reach_at)
     }
 
+    /// The winner, if there is one. Our proposal becomes the winner once its wait for a better vote
+    /// is over.
     pub(super) fn elected_leader(&mut self, now: NowMs) -> Option<ServerId> {
         if self.winner.is_none() && self.finalize_at.is_some_and(|at| now >= at) {
             self.winner = Some(self.proposal.leader);
@@ -548,6 +561,7 @@ impl Election {
         notification.state == PeerState::Looking && notification.vote.round > self.round
     }
 
+    /// Stores a notification, so that the next round counts it when it starts.
     pub(super) fn keep_for_next_round(
         &mut self,
         now: NowMs,
@@ -609,15 +623,18 @@ fn trusts_vote(core: &Core, from: ServerId, choice: ServerId) -> bool {
     is_voter(from) && !core.configs.is_voter(me) && choice != me
 }
 
+/// Whether the sender's active configuration is older than ours.
 fn has_older_config(core: &Core, notification: &Notification) -> bool {
     (core.settings.codec.parse_text)(&notification.config_text)
         .is_some_and(|theirs| theirs.version < core.configs.active().version)
 }
 
+/// Whether this member is a voter whose disk was never initialised. Its vote does not count.
 fn is_uninitialized_voter(core: &Core) -> bool {
     is_active_voter(core) && core.history.last_logged().is_none()
 }
 
+/// A voter's vote for itself. A member without a vote gets one that loses against every other.
 fn initial_vote(core: &Core, round: i64) -> Vote {
     if is_active_voter(core) {
         Vote {

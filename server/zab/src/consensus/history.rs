@@ -49,7 +49,7 @@ impl History {
         let mut history = History {
             log_from: durable.log_from,
             recent_from: durable.recent.first().map_or(end, |entry| entry.zxid),
-            recent_bytes: durable.recent.iter().map(|it| it.payload.len()).sum(),
+            recent_bytes: durable.recent.iter().map(|entry| entry.payload.len()).sum(),
             recent_count: durable.recent.len(),
             recent: durable.recent.into_iter().map(Batch::from).collect(),
             recent_max,
@@ -133,7 +133,7 @@ impl History {
     /// Whether the transaction at `zxid` is logged and not committed yet.
     pub(super) fn is_pending(&self, zxid: Zxid) -> bool {
         let at = self.pending.partition_point(|batch| batch.last() < zxid);
-        self.pending.get(at).is_some_and(|it| it.first() <= zxid)
+        self.pending.get(at).is_some_and(|batch| batch.first() <= zxid)
     }
 
     pub(super) fn append(&mut self, batch: Batch) {
@@ -142,6 +142,8 @@ impl History {
         self.pending.push_back(batch);
     }
 
+    /// Records that the log is durable up to `zxid`, and frees the memory that only waited for
+    /// that.
     pub(super) fn persisted(&mut self, zxid: Zxid) {
         // `zxid` may belong to entries that have been truncated since.
         self.persisted = self.persisted.max(zxid.min(self.end()));
@@ -154,16 +156,18 @@ impl History {
 
     /// Committed transactions after `position`, oldest first; `None` if some are only on disk.
     pub(super) fn committed_after(&self, position: Zxid) -> Option<impl Iterator<Item = Entry>> {
-        let split = self.recent.partition_point(|it| it.last() <= position);
+        let split = self.recent.partition_point(|batch| batch.last() <= position);
         let entries = self.recent.range(split..).flat_map(Batch::entries);
-        (position >= self.recent_from).then(|| entries.skip_while(move |it| it.zxid <= position))
+        (position >= self.recent_from)
+            .then(|| entries.skip_while(move |entry| entry.zxid <= position))
     }
 
     /// The last committed position up to `end`; `None` if it is only on disk.
     pub(super) fn last_committed_up_to(&self, end: Zxid) -> Option<Zxid> {
         let split = self.recent.partition_point(|batch| batch.first() <= end);
         let last = split.checked_sub(1).and_then(|last| self.recent.get(last));
-        (end >= self.recent_from).then(|| last.map_or(self.recent_from, |it| it.last().min(end)))
+        (end >= self.recent_from)
+            .then(|| last.map_or(self.recent_from, |batch| batch.last().min(end)))
     }
 
     pub(super) fn log_from(&self) -> Zxid {
@@ -202,6 +206,7 @@ impl History {
         undelivers
     }
 
+    /// Forgets the whole history, as on a disk that was never initialised.
     pub(super) fn mark_uninitialized(&mut self) {
         self.reset(Zxid::ZERO);
         self.last_logged = None;
@@ -225,6 +230,8 @@ impl History {
         self.recent_bytes_max = bytes;
     }
 
+    /// Drops the oldest committed transactions from memory until `recent` is within its limits.
+    /// Stops at the first one that is not durable, since it can't be read from the disk yet.
     fn trim_recent(&mut self) {
         while (self.recent_count > self.recent_max
             || self.recent_memory_bytes() > self.recent_bytes_max)

@@ -269,39 +269,39 @@ pub enum DisconnectReason {
     #[error("the member has reconnected")]
     Reconnected,
     /// The learner would have won the election.
-    #[error("its history is ahead of ours")]
+    #[error("the learner's history is ahead of this member's")]
     NewerHistory,
     /// The learner knows a later reconfiguration.
-    #[error("its configuration is newer than ours")]
+    #[error("the learner's configuration is newer than this member's")]
     NewerConfig,
     /// The learner knows a later leader.
-    #[error("it accepted a later epoch than ours")]
+    #[error("the learner accepted a later epoch than this member's")]
     NewerEpoch,
     /// The follower answers pings, but acknowledges no proposals.
-    #[error("it acknowledged no proposal for syncLimit: its disk may be slow")]
+    #[error("the follower acknowledged no proposal for syncLimit: its disk may be slow")]
     Lagging,
     /// A synchronised learner has timed out.
-    #[error("it sent nothing for syncLimit")]
+    #[error("the learner sent nothing for syncLimit")]
     Silent,
     /// A learner has timed out before it was synchronised.
-    #[error("it sent nothing for initLimit while it was synchronising")]
+    #[error("the learner sent nothing for initLimit while it was synchronising")]
     SilentDuringSync,
     /// The learner reconnects and tries again. Source: `LearnerSyncThrottler.java` beginSync.
     #[error("too many learners are being synchronised")]
     TooManySyncs,
     /// The learner must start its synchronisation again.
-    #[error("a reconfiguration came while it was synchronised")]
+    #[error("the configuration changed while the learner was synchronising")]
     Reconfigured,
     /// A second FOLLOWERINFO or OBSERVERINFO.
-    #[error("it registered twice")]
+    #[error("the learner registered twice")]
     RegisteredTwice,
     /// An ACKEPOCH that answers no LEADERINFO.
-    #[error("it sent an unexpected ACKEPOCH")]
+    #[error("the learner sent an unexpected ACKEPOCH")]
     UnexpectedEpochAck,
     /// An ACK that does not fit the learner's stage.
-    #[error("it sent an unexpected ACK")]
+    #[error("the learner sent an unexpected ACK")]
     UnexpectedAck,
     /// An ACK beyond the last proposal.
-    #[error("it acknowledged a zxid that it was not sent")]
+    #[error("the learner acknowledged a zxid that it was not sent")]
     AckOfUnsent,
 }

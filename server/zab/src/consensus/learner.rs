@@ -135,6 +135,7 @@ impl Learner {
         &mut self.observer_master
     }
 
+    /// Processes an observer's message. Only a follower that serves accepts observers.
     pub(super) fn receive_from_observer(
         &mut self,
         core: &Core,
@@ -150,6 +151,8 @@ impl Learner {
         }
     }
 
+    /// How long the leader may be silent: initLimit until NEWLEADER is acknowledged, then
+    /// syncLimit.
     fn timeout_ms(&self, core: &Core) -> u64 {
         match self.stage {
             Stage::Serving | Stage::AwaitingUpToDate => core.settings.sync_limit_ms(),
@@ -158,8 +161,10 @@ impl Learner {
     }
 
     pub(super) fn next_deadline(&self, core: &Core) -> NowMs {
-        let own = self.last_activity.plus(self.timeout_ms(core) + 1);
-        self.observer_master.next_deadline().map_or(own, |ping| ping.min(own))
+        let leader_timeout = self.last_activity.plus(self.timeout_ms(core) + 1);
+        self.observer_master
+            .next_deadline()
+            .map_or(leader_timeout, |check| check.min(leader_timeout))
     }
 
     pub(super) fn tick(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) -> Next {
@@ -175,6 +180,7 @@ impl Learner {
         }
     }
 
+    /// Registers with the leader on a new connection: sends FOLLOWERINFO or OBSERVERINFO.
     pub(super) fn connected(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) -> Next {
         if self.stage != Stage::Connecting {
             return Next::Stay;
@@ -198,6 +204,8 @@ impl Learner {
         Next::Stay
     }
 
+    /// Processes a message from the leader. One that does not fit the stage starts an election. The
+    /// order of the arms matters: a guarded arm is an exception to the general one below it.
     pub(super) fn receive(
         &mut self,
         core: &mut Core,
@@ -317,9 +325,9 @@ impl Learner {
                 core.install_snapshot(zxid, &Arc::new(config), out);
             }
             config => {
-                let (config_version, messages) = (config.map(|it| it.version), Vec::new());
+                let config_version = config.map(|config| config.version);
                 self.held_snapshot =
-                    Some(HeldSnapshot { zxid, config_version, messages, bytes: 0 });
+                    Some(HeldSnapshot { zxid, config_version, messages: Vec::new(), bytes: 0 });
             }
         }
         Next::Stay
@@ -346,7 +354,7 @@ impl Learner {
                 // election gives it to us.
                 Some(_) if held.config_version > Some(active.version) => {
                     return Next::Look(
-                        "a reconfiguration came during the leader's snapshot".into(),
+                        "the configuration changed while the leader sent its snapshot".into(),
                     );
                 }
                 _ => active,
@@ -362,7 +370,11 @@ impl Learner {
             _ if held.config_version.is_none() && held.zxid > self.epoch.start() => active,
             // The leader serves by now. So the election gives us its configuration, and its next
             // snapshot has the same one.
-            _ => return Next::Look("too many writes came during the leader's snapshot".into()),
+            _ => {
+                return Next::Look(
+                    "too many writes were proposed while the leader sent its snapshot".into(),
+                );
+            }
         };
         core.install_snapshot(held.zxid, &config, out);
         for message in held.messages.into_iter().chain([message]) {
@@ -383,6 +395,8 @@ impl Learner {
         out.push(Output::ConnectToLeader { leader: self.leader });
     }
 
+    /// Answers LEADERINFO with ACKEPOCH. Starts an election instead if this member has accepted a
+    /// later epoch.
     fn acknowledge_epoch(&mut self, core: &mut Core, epoch: Epoch, out: &mut Vec<Output>) -> Next {
         if epoch < core.accepted_epoch {
             return Next::Look(format!(
@@ -399,12 +413,14 @@ impl Learner {
         self.stage = Stage::AwaitingSync;
         // A learner without a log gets a snapshot. Pretend to have none only after the leader has
         // counted our true answer.
-        let pretends = self.wants_snapshot && current_epoch.is_none();
-        let last_logged = core.history.last_logged().filter(|_| !pretends);
+        let pretends_no_log = self.wants_snapshot && current_epoch.is_none();
+        let last_logged = if pretends_no_log { None } else { core.history.last_logged() };
         out.push(Output::ToLeader(LearnerMessage::AckEpoch { last_logged, current_epoch }));
         Next::Stay
     }
 
+    /// Processes a message that comes after DIFF, TRUNC or SNAP: a transaction, a commit,
+    /// NEWLEADER, UPTODATE or a ping.
     fn follow(&mut self, core: &mut Core, message: LeaderMessage, out: &mut Vec<Output>) -> Next {
         match message {
             LeaderMessage::Proposals(batch) => self.append(core, batch, out),
@@ -515,7 +531,7 @@ impl Learner {
     fn propose_configs(&mut self, core: &mut Core, batch: &Batch, out: &mut Vec<Output>) -> Next {
         for config in core.configs_of_batch(batch) {
             // An initial configuration is in no history, and may be that of a leader that failed.
-            let logged = core.configs.proposed().filter(|it| it.version.counter() > 0);
+            let logged = core.configs.proposed().filter(|proposed| proposed.version.counter() > 0);
             if let Some(previous) = logged.or(self.new_leader_config.as_ref()).cloned()
                 && previous.version < config.version
                 && previous.version > core.configs.active().version
@@ -560,8 +576,9 @@ impl Learner {
         self.snapshot_end.is_some_and(|end| zxid <= end)
     }
 
-    /// Commits the proposals up to `zxid`. Returns the last one, which is to be sent to the observers,
-    /// or `None` if the leader's snapshot contains it.
+    /// Commits the proposals up to `zxid`. Returns the last one, which the caller sends to the
+    /// observers, or `None` if the leader's snapshot contains it. If `zxid` is not pending, the
+    /// error starts an election.
     fn commit(
         &mut self,
         core: &mut Core,
@@ -582,7 +599,7 @@ impl Learner {
         // so observers need one transaction at a time.
         let has_observers = !self.observer_master.observers().is_empty();
         while let Some(next) = core.history.pending().front().map(Batch::first)
-            && let Some(batch) = (core.history).commit_next(if has_observers { next } else { zxid })
+            && let Some(batch) = core.history.commit_next(if has_observers { next } else { zxid })
         {
             let last = batch.entries().next_back();
             out.push(Output::Deliver(batch));
@@ -638,6 +655,7 @@ impl Learner {
             let count = self.unacked.partition_point(|zxid| *zxid <= durable);
             let is_cumulative =
                 self.dialect.is_some_and(|link| link.has(Capability::CumulativeAcks));
+            // An observer acknowledges nothing, and a cumulative ACK covers all earlier proposals.
             let skipped = match self.role {
                 Role::Observer => count,
                 Role::Participant if is_cumulative => count.saturating_sub(1),
@@ -649,6 +667,7 @@ impl Learner {
     }
 }
 
+/// The bytes that a held message takes, for the limit [`HELD_BYTES_MAX`].
 fn memory_of(message: &LeaderMessage) -> usize {
     let payload_bytes = match message {
         LeaderMessage::Proposals(batch) => batch.payload_bytes(),

@@ -125,6 +125,7 @@ impl LearnerState {
         self.unacked_since = owes_more.then_some(now);
     }
 
+    /// How long the learner may be silent in its current stage.
     fn timeout_ms(&self, core: &Core) -> u64 {
         match self.stage {
             Stage::Synced => core.settings.sync_limit_ms(),
@@ -195,6 +196,8 @@ impl Learners {
         self.by_conn.get_mut(&conn)
     }
 
+    /// The oldest position of the log that a synchronising learner still needs. `None` if no
+    /// learner is synchronising.
     pub(super) fn syncing_from(&self) -> Option<Zxid> {
         let position = |learner: &LearnerState| match learner.stage {
             Stage::Searching { end } => Some(end),
@@ -235,7 +238,8 @@ impl Learners {
 
     pub(super) fn synced_conn(&self, id: ServerId) -> Option<LearnerConn> {
         let mut learners = self.iter();
-        let found = learners.find(|(_, it)| it.id == id && it.stage == Stage::Synced);
+        let found =
+            learners.find(|(_, learner)| learner.id == id && learner.stage == Stage::Synced);
         found.map(|(conn, _)| conn)
     }
 
@@ -268,6 +272,7 @@ impl Learners {
         self.by_conn.remove(&conn);
     }
 
+    /// Adds a learner, and closes any earlier connection of the same member.
     pub(super) fn admit(&mut self, conn: LearnerConn, new: LearnerState, out: &mut Vec<Output>) {
         // A member that reconnects has lost its old connection, even if it still looks open here.
         let stale = self.iter().filter(|(_, learner)| learner.id == new.id);

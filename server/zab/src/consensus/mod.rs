@@ -216,7 +216,9 @@ impl Zab {
                 Next::Stay
             }
             Input::LearnerSilent { conn } => {
-                if let Some(learner) = self.learners_mut().and_then(|it| it.get_mut(conn)) {
+                if let Some(learner) =
+                    self.learners_mut().and_then(|learners| learners.get_mut(conn))
+                {
                     learner.is_silent = true;
                 }
                 Next::Stay
@@ -282,7 +284,7 @@ impl Zab {
         self.finish_step(out);
     }
 
-    /// Does nothing in another phase.
+    /// Runs `step` if this member is a learner. Does nothing in another phase.
     fn as_learner(&mut self, step: impl FnOnce(&mut Learner, &mut Core) -> Next) -> Next {
         match &mut self.phase {
             Phase::Learning(learner) => step(learner, &mut self.core),
@@ -290,7 +292,7 @@ impl Zab {
         }
     }
 
-    /// Does nothing in another phase.
+    /// Runs `step` if this member leads. Does nothing in another phase.
     fn as_leader(&mut self, step: impl FnOnce(&mut Leader, &mut Core) -> Next) -> Next {
         match &mut self.phase {
             Phase::Leading(leader) => step(leader, &mut self.core),
@@ -298,6 +300,7 @@ impl Zab {
         }
     }
 
+    /// Ends each step. If this member serves, clears what it has recorded about failed elections.
     fn finish_step(&mut self, out: &mut Vec<Output>) {
         let serving = match &self.phase {
             Phase::Looking => false,
@@ -362,6 +365,8 @@ impl Zab {
         }
     }
 
+    /// Ends the role of a learner that can't connect to its leader. `is_refused` is true if the
+    /// leader refused the connection, and false if it was silent.
     fn give_up_leader(&mut self, now: NowMs, is_refused: bool) -> Next {
         let Phase::Learning(_) = &self.phase else {
             return Next::Stay;
@@ -380,6 +385,8 @@ impl Zab {
         }
     }
 
+    /// Records that the log is durable up to `zxid`. A leader may then commit, and a learner may
+    /// acknowledge.
     fn persisted(&mut self, now: NowMs, zxid: Zxid, out: &mut Vec<Output>) -> Next {
         self.core.history.persisted(zxid);
         match &mut self.phase {
@@ -394,6 +401,8 @@ impl Zab {
         }
     }
 
+    /// Treats the disk as empty. A learner requests a snapshot; any other member starts an
+    /// election.
     fn discard_history(&mut self, out: &mut Vec<Output>) -> Next {
         self.core.history.mark_uninitialized();
         match &mut self.phase {
@@ -407,6 +416,8 @@ impl Zab {
         }
     }
 
+    /// Continues the synchronisation of the learner at `conn`, as its leader or its observer
+    /// master.
     fn synchronise(
         &mut self,
         now: NowMs,
@@ -449,6 +460,9 @@ impl Zab {
         }
     }
 
+    /// Processes an election message in any phase. A looking member adopts a newer configuration
+    /// and counts the vote. Any other member tells a looking sender who leads. It starts a new
+    /// election instead if the message shows that the last winner can't get a quorum.
     fn receive_notification(
         &mut self,
         now: NowMs,
@@ -522,6 +536,7 @@ impl Zab {
         self.start_role(now, leader, out);
     }
 
+    /// Leads if `leader` is this member, and otherwise connects to `leader`.
     fn start_role(&mut self, now: NowMs, leader: ServerId, out: &mut Vec<Output>) {
         self.election.reachability.end_election(now);
         if leader == self.core.settings.me {
@@ -572,6 +587,7 @@ impl Zab {
         }
     }
 
+    /// Ends the current role and starts an election. `reason` is for the log.
     fn start_election(&mut self, now: NowMs, reason: String, out: &mut Vec<Output>) {
         out.push(Output::Looking { reason });
         let begin = match &self.phase {

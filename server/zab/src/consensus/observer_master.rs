@@ -34,6 +34,7 @@ impl ObserverMaster {
         &mut self.observers
     }
 
+    /// Processes an observer's message, and closes its connection if the message is not acceptable.
     pub(super) fn receive(
         &mut self,
         core: &Core,
@@ -87,6 +88,7 @@ impl ObserverMaster {
         self.observers.synchronise(core, now, conn, &terms, step, out);
     }
 
+    /// Admits an observer and sends it LEADERINFO with the current epoch.
     fn register(
         &mut self,
         core: &Core,
@@ -111,7 +113,8 @@ impl ObserverMaster {
         });
     }
 
-    /// Returns why the connection must be closed, if it must.
+    /// Processes ACKEPOCH: starts the observer's synchronisation, or delays it while the observer
+    /// is ahead of this member. Returns why the connection must be closed, if it must.
     fn epoch_acked(
         &mut self,
         core: &Core,
@@ -140,6 +143,8 @@ impl ObserverMaster {
         None
     }
 
+    /// Processes an observer's ACK, which can only answer NEWLEADER or UPTODATE. Returns why the
+    /// connection must be closed, if it must.
     fn acked(
         &mut self,
         core: &Core,

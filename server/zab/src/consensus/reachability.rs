@@ -96,6 +96,7 @@ impl Reachability {
         }
     }
 
+    /// Avoids `leader` in elections for a while, because this member could not connect to it.
     /// The leader's notifications may arrive although its quorum port is blocked. Its other followers
     /// notice that up to one timeout later, and then all need the time to elect another member.
     pub(super) fn record_unreachable_leader(
@@ -121,8 +122,9 @@ impl Reachability {
         self.heard.iter().any(|(id, heard)| heard.reach.is_none() && core.configs.is_voter(*id))
     }
 
-    /// Whether the rules above apply. Otherwise Apache's do: its server knows no others, and a change of
-    /// the membership can need a candidate whose notifications don't count here.
+    /// Whether the election uses this module's rules. It uses Apache's rules if a voter runs
+    /// Apache's server, if this member has no vote, or if a new configuration adds voters. Such a
+    /// change can need a candidate whose notifications don't count here.
     pub(super) fn applies(&self, core: &Core) -> bool {
         let voters = core.configs.active().membership.voters();
         voters.contains(&core.settings.me)
@@ -130,6 +132,7 @@ impl Reachability {
             && !self.has_apache_voter(core)
     }
 
+    /// The members whose last notification is recent enough to count.
     fn recent(&self, core: &Core, now: NowMs) -> impl Iterator<Item = (ServerId, &Heard)> {
         let timeout_ms = core.settings.leader_timeout_ms.max(RECENT_MS_MIN);
         let recent = self.heard.iter().filter(move |(_, heard)| now <= heard.at.plus(timeout_ms));
@@ -154,6 +157,8 @@ impl Reachability {
         }
     }
 
+    /// Whether this member hears from `member`, does not avoid it, and has no newer history. False
+    /// on an uninitialised disk.
     pub(super) fn can_follow(&self, core: &Core, now: NowMs, member: ServerId) -> bool {
         let has_vote = core.history.last_logged().is_some();
         let is_up_to_date = |reach: &Reach| reach.history >= own_history(core);
@@ -162,6 +167,8 @@ impl Reachability {
             && self.recent_reach(core, now, member).is_some_and(is_up_to_date)
     }
 
+    /// Whether a quorum can follow this member. Presumed at the start of an election, and under
+    /// Apache's rules. False on an uninitialised disk.
     pub(super) fn can_lead(&self, core: &Core, now: NowMs) -> bool {
         if core.history.last_logged().is_none() {
             return false;

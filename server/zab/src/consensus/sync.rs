@@ -70,6 +70,8 @@ impl Learners {
 }
 
 impl LearnerSync<'_> {
+    /// Advances the synchronisation by one event. Ignores an event that does not fit the learner's
+    /// stage. The error says why the connection must be closed.
     fn handle(&mut self, step: SyncEvent, out: &mut Vec<Output>) -> Result<(), DisconnectReason> {
         match (step, self.learner.stage) {
             (SyncEvent::Start(last_logged), _) => self.begin(last_logged, out),
@@ -92,6 +94,8 @@ impl LearnerSync<'_> {
         }
     }
 
+    /// Chooses how to synchronise a learner whose log ends at `last_logged`, and starts that
+    /// transfer.
     fn begin(
         &mut self,
         last_logged: Option<Zxid>,
@@ -106,6 +110,8 @@ impl LearnerSync<'_> {
         self.carry_out(plan, out)
     }
 
+    /// Starts the transfer that `plan` names. Fails for an observer if too many transfers of that
+    /// kind are running.
     fn carry_out(&mut self, plan: Plan, out: &mut Vec<Output>) -> Result<(), DisconnectReason> {
         let committed = self.core.history.committed();
         let transfer = match plan {
@@ -186,6 +192,8 @@ impl LearnerSync<'_> {
         Ok(())
     }
 
+    /// Ends the synchronisation: sends a follower the uncommitted proposals, and sends UPTODATE if
+    /// this member serves.
     fn finish(&mut self, out: &mut Vec<Output>) {
         if self.learner.role == Role::Participant {
             for batch in self.core.history.pending() {
@@ -244,6 +252,8 @@ enum Plan {
     Snap,
 }
 
+/// Chooses how to bring a learner's log, which ends at `learner_end`, to our committed history. The
+/// plan is a snapshot whenever the two logs may differ in a way that TRUNC can't repair.
 fn plan(history: &History, learner_end: Option<Zxid>, dialect: Dialect) -> Plan {
     let Some(end) = learner_end else {
         // An uninitialised disk has no history to continue.

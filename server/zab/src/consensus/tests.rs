@@ -296,7 +296,8 @@ fn a_learner_requests_a_snapshot_if_apaches_leader_omits_a_part_of_its_history()
         let (mut member, _) = Member::start(durable(1, vec![entry(1, 1), entry(1, 2)]));
         member.elected_at = zxid(1, 4);
         member.join(2);
-        let out: Vec<_> = messages.iter().flat_map(|it| member.receive(it.clone())).collect();
+        let out: Vec<_> =
+            messages.iter().flat_map(|message| member.receive(message.clone())).collect();
         let reconnects = out.contains(&Output::ConnectToLeader { leader: LEADER });
         assert_eq!(reconnects, has_gap, "{messages:?}");
     }
@@ -887,7 +888,7 @@ fn a_voter_that_joins_another_leader_withdraws_its_vote() {
     let established = vote(LEADER, zxid(1, 1), 0);
     let mut voter = start();
     voter.notify(OTHER, PeerState::Following, established);
-    let withdraws = |it: &Output| matches!(it, Output::Notify { to: OTHER, notification } if notification.vote == established);
+    let withdraws = |output: &Output| matches!(output, Output::Notify { to: OTHER, notification } if notification.vote == established);
     assert!(voter.notify(LEADER, PeerState::Leading, established).iter().any(withdraws));
 
     for has_won in [false, true] {

@@ -147,7 +147,8 @@ fn write_list<T>(items: &[T], out: &mut Writer, write: impl Fn(&T, &mut Writer))
     items.iter().for_each(|item| write(item, out));
 }
 
-/// The list grows with what is read, so a wrong count allocates nothing.
+/// Reads a count and that many items. The list grows with what is read, so a wrong count allocates
+/// nothing.
 fn read_list<T>(
     input: &mut Reader<'_>,
     read: impl Fn(&mut Reader<'_>) -> Result<T, JuteError>,

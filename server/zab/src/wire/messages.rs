@@ -263,6 +263,7 @@ impl FromLearner {
             .ok_or(PacketError::Type(kind))
     }
 
+    /// Decodes a packet by its type. `None` if a learner may not send that type.
     fn decode_content(packet: QuorumPacket) -> Result<Option<Self>, JuteError> {
         let mut data = packet.data.unwrap_or_default();
         let mut input = Reader::new(&data);
@@ -396,6 +397,7 @@ impl FromLeader {
             .ok_or(PacketError::Type(kind))
     }
 
+    /// Decodes a packet by its type. `None` if a leader may not send that type.
     fn decode_content(packet: QuorumPacket) -> Result<Option<Self>, JuteError> {
         let zxid = Zxid(packet.zxid);
         let data = packet.data.unwrap_or_default();

@@ -142,7 +142,7 @@ fn skip_packet(input: &mut Reader<'_>, data_max: usize) -> Option<(PacketType, u
     (data.len() <= data_max && identities >= -1).then_some((kind, data.len()))
 }
 
-/// Moves past `ids` if `input` begins with exactly these.
+/// Moves past `ids` if `input` begins with exactly these. Returns whether it did.
 fn skip_identities(input: &mut Reader<'_>, ids: &[Id]) -> bool {
     let mut rest = input.clone();
     let mut fields = ids.iter().flat_map(|id| [&id.scheme, &id.id]);

@@ -70,6 +70,7 @@ pub fn write_proposal(zxid: Zxid, payload: &[u8], out: &mut Writer) {
     out.int(PacketType::PROPOSAL.0);
     out.long(zxid.0);
     out.buffer(payload);
+    // The list of identities is null.
     out.int(-1);
 }
 

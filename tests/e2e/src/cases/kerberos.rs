@@ -54,7 +54,8 @@ fn log_in_and_rotate(suite: &Suite) -> Outcome {
     ensure(findings == replay, || findings)?;
 
     let omitted = format!("zookeeper/{service}@{REALM}");
-    let others: Vec<&str> = principals.into_iter().filter(|it| *it != omitted).collect();
+    let others: Vec<&str> =
+        principals.into_iter().filter(|principal| *principal != omitted).collect();
     let keytab = kdc.rotate_keys("second", &others)?;
     ensure(kazoo(&members).is_err(), || "members accept a key that they lack".to_owned())?;
     store_keytab(kube, &keytab)?;

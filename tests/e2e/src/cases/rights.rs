@@ -167,7 +167,7 @@ fn author(groups: &[&str]) -> Vec<String> {
 }
 
 fn all_but(right: &str) -> Vec<String> {
-    author(&RIGHTS.into_iter().filter(|it| *it != right).collect::<Vec<_>>())
+    author(&RIGHTS.into_iter().filter(|other| *other != right).collect::<Vec<_>>())
 }
 
 fn create(kube: &Kube, author: &[String], resource: &Value) -> Outcome {

@@ -229,9 +229,12 @@ impl Shared {
         if operators.current() != operator {
             return true;
         }
-        let Some(write) = write.filter(|_| self.crash_points.contains(&point)) else {
+        let Some(write) = write else {
             return false;
         };
+        if !self.crash_points.contains(&point) {
+            return false;
+        }
         let mut phase = lock(&self.phase);
         if !phase.crashes.insert((point, write.content.clone())) {
             return false;

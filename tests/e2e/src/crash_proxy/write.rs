@@ -41,10 +41,11 @@ impl Write {
         }
         remove_variable_parts(&mut body);
         let name = format!("{method} {object}");
-        let deleted_pod = object.strip_prefix("pods/");
+        let deleted_pod =
+            if method == Method::DELETE { object.strip_prefix("pods/") } else { None };
         Some(Self {
             content: format!("{name} {body}"),
-            deleted_pod: deleted_pod.filter(|_| method == Method::DELETE).map(str::to_owned),
+            deleted_pod: deleted_pod.map(str::to_owned),
             name,
         })
     }

@@ -44,11 +44,19 @@ pub fn read_expiries(server: &Path, ensemble: &Ensemble) -> Outcome<Expiries> {
     }
     let majority = ensemble.members.len() / 2 + 1;
     let committed = copies.into_iter().filter(|(_, copies)| *copies >= majority);
-    Ok(committed.map(|((_, session, time), _)| (session, time)).collect())
+    Ok(committed.map(|(expiry, _)| (expiry.session, expiry.time_ms)).collect())
 }
 
-/// The zxid, session and time of a closeSession that no client requested.
-fn parse_expiry(line: &str) -> Option<(String, i64, u64)> {
+/// A closeSession that no client requested.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Expiry {
+    zxid: String,
+    session: i64,
+    time_ms: u64,
+}
+
+/// Returns `None` if this line of a dump is not an expiry.
+fn parse_expiry(line: &str) -> Option<Expiry> {
     let entry: Value = serde_json::from_str(line).ok()?;
     if entry["type"] != "closeSession" || entry["cxid"] != 0 {
         return None;
@@ -56,7 +64,7 @@ fn parse_expiry(line: &str) -> Option<(String, i64, u64)> {
     let session = entry["session"].as_str()?.strip_prefix("0x")?;
     let session = u64::from_str_radix(session, 16).ok()?.cast_signed();
     let zxid = entry["zxid"].as_str()?.to_owned();
-    Some((zxid, session, entry["time"].as_u64()?))
+    Some(Expiry { zxid, session, time_ms: entry["time"].as_u64()? })
 }
 
 /// Checks when sessions expired. Without faults, `delay_max` is how long after its timeout a

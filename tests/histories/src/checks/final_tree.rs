@@ -104,7 +104,8 @@ fn check_creations(history: &History, tree: &Tree) -> Option<String> {
         }
     }
     let mut last_zxids = BTreeMap::new();
-    let mut operations = history.clients.iter().flat_map(|it| it.operations.iter().enumerate());
+    let mut operations =
+        history.clients.iter().flat_map(|client| client.operations.iter().enumerate());
     operations.find_map(|(index, operation)| {
         let own_path = || sequential.get(&sequential_data(operation.client, index)).copied();
         let zxid = match (&operation.request, operation.response()) {

@@ -41,7 +41,8 @@ pub fn check_writes(history: &History) -> Vec<String> {
 /// only within an epoch.
 pub fn check_syncs(history: &History) -> Vec<String> {
     let writes = history.operations().filter(|operation| operation.request.is_write());
-    let by_zxid: BTreeMap<_, _> = writes.filter_map(|it| Some((it.response()?.0, it))).collect();
+    let by_zxid: BTreeMap<_, _> =
+        writes.filter_map(|write| Some((write.response()?.0, write))).collect();
     let missed_by = |sync: &Operation| {
         let (zxid, _) = sync.response()?;
         let later = by_zxid
@@ -52,7 +53,11 @@ pub fn check_syncs(history: &History) -> Vec<String> {
             later.take(100).find(|(_, write)| write.completed_at() < sync.invoked_at)?;
         Some(format!("{sync:?} does not reflect the earlier write {write:?}"))
     };
-    history.operations().filter(|it| it.request == Request::Sync).filter_map(missed_by).collect()
+    history
+        .operations()
+        .filter(|operation| operation.request == Request::Sync)
+        .filter_map(missed_by)
+        .collect()
 }
 
 /// Every read, at any member, shows each register as the transactions up to the reply's zxid left

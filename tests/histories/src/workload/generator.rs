@@ -62,7 +62,11 @@ impl Generator {
         let is_write = request.is_write();
         let Request::Registers { group, ops, watch, .. } = request else { return };
         *watch |= !is_write && ops.len() > 1 && random.bool();
-        for op in ops.iter_mut().filter(|_| is_write && may_write) {
+        if !is_write || !may_write {
+            return;
+        }
+
+        for op in ops.iter_mut() {
             let node = op.node();
             let seen = self.stats.get(&Register { group: *group, node }).copied();
             *op = match (*op, seen, random.u8(..6)) {

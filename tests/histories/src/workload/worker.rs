@@ -170,8 +170,10 @@ impl Worker {
                     self.end_session(SessionState::Abandoned);
                 }
                 if self.shared.settings.uses_extensions && self.random.bool() {
-                    self.connection =
-                        self.connection.take().and_then(|it| self.read_flags(it).ok());
+                    self.connection = self
+                        .connection
+                        .take()
+                        .and_then(|connection| self.read_flags(connection).ok());
                 }
             }
             Err(_) => sleep(self.shared.tenths(&mut self.random, 1, 4)),

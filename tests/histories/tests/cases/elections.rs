@@ -60,7 +60,8 @@ fn stalling_disks(environment: &Environment) -> Outcome<String> {
     let mut stalls = 0;
     let (report, latencies) = measure(environment, &ensemble, LIGHT, |ensemble| {
         let leader = ensemble.leader()?;
-        let mut stalled = (0..3).filter(|it| [true, *it == leader, *it != leader][stalls % 3]);
+        let mut stalled =
+            (0..3).filter(|member| [true, *member == leader, *member != leader][stalls % 3]);
         stalled.try_for_each(|member| ensemble.set_disk_delay(member, HUNG))?;
         sleep(Duration::from_secs(3));
         stalls += 1;
@@ -96,7 +97,11 @@ fn measure(
     mut disturb: impl FnMut(&Ensemble) -> Outcome,
 ) -> Outcome<(String, Vec<Duration>)> {
     let count_losses = || -> usize {
-        ensemble.members.iter().map(|it| it.log().matches("looking for a leader").count()).sum()
+        ensemble
+            .members
+            .iter()
+            .map(|member| member.log().matches("looking for a leader").count())
+            .sum()
     };
     let (first_epoch, earlier_losses) = (read_epoch(ensemble)?, count_losses());
     let length = environment.election_count_length.unwrap_or_default();
@@ -107,7 +112,7 @@ fn measure(
         spawn(move || {
             let record = |latency| sender.send(latency).unwrap_or_default();
             while Instant::now() < end
-                && write_until(end, member, load, |it| record(Some(it))).is_err()
+                && write_until(end, member, load, |latency| record(Some(latency))).is_err()
             {
                 record(None);
                 sleep(TICK / 4);

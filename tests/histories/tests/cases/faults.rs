@@ -73,7 +73,7 @@ fn sync_at_deposed_leader(ensemble: &Ensemble, resets: bool) -> Outcome {
         ensemble.network.set_faults(&ensemble.partition(|from, to| from == old || to == old), 0)?;
     }
     let written = connect(ensemble.leader_except(old)?)
-        .and_then(|mut it| it.ask(op::CLOSE_SESSION, &[]))
+        .and_then(|mut client| client.ask(op::CLOSE_SESSION, &[]))
         .context("write at the new leader")?;
     let sent = client.send(op::SYNC, &Encoder::default().string("/").0);
     ensemble.network.heal()?;

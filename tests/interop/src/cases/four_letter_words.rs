@@ -104,7 +104,9 @@ fn form(word: &str, line: &str) -> Option<String> {
         }
         "mntr" => Some(format!("{:.3} in {} columns", line, line.split('\t').count())),
         "hash" => Some(mask_numbers(&format!("0x{line}"))),
-        _ if line.starts_with("Zookeeper version: ") => before('-').map(|it| mask_numbers(&it)),
+        _ if line.starts_with("Zookeeper version: ") => {
+            before('-').map(|version| mask_numbers(&version))
+        }
         // The date has names, and Java's time zone.
         _ if line.contains(" expire at ") => {
             Some(format!("expiry in {} words", line.split(' ').count()))

@@ -133,7 +133,8 @@ fn create(op: i32, mode: i32) -> Operation {
 
 /// Causes each kind of transaction that an extension can become.
 fn write(server: &Server, client: &mut Client) -> Outcome {
-    let paths = ["", "/child", "/ephemeral", "/missing/x"].map(|it| format!("/{}{it}", server.id));
+    let paths =
+        ["", "/child", "/ephemeral", "/missing/x"].map(|suffix| format!("/{}{suffix}", server.id));
     let [root, child, ephemeral, missing] = paths.each_ref().map(String::as_str);
     let (ensure, set) =
         (create(CREATE_IF_NOT_EXISTS, PERSISTENT), Operation::SetData { data: "set" });

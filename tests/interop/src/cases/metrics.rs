@@ -86,7 +86,9 @@ fn test(ensemble: &mut Ensemble, layout: &str) -> Outcome<String> {
             let names = compare_names(&java[at], &ours[at], &mut found);
             let expected = moved(&java_before[at], &java[at]);
             let actual = moved(&before[at], &ours[at]);
-            found.extend(expected.difference(&actual).map(|it| format!("{it} does not move")));
+            found.extend(
+                expected.difference(&actual).map(|series| format!("{series} does not move")),
+            );
             let role = server.mode().unwrap_or_default();
             problems.extend(found.iter().map(|problem| format!("{role}: {problem}")));
             summaries.push(format!(
@@ -106,8 +108,11 @@ fn test(ensemble: &mut Ensemble, layout: &str) -> Outcome<String> {
 /// Replaces the ensemble by a new one.
 fn start(ensemble: &mut Ensemble, layout: &str, has_ports: bool) -> Outcome<Vec<MetricsPort>> {
     *ensemble = Ensemble::configure(&Programs::from_env()?, layout, CONFIG)?;
-    let with_port = ensemble.members.iter().filter(|_| has_ports);
-    let ports = with_port.map(MetricsPort::enable).collect::<Outcome<_>>()?;
+    let ports = if has_ports {
+        ensemble.members.iter().map(MetricsPort::enable).collect::<Outcome<_>>()?
+    } else {
+        Vec::new()
+    };
     match layout.len() {
         1 => ensemble.start_all()?,
         _ => ensemble.start_led_by_the_last_voter()?,
@@ -182,7 +187,7 @@ fn compare_names(java: &Scrape, ours: &Scrape, problems: &mut Vec<String>) -> St
     for (series, expected) in &java.values {
         if is_gauge(java, series)
             && has_prefix(series, &EQUAL)
-            && let Some(value) = ours.values.get(series).filter(|it| *it != expected)
+            && let Some(value) = ours.values.get(series).filter(|value| *value != expected)
         {
             problems.push(format!("{series} is {value}, in Java {expected}"));
         }
@@ -202,16 +207,14 @@ fn is_gauge(scrape: &Scrape, series: &str) -> bool {
 /// The gauges that are positive, and the counters, counts and sums that have grown.
 fn moved<'a>(before: &Scrape, after: &'a Scrape) -> BTreeSet<&'a str> {
     let grown = after.values.iter().filter(|(series, value)| {
-        let start = before
-            .values
-            .get(*series)
-            .filter(|_| !is_gauge(after, series) && !has_prefix(series, &MOVE_AT_START));
+        let counts_from_zero = is_gauge(after, series) || has_prefix(series, &MOVE_AT_START);
+        let start = if counts_from_zero { None } else { before.values.get(*series) };
         *value > start.unwrap_or(&0.0)
     });
     grown
         .map(|(series, _)| series.as_str())
-        .filter(|it| !it.contains("quantile=") && !has_prefix(it, &MOVE_BY_CHANCE))
-        .filter(|it| !is_exception(it) && !is_of_jvm(it))
+        .filter(|series| !series.contains("quantile=") && !has_prefix(series, &MOVE_BY_CHANCE))
+        .filter(|series| !is_exception(series) && !is_of_jvm(series))
         .collect()
 }
 
@@ -240,7 +243,8 @@ fn load(ensemble: &Ensemble) -> Outcome<Vec<Client>> {
         clients.push(client);
     }
     wait_until("a session to expire", PATIENCE, || {
-        let mut counts = ensemble.members.iter().map(|it| it.metric("zk_stale_sessions_expired"));
+        let mut counts =
+            ensemble.members.iter().map(|member| member.metric("zk_stale_sessions_expired"));
         counts.any(|count| count.is_ok_and(|count| count > 0))
     })?;
     for client in &mut clients {

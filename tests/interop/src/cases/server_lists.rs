@@ -28,7 +28,8 @@ pub(super) fn cases() -> Vec<Case> {
 /// the other's configuration files.
 async fn adopt(ensemble: &mut Ensemble, reconfigures: bool) -> Outcome<String> {
     let read = |server: &Server| fs::read_to_string(server.dir.join("zoo.cfg")).context(server);
-    let lines: Vec<_> = ensemble.members.iter().map(|it| server_line(it, "participant")).collect();
+    let lines: Vec<_> =
+        ensemble.members.iter().map(|member| server_line(member, "participant")).collect();
     ensemble.start_led_by_the_last_voter()?;
     if reconfigures {
         let lines: Vec<_> = lines.iter().map(String::as_str).collect();

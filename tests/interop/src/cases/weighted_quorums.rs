@@ -66,7 +66,7 @@ async fn test(ensemble: &mut Ensemble, quorums: Quorums) -> Outcome<String> {
         assert_equal_trees(ensemble).await?;
         wait_until("the comparison's sessions to close", PATIENCE, || {
             let mut servers = ensemble.members.iter();
-            servers.all(|it| it.metric("zk_global_sessions") == Ok(sessions.len() as i64))
+            servers.all(|server| server.metric("zk_global_sessions") == Ok(sessions.len() as i64))
         })?;
         leaders.push(kill_leader(ensemble, quorums)?);
     }

@@ -37,18 +37,19 @@ pub(super) fn check_replies(
 ) -> Option<String> {
     // A connection that these faults have hit can be dead or wait for TCP while a new one works.
     let silencing = [Fault::CutPower, Fault::CrashWhileWriting, Fault::IsolateFromClients];
-    let silences = nemesis.injections.iter().filter(|it| silencing.contains(&it.fault));
+    let silences =
+        nemesis.injections.iter().filter(|injection| silencing.contains(&injection.fault));
     for client in &history.clients {
         let (mut end, mut last_reply_at) = (Duration::ZERO, Duration::ZERO);
         for (index, operation) in client.operations.iter().enumerate() {
-            let answered_at = operation.completion.as_ref().map(|it| &it.at);
+            let answered_at = operation.completion.as_ref().map(|completion| &completion.at);
             let Some(at) = answered_at.or(client.disconnected_at.get(&index)) else { continue };
             let start = end.max(true_time(history, operation.invoked_at));
             end = true_time(history, *at);
-            let later = writes[writes.partition_point(|it| it.ended_at < start)..].iter();
+            let later = writes[writes.partition_point(|write| write.ended_at < start)..].iter();
             let overtaking = later
-                .take_while(|it| it.ended_at < end)
-                .filter(|it| it.member == operation.member && it.zxid.is_some());
+                .take_while(|write| write.ended_at < end)
+                .filter(|write| write.member == operation.member && write.zxid.is_some());
             let has_hit_connection = |silence: &Injection| {
                 silence.member == operation.member
                     && silence.at < end
@@ -126,24 +127,27 @@ pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) ->
     let mut violations = Vec::new();
     for round in &nemesis.minority_rounds {
         let is_in_round = |at: Duration| (round.start..round.end).contains(&at);
-        let faults: Vec<_> = nemesis.injections.iter().filter(|it| is_in_round(it.at)).collect();
+        let faults: Vec<_> =
+            nemesis.injections.iter().filter(|injection| is_in_round(injection.at)).collect();
         // An observer may learn from a faulty follower.
         let checked = if plan.has_observer_masters { plan.voters } else { plan.machines.len() };
         let select = |is_selected: &dyn Fn(usize) -> bool| -> Vec<_> {
-            let selected = writes.iter().filter(|it| is_selected(it.member));
-            selected.filter(|it| it.ended_at > round.start).copied().collect()
+            let selected = writes.iter().filter(|write| is_selected(write.member));
+            selected.filter(|write| write.ended_at > round.start).copied().collect()
         };
         // A leader that still reaches a quorum stays, and the other member's clients must move.
-        let leader_misses_member =
-            !round.spares_leader && faults.iter().any(|it| it.fault == Fault::CutLink);
+        let leader_misses_member = !round.spares_leader
+            && faults.iter().any(|injection| injection.fault == Fault::CutLink);
         let of_healthy = select(&|member| !round.minority.contains(&member));
         for member in 0..checked {
             let own = select(&|other| other == member);
             let is_healthy = !round.minority.contains(&member);
             let mut found = None;
             if round.spares_leader {
-                let mut own_faults = faults.iter().filter(|it| it.member == member);
-                if own_faults.all(|it| matches!(it.fault, Fault::SlowDisk | Fault::HangDisk)) {
+                let mut own_faults = faults.iter().filter(|injection| injection.member == member);
+                if own_faults
+                    .all(|injection| matches!(injection.fault, Fault::SlowDisk | Fault::HangDisk))
+                {
                     found = find_disturbed_write(round, &own, is_healthy);
                 }
             }
@@ -167,7 +171,8 @@ fn find_disturbed_write(
     writes: &[Write],
     is_healthy: bool,
 ) -> Option<String> {
-    let mut writes = writes.iter().filter(|it| (round.start..round.end).contains(&it.sent_at));
+    let mut writes =
+        writes.iter().filter(|write| (round.start..round.end).contains(&write.sent_at));
     let disturbed = writes.find(|write| {
         let has_failed = write.zxid.is_none() && write.ended_at < round.end;
         write.ended_at.min(round.end) - write.sent_at > promises::UNDISTURBED_WRITE
@@ -202,24 +207,31 @@ fn find_kept_client(refusal: &Injection, writes: &[Write]) -> Option<String> {
 /// See [`promises::FAIL_OVER`].
 fn find_outage(round: &MinorityRound, faults: &[&Injection], writes: &[Write]) -> Option<String> {
     // Without a bound on the delay of a packet, there is none on the outage.
-    if !round.spares_leader && faults.iter().any(|it| it.fault == Fault::LosePackets) {
+    if !round.spares_leader && faults.iter().any(|injection| injection.fault == Fault::LosePackets)
+    {
         return None;
     }
     let bound = promises::FAIL_OVER;
-    let cuts_leader = |it: &Injection| it.fault.is_of_network() && !round.spares_leader;
-    let successes = writes.iter().filter(|it| it.zxid.is_some()).map(|it| it.ended_at);
+    let cuts_leader =
+        |injection: &Injection| injection.fault.is_of_network() && !round.spares_leader;
+    let successes = writes.iter().filter(|write| write.zxid.is_some()).map(|write| write.ended_at);
     // A member can win an election whenever its network has returned.
-    let hits_leader =
-        |it: &Injection| it.leader.map_or(cuts_leader(it), |leader| leader == it.member);
-    let hits = faults.iter().filter(|it| hits_leader(it)).map(|it| it.at);
+    let hits_leader = |injection: &Injection| {
+        injection.leader.map_or(cuts_leader(injection), |leader| leader == injection.member)
+    };
+    let hits =
+        faults.iter().filter(|injection| hits_leader(injection)).map(|injection| injection.at);
     let mut times: Vec<_> = successes.chain(hits).filter(|at| *at < round.end).collect();
     times.extend([round.start, round.end]);
     times.sort();
     // A fault may also hit a member that has just won the election. But that excuses only one more
     // wait: faults that keep recurring must not prevent every election.
     for pair in times.clone().windows(2) {
-        let mut during = faults.iter().filter(|it| pair[0] < it.at && it.at < pair[0] + bound);
-        times.extend(during.rfind(|it| it.leader.is_none() && it.at < pair[1]).map(|it| it.at));
+        let mut during = faults
+            .iter()
+            .filter(|injection| pair[0] < injection.at && injection.at < pair[0] + bound);
+        let last = during.rfind(|injection| injection.leader.is_none() && injection.at < pair[1]);
+        times.extend(last.map(|injection| injection.at));
     }
     times.sort();
     let gap = times.windows(2).find(|pair| pair[1] - pair[0] > bound)?;

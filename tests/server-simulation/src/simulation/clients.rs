@@ -148,7 +148,8 @@ impl Clients {
             body.string(WRITTEN).buffer(&data).int(-1);
             let sent_at = now();
             let reply = client.ask(op::SET_DATA, &body.0);
-            let zxid = reply.as_ref().ok().filter(|it| it.error == code::OK).map(|it| it.zxid);
+            let zxid =
+                reply.as_ref().ok().filter(|reply| reply.error == code::OK).map(|reply| reply.zxid);
             self.records.lock().writes.push(Write { member, sent_at, ended_at: now(), zxid });
             reply?;
             sleep(self.plan.write_interval() * random.u32(..=100) / 100);
@@ -161,7 +162,9 @@ impl Clients {
         let timeout = self.plan.tick * random.pick(&[2, 2, 3, 5, 10, 20]);
         let (end, moves_percent) =
             (now() + self.plan.tick * random.u32(..40), random.pick(&[0, 20]));
-        let Ok((lock, mut connection, zxid)) = self.acquire(timeout, &mut random) else {
+        let Ok(AcquiredLock { index: lock, mut connection, zxid }) =
+            self.acquire(timeout, &mut random)
+        else {
             return;
         };
         let session = connection.session.clone();
@@ -175,7 +178,7 @@ impl Clients {
             let stays = !random.chance(moves_percent);
             if stays
                 && connection.send_as(xid::PING, op::PING, &[]).is_ok()
-                && connection.receive().is_ok_and(|it| it.error == code::OK)
+                && connection.receive().is_ok_and(|reply| reply.error == code::OK)
             {
                 renew(sent_at);
                 continue;
@@ -208,8 +211,8 @@ impl Clients {
         }
     }
 
-    /// Returns the index of the lock, the connection and the zxid of the node.
-    fn acquire(&self, timeout: Duration, random: &mut Rng) -> io::Result<(usize, Client, i64)> {
+    /// Opens a session, and creates its ephemeral node.
+    fn acquire(&self, timeout: Duration, random: &mut Rng) -> io::Result<AcquiredLock> {
         let member = random.pick(&self.members);
         let mut client =
             Client::connect_timeout(member, &Connect::new_session(timeout), timeout / 3)?;
@@ -233,6 +236,14 @@ impl Clients {
             resumed_at: renewed_at,
             refused_at: None,
         });
-        Ok((locks.len() - 1, client, reply.zxid))
+        Ok(AcquiredLock { index: locks.len() - 1, connection: client, zxid: reply.zxid })
     }
+}
+
+struct AcquiredLock {
+    /// The position in the recorded locks.
+    index: usize,
+    connection: Client,
+    /// The transaction that created the lock's node.
+    zxid: i64,
 }

@@ -58,7 +58,11 @@ fn damage_file(file: &Path, random: &mut Rng) -> io::Result<()> {
         }
         _ => {
             record("has a zeroed sector");
-            bytes.iter_mut().skip(at - at % SECTOR_BYTES).take(SECTOR_BYTES).for_each(|it| *it = 0);
+            bytes
+                .iter_mut()
+                .skip(at - at % SECTOR_BYTES)
+                .take(SECTOR_BYTES)
+                .for_each(|byte| *byte = 0);
         }
     }
     fs::write(file, bytes)

@@ -50,7 +50,7 @@ impl Member {
         let process = host.spawn(move || {
             let end = format!("the server has ended: {:?}", serve(&text, handle));
             timeline::record(&end);
-            assert!(excuses.iter().any(|it| it.load(Relaxed)), "{}: {end}", host.name());
+            assert!(excuses.iter().any(|excuse| excuse.load(Relaxed)), "{}: {end}", host.name());
         });
         let starts = vec![simulated_linux::now()];
         Member { host, process, is_paused: false, starts, zoo_cfg, stop, is_stopping, may_fail }

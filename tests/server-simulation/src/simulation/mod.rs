@@ -46,7 +46,7 @@ struct Arguments {
     #[arg(long)]
     seed: Option<u64>,
     /// Run this scripted fault. The seed decides only the timing.
-    #[arg(long, requires = "seed", value_parser = scenarios::ALL.map(|it| it.0))]
+    #[arg(long, requires = "seed", value_parser = scenarios::ALL.map(|(name, ..)| name))]
     scenario: Option<String>,
     /// Offer this kind of ensemble ten times the writes that it can take.
     #[arg(long, requires = "seed", conflicts_with = "scenario")]
@@ -67,11 +67,11 @@ struct Arguments {
 pub(crate) fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if arguments.list_scenarios {
-        println!("{}", scenarios::ALL.map(|it| it.0).join("\n"));
+        println!("{}", scenarios::ALL.map(|(name, ..)| name).join("\n"));
         return ExitCode::SUCCESS;
     }
     let scenario =
-        scenarios::ALL.into_iter().find(|it| Some(it.0) == arguments.scenario.as_deref());
+        scenarios::ALL.into_iter().find(|(name, ..)| Some(*name) == arguments.scenario.as_deref());
     let outcome = match (arguments.seed, scenario) {
         (Some(seed), Some(scenario)) => {
             simulate(seed, arguments.log_level, move || scenarios::run(scenario, seed))

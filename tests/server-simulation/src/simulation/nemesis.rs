@@ -254,7 +254,8 @@ impl Nemesis {
         minority.truncate((self.plan.voters - 1) / 2);
         minority
             .extend((self.plan.voters..ensemble.members.len()).filter(|_| self.random.chance(30)));
-        let names: Vec<_> = minority.iter().map(|it| ensemble.members[*it].host.name()).collect();
+        let names: Vec<_> =
+            minority.iter().map(|member| ensemble.members[*member].host.name()).collect();
         timeline::record(format_args!(
             "ROUND with faults of {names:?}; member{} leads",
             leader + 1
@@ -289,7 +290,9 @@ impl Nemesis {
         let mut reconfigurer =
             self.plan.has_reconfigs.then(|| Reconfigurer::new(self.random.u64(..)));
         while now() < end {
-            if let Some(reconfigurer) = reconfigurer.as_mut().filter(|_| self.random.chance(70)) {
+            if let Some(reconfigurer) = &mut reconfigurer
+                && self.random.chance(70)
+            {
                 timeline::record("a reconfig is sent");
                 reconfigurer.send(ensemble);
             } else if self.random.chance(70) {
@@ -342,8 +345,10 @@ impl Nemesis {
         timeline::record("ROUND in which members lose their leader");
         let count = ensemble.members.len();
         for _ in 0..self.random.u32(2..=4) {
-            let leader = ensemble.current_leader().filter(|_| self.random.chance(70));
-            let mut member = leader.unwrap_or_else(|| self.random.usize(..count));
+            let mut member = match ensemble.current_leader() {
+                Some(leader) if self.random.chance(70) => leader,
+                _ => self.random.usize(..count),
+            };
             sleep(self.plan.workload.until_burst());
             workload.request_pipelines();
             let mut at = now();
@@ -471,7 +476,7 @@ impl Nemesis {
                 change_disk(&|faults| faults.hang = Some(access));
             }
             Fault::FullDisk => {
-                change_disk(&|it| it.free_bytes = Some(one_of(&[0, 8 << 10, 256 << 10]).into()))
+                change_disk(&|disk| disk.free_bytes = Some(one_of(&[0, 8 << 10, 256 << 10]).into()))
             }
             Fault::FailDisk => {
                 member.may_fail.store(true, Relaxed);
@@ -523,7 +528,7 @@ impl Nemesis {
 pub(super) fn repair(ensemble: &mut Ensemble, member: usize) {
     let host = ensemble.members[member].host;
     timeline::record(format_args!("REPAIR {}", host.name()));
-    for other in ensemble.members.iter().map(|it| it.host).chain([ensemble.clients]) {
+    for other in ensemble.members.iter().map(|peer| peer.host).chain([ensemble.clients]) {
         set_links(host, other, Link::HEALTHY);
     }
     host.change_disk(|faults| *faults = DiskFaults::default());

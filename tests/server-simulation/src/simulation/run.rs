@@ -67,7 +67,8 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
 
     let (records, mut expiries) = (clients.records.lock(), timeline::expiries());
     // A leader that was cut off proposes in vain to close sessions that continue elsewhere.
-    let closes = history.operations().filter(|it| it.request == Request::CloseSession);
+    let closes =
+        history.operations().filter(|operation| operation.request == Request::CloseSession);
     for session in closes.map(|close| close.session).chain(open_sessions) {
         expiries.remove(&session);
     }
@@ -136,12 +137,12 @@ fn create_nodes(plan: &Plan, ensemble: &Ensemble) -> Outcome {
 
 fn count_held(history: &History, ensemble: &Ensemble) -> usize {
     let ends = timeline::hold_ends();
-    let answered = history.operations().filter(|it| it.completion.is_some());
-    let held = answered.filter(|it| {
+    let answered = history.operations().filter(|operation| operation.completion.is_some());
+    let held = answered.filter(|operation| {
         // The history's start is rounded down by up to this time.
-        let [from, to] = [it.invoked_at, it.completed_at()]
+        let [from, to] = [operation.invoked_at, operation.completed_at()]
             .map(|at| true_time(history, at) + Duration::from_millis(1));
-        let host = ensemble.members[it.member].host;
+        let host = ensemble.members[operation.member].host;
         ends.iter().any(|end| end.0 == host && (from..to).contains(&end.1))
     });
     held.count()

@@ -46,7 +46,7 @@ pub(super) const ALL: [Scenario; 26] = [
     ("idle-pair-cut-off", "ii+++", NewLeader(2_000), 4, |all| cut(&all[..2], &all[2..])),
     ("idle-leader-cut-off-with-resets", "i++", NewLeader(2_000), 3, |all| {
         cut(&all[..1], &all[1..]);
-        all[1..].iter().for_each(|it| it.host.reset_connections_to(all[0].host));
+        all[1..].iter().for_each(|member| member.host.reset_connections_to(all[0].host));
     }),
     ("follower-stops", "++-", SameLeader(100), 8, |all| stop(all, 2)),
     ("follower-reconnects", "+++", SameLeader(2_000), 3, |all| {
@@ -145,7 +145,9 @@ fn move_while_disks_stall(all: &[Member]) {
 }
 
 fn stall(members: &[Member]) {
-    members.iter().for_each(|it| it.host.change_disk(|disk| disk.hang = Some(Access::Sync)));
+    members
+        .iter()
+        .for_each(|member| member.host.change_disk(|disk| disk.hang = Some(Access::Sync)));
 }
 
 fn until_next_requests() -> Duration {
@@ -162,7 +164,7 @@ pub(super) fn run((name, layout, expected, seconds, inject): Scenario, seed: u64
     let mut probes = Vec::new();
     // The watches are set before the first write.
     for (op, seconds) in [(op::SYNC, 10), (op::PING, 4), (op::SET_DATA, 10)] {
-        for (member, _) in layout.match_indices(|it| it != 'i' || op != op::SET_DATA) {
+        for (member, _) in layout.match_indices(|symbol| symbol != 'i' || op != op::SET_DATA) {
             let probe = Probe::start(&ensemble, member, op, Duration::from_secs(seconds));
             probes.push(probe.context("start a probe")?);
         }
@@ -184,9 +186,9 @@ pub(super) fn run((name, layout, expected, seconds, inject): Scenario, seed: u64
     ensemble.wait_until_all_serve()?;
     sleep(until_next_requests() + INTERVAL * 3 / 2);
 
-    let probes: Vec<_> = probes.iter().map(|it| it.lock().clone()).collect();
-    let writers = probes.iter().filter(|it| it.op == op::SET_DATA);
-    let writes: Vec<_> = writers.flat_map(|it| &it.answers).collect();
+    let probes: Vec<_> = probes.iter().map(|probe| probe.lock().clone()).collect();
+    let writers = probes.iter().filter(|probe| probe.op == op::SET_DATA);
+    let writes: Vec<_> = writers.flat_map(|probe| &probe.answers).collect();
     let mut violations = Vec::new();
     for probe in &probes {
         let mut found = Vec::from_iter(probe.check_guarantees(&writes));
@@ -197,7 +199,8 @@ pub(super) fn run((name, layout, expected, seconds, inject): Scenario, seed: u64
             found.extend(probe.check_all_answered(&ensemble).context("read a node")?);
         }
         let (host, op) = (ensemble.members[probe.member].host.name(), probe.op);
-        violations.extend(found.iter().map(|it| format!("operation {op} at {host}: {it}")));
+        violations
+            .extend(found.iter().map(|violation| format!("operation {op} at {host}: {violation}")));
     }
     if violations.is_empty() { Ok(()) } else { Err(violations.join("\n")) }
 }
@@ -253,7 +256,7 @@ impl Probe {
         let op = probe.lock().op;
         // Unlike a sleep, this notices the end of the connection at once.
         let sent_at = now() + until_next_requests();
-        while let Some(left) = sent_at.checked_sub(now()).filter(|it| !it.is_zero()) {
+        while let Some(left) = sent_at.checked_sub(now()).filter(|left| !left.is_zero()) {
             client.stream.set_read_timeout(Some(left))?;
             let peeked = client.stream.peek(&mut [0]);
             client.stream.set_read_timeout(None)?;
@@ -302,11 +305,16 @@ impl Probe {
                 return Some(format!("the sync of {sent_at:?} lacks a completed write"));
             }
         }
-        let last_sync = self.answers.last().filter(|_| self.op == op::SYNC)?;
-        let mut seen =
-            writes.iter().map(|it| it.reply.zxid).filter(|it| *it <= last_sync.reply.zxid);
+        if self.op != op::SYNC {
+            return None;
+        }
+        let last_sync = self.answers.last()?;
+        let mut seen = writes
+            .iter()
+            .map(|write| write.reply.zxid)
+            .filter(|zxid| *zxid <= last_sync.reply.zxid);
         let events = &self.event_zxids;
-        let is_valid = events.is_sorted_by(|a, b| a < b) && seen.all(|it| events.contains(&it));
+        let is_valid = events.is_sorted_by(|a, b| a < b) && seen.all(|zxid| events.contains(&zxid));
         (!is_valid).then(|| format!("watch events are missing or out of order: {events:x?}"))
     }
 
@@ -323,10 +331,10 @@ impl Probe {
         if let Some(after) = closed_after {
             return Some(format!("the connection ended {after:?} after the fault"));
         }
-        let Some(last) = self.answers.last().filter(|it| now() - it.at < INTERVAL) else {
+        let Some(last) = self.answers.last().filter(|answer| now() - answer.at < INTERVAL) else {
             return Some("the last request has no reply".to_owned());
         };
-        let slowest = self.answers.iter().map(|it| it.at - it.sent_at).max()?;
+        let slowest = self.answers.iter().map(|answer| answer.at - answer.sent_at).max()?;
         let epochs = (last.reply.zxid >> 32) - (self.answers[0].reply.zxid >> 32);
         let report = format!("the slowest reply took {slowest:?}, and the epoch rose by {epochs}");
         timeline::record(format_args!("operation {}: {report}", self.op));

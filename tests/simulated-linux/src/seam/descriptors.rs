@@ -89,7 +89,10 @@ replace! {
 
     fn epoll_ctl(epoll: Fd, operation: c_int, fd: Fd, event: *mut epoll_event) -> c_int {
         let mut kernel = kernel();
-        let epoll = if let Kind::Duplicate(it) = kernel.descriptor(epoll)?.kind { it } else { epoll };
+        let epoll = match kernel.descriptor(epoll)?.kind {
+            Kind::Duplicate(original) => original,
+            _ => epoll,
+        };
         let descriptor = kernel.descriptor(fd)?;
         descriptor.epoll = (operation != libc::EPOLL_CTL_DEL).then(|| (epoll, (*event).u64));
         kernel.notify(fd);

@@ -19,7 +19,7 @@ fn begin(access: Access) -> MutexGuard<'static, Kernel> {
     if access != Access::Read {
         sleep(delay);
     }
-    let works = |kernel: &mut Kernel| kernel.disk().faults.hang.is_none_or(|it| it < access);
+    let works = |kernel: &mut Kernel| kernel.disk().faults.hang.is_none_or(|hung| hung < access);
     wait_for(Condition::Disk(host), None, |kernel| works(kernel).then_some(()));
 
     let mut locked = kernel();
@@ -300,7 +300,8 @@ replace! {
         let inode = kernel.file(fd)?.inode;
         let disk = kernel.disk();
         let entries = disk.directory(inode)?.cached.clone().into_iter();
-        let mut entries: Vec<_> = entries.map(|(name, it)| (name, disk.directory(it).is_ok())).collect();
+        let mut entries: Vec<_> =
+            entries.map(|(name, child)| (name, disk.directory(child).is_ok())).collect();
         kernel.random.shuffle(&mut entries);
         Ok(Box::into_raw(Box::new(Listing { fd, entries, current: std::mem::zeroed() })))
     }

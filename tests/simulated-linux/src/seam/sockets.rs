@@ -35,7 +35,7 @@ fn block<T>(
     let deadline = timeout(locked.socket(fd)?.options).map(|timeout| locked.deadline(timeout));
     drop(locked);
     let attempt =
-        |kernel: &mut Kernel| Some(attempt(kernel)).filter(|it| !matches!(it, Err(EAGAIN)));
+        |kernel: &mut Kernel| Some(attempt(kernel)).filter(|result| !matches!(result, Err(EAGAIN)));
     wait_for(Condition::Descriptor(fd), deadline, attempt).unwrap_or(Err(EAGAIN))
 }
 
@@ -45,7 +45,8 @@ pub(super) fn receive(fd: Fd, count: usize, flags: c_int) -> Result<Vec<u8>> {
 }
 
 pub(super) fn send_bytes(fd: Fd, bytes: &[u8]) -> Result<isize> {
-    block(fd, |it| it.write_timeout, |kernel| kernel.send(fd, bytes)).map(usize::cast_signed)
+    block(fd, |socket| socket.write_timeout, |kernel| kernel.send(fd, bytes))
+        .map(usize::cast_signed)
 }
 
 /// What `getaddrinfo` returns.
@@ -121,7 +122,8 @@ replace! {
         let number = || (*value.cast::<c_int>()) as u64;
         let timeout = || {
             let time = *value.cast::<libc::timeval>();
-            Some(Duration::new(time.tv_sec as u64, 1_000 * time.tv_usec as u32)).filter(|it| !it.is_zero())
+            let duration = Duration::new(time.tv_sec as u64, 1_000 * time.tv_usec as u32);
+            if duration.is_zero() { None } else { Some(duration) }
         };
         let mut kernel = kernel();
         let now = kernel.now;

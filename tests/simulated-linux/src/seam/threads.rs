@@ -110,7 +110,9 @@ replace! {
 
     fn pthread_join(thread: pthread_t, result: *mut *mut c_void) -> c_int {
         let id = kernel().pthreads[&thread];
-        wait_for(Condition::ThreadEnd(id), None, |it| it.threads[id].has_ended.then_some(()));
+        wait_for(Condition::ThreadEnd(id), None, |kernel| {
+            kernel.threads[id].has_ended.then_some(())
+        });
         Ok(real!(pthread_join(thread: pthread_t, result: *mut *mut c_void) -> c_int))
     }
 
@@ -118,7 +120,7 @@ replace! {
         match number {
             libc::SYS_futex => {
                 let timeout = (b as c_int & !libc::FUTEX_PRIVATE_FLAG != libc::FUTEX_WAKE).then_some(d);
-                let timeout = timeout.and_then(|it| (it as *const timespec).as_ref());
+                let timeout = timeout.and_then(|address| (address as *const timespec).as_ref());
                 futex(&*(a as *const AtomicU32), b as c_int, c as u32, timeout)
             }
             libc::SYS_getrandom => Ok(getrandom(a as *mut u8, b, 0) as c_long),

@@ -12,6 +12,8 @@ use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
 impl Leader {
+    /// Processes an ACK of NEWLEADER, UPTODATE or a proposal, and commits what a quorum has now.
+    /// Disconnects a learner that acknowledges something that it was not sent.
     pub(super) fn acked(
         &mut self,
         core: &mut Core,
@@ -47,6 +49,8 @@ impl Leader {
         }
     }
 
+    /// Sends a batch to the synchronised followers and appends it to our log. Drops the batch if
+    /// this leader does not serve.
     pub(in crate::consensus) fn propose(
         &mut self,
         core: &mut Core,
@@ -63,7 +67,8 @@ impl Leader {
                 self.last_proposed
             ));
         }
-        // A commit of this batch completes the earlier syncs. Its quorum must have got their round before.
+        // A commit of this batch completes the earlier syncs. So the followers must receive the round of
+        // pings for those syncs before the batch.
         if self.is_round_due() {
             self.start_round(core, false, out);
         }
@@ -107,10 +112,10 @@ impl Leader {
             return Next::Stay;
         }
         let mut limit = self.commit_limit(core);
-        while let Some(batch) = (limit.next_end(core)).and_then(|end| core.history.commit_next(end))
-        {
+        while let Some(batch) = limit.next_end(core).and_then(|end| core.history.commit_next(end)) {
             let last = batch.last();
-            self.complete_syncs(self.syncs.partition_point(|it| it.after < batch.first()), out);
+            let earlier_syncs = self.syncs.partition_point(|sync| sync.after < batch.first());
+            self.complete_syncs(earlier_syncs, out);
             let has_sync = self.syncs.front().is_some_and(|sync| sync.after <= last);
             let proposed = core.configs.proposed().filter(|proposed| proposed.version == last);
             let Some(config) = proposed.cloned() else {
@@ -119,6 +124,8 @@ impl Leader {
                 out.push(Output::Deliver(batch));
                 continue;
             };
+
+            // The batch is a reconfiguration.
             let leader = core.designated_leader(&config, self.synced_followers());
             self.send_commits(&batch, Some(leader), false, out);
             out.push(Output::Deliver(batch));
@@ -128,6 +135,7 @@ impl Leader {
             }
             limit = self.commit_limit(core);
         }
+
         self.complete_confirmed_syncs(core, out);
         let idle = core.history.pending().is_empty();
         if idle && self.hand_over_deadline.is_some() {
@@ -150,24 +158,27 @@ impl Leader {
         out: &mut Vec<Output>,
     ) {
         let learners = self.learners.iter();
-        for (conn, learner) in learners.filter(|(_, it)| it.stage == Stage::Synced) {
+        for (conn, learner) in learners.filter(|(_, learner)| learner.stage == Stage::Synced) {
             let send = |message| Output::ToLearner { conn, message };
             let is_cumulative = learner.dialect.has(Capability::CumulativeAcks);
             if !is_cumulative || learner.role == Role::Observer || leader.is_some() {
                 let entries = batch.entries();
-                out.extend(entries.map(|it| send(commit_message(learner.role, &it, leader))));
+                out.extend(entries.map(|entry| send(commit_message(learner.role, &entry, leader))));
             } else if !is_covered {
                 out.push(send(LeaderMessage::Commit { zxid: batch.last() }));
             }
         }
     }
 
+    /// Up to where the log is durable on quorums, by the followers' acknowledgements and our own
+    /// disk.
     fn commit_limit(&self, core: &Core) -> CommitLimit {
         let learners = self.learners.values();
         let followers = learners.filter(|learner| learner.role == Role::Participant);
         let followers = followers.map(|learner| (learner.id, learner.acked));
         let durable = followers.chain([(core.settings.me, core.history.durable())]);
-        let has = |id, at| durable.clone().any(|(other, zxid)| other == id && zxid >= at);
+        let has_logged = |id, at| durable.clone().any(|(other, zxid)| other == id && zxid >= at);
+
         // The highest position above `committed` that a quorum has.
         let furthest = |a_quorum_has: &dyn Fn(Zxid) -> bool| {
             let positions = durable.clone().map(|(_, zxid)| zxid);
@@ -175,10 +186,11 @@ impl Leader {
                 if at > furthest && a_quorum_has(at) { at } else { furthest }
             })
         };
+
         let active = &core.configs.active().membership;
-        let active_quorum = furthest(&|at| active.is_quorum_of(|id| has(id, at)));
+        let active_quorum = furthest(&|at| active.is_quorum_of(|id| has_logged(id, at)));
         let both_quorums = match core.configs.proposed() {
-            Some(_) => furthest(&|at| core.configs.is_quorum_of(|id| has(id, at))),
+            Some(_) => furthest(&|at| core.configs.is_quorum_of(|id| has_logged(id, at))),
             None => active_quorum,
         };
         CommitLimit { active_quorum, both_quorums }

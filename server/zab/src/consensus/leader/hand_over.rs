@@ -43,6 +43,7 @@ impl Leader {
         others().filter(|(id, _)| membership.may_lead(*id)).max_by_key(|(id, acked)| (*acked, *id))
     }
 
+    /// Ends a handover: starts an election, with a vote for the successor if there still is one.
     pub(super) fn resign(&self, core: &Core) -> Next {
         match self.successor(core) {
             Some((id, zxid)) => Next::Resign(Candidate { epoch: core.history_epoch(), zxid, id }),

@@ -18,6 +18,9 @@ use zk_protocol::ids::{Epoch, Zxid};
 const LAST_EPOCH_ACKS_WAIT_MS: u64 = 500;
 
 impl Leader {
+    /// Admits a learner that has sent FOLLOWERINFO or OBSERVERINFO. During discovery, raises our
+    /// epoch above `accepted_epoch`. Later, sends the learner our epoch, or steps down if a member
+    /// has accepted a later one.
     pub(super) fn register(
         &mut self,
         core: &mut Core,
@@ -56,6 +59,7 @@ impl Leader {
         self.advance(core, now, out)
     }
 
+    /// Sends LEADERINFO with our epoch to one learner.
     pub(super) fn propose_epoch(&mut self, core: &Core, conn: LearnerConn, out: &mut Vec<Output>) {
         if let Some(learner) = self.learners.get_mut(conn) {
             learner.stage = Stage::AwaitingEpochAck;
@@ -66,6 +70,10 @@ impl Leader {
         }
     }
 
+    /// Processes ACKEPOCH. While the epoch needs a quorum, counts a voter's answer, but disconnects
+    /// a learner whose history is newer than ours. Later, starts the learner's synchronisation.
+    /// `current_epoch` is `None` in a repeated answer, and `last_logged` on an uninitialised disk;
+    /// neither answer counts.
     pub(super) fn epoch_acked(
         &mut self,
         core: &mut Core,

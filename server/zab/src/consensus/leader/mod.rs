@@ -64,6 +64,8 @@ pub(super) struct Leader {
 }
 
 impl Leader {
+    /// Starts to lead. A member that is a quorum by itself advances at once, so this also returns
+    /// the next phase.
     pub(super) fn new(
         core: &mut Core,
         now: NowMs,
@@ -101,13 +103,15 @@ impl Leader {
 
     /// The member that should lead if we can't. Java's ensembles stay without a leader here.
     pub(super) fn better_candidate(&self) -> Option<Candidate> {
-        self.ahead.filter(|_| self.progress == Progress::EpochProposed)
+        if self.progress == Progress::EpochProposed { self.ahead } else { None }
     }
 
     fn is_broadcasting(&self) -> bool {
         self.progress == Progress::Broadcast
     }
 
+    /// The position for a transaction that follows `prepared` others in the next batch. `None` if
+    /// this leader does not serve, or if the epoch's counter is used up.
     pub(super) fn next_zxid(&self, prepared: usize) -> Option<Zxid> {
         let left = self.counter_max - self.last_proposed.counter();
         (self.is_serving() && (prepared as i64) < left)
@@ -235,6 +239,8 @@ impl Leader {
         Next::Stay
     }
 
+    /// Makes our epoch the current one, and starts to synchronise the learners that have
+    /// acknowledged it. Our log must be durable.
     fn enter_synchronization(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) {
         self.following.insert(core.settings.me);
         core.enter_epoch(self.epoch, out);
@@ -262,6 +268,8 @@ impl Leader {
             .map(|learner| (learner.id, learner.acked))
     }
 
+    /// Sends the pings that are due, and disconnects unresponsive learners. Ends the role if a
+    /// quorum is late or lost, or if a handover is due.
     pub(super) fn tick(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> Next {
         if now >= self.deadline && self.is_synchronising_voters(core) {
             // Each of these learners has its own timeout, which restarts whenever it receives more
@@ -305,8 +313,9 @@ impl Leader {
         Next::Stay
     }
 
-    /// A follower that has closed its link looks for another leader. If no quorum is left, waiting for the next
-    /// check would only delay this member's clients.
+    /// Forgets a learner whose connection has ended. Steps down at once if no quorum is left: the
+    /// follower looks for another leader, so waiting for the next check would only delay our
+    /// clients.
     pub(super) fn remove_learner(&mut self, core: &Core, conn: LearnerConn) -> Next {
         // A member whose role a reconfiguration has changed connects again without an election.
         let was_follower = self.learners.role(conn) == Some(Role::Participant)
@@ -326,6 +335,7 @@ impl Leader {
         })
     }
 
+    /// Records since when this leader, before it serves, has had no quorum of connected learners.
     fn check_connected_quorum(&mut self, core: &Core, now: NowMs) {
         if self.is_broadcasting() || self.is_quorum_connected(core) {
             self.lacks_quorum_since = None;

@@ -16,11 +16,13 @@ pub(super) struct PendingSync {
 }
 
 impl Leader {
+    /// Queues a client's sync behind the last proposal. The next round of pings can confirm it.
     pub(in crate::consensus) fn add_sync(&mut self, core: &Core, out: &mut Vec<Output>) {
         self.syncs.push_back(PendingSync { after: core.history.end(), round: self.round + 1 });
         self.complete_confirmed_syncs(core, out);
     }
 
+    /// Whether a sync waits for a round of pings that has not started yet.
     pub(super) fn is_round_due(&self) -> bool {
         self.syncs.back().is_some_and(|sync| sync.round > self.round)
     }
@@ -42,6 +44,8 @@ impl Leader {
         }
     }
 
+    /// Records that a learner has answered `round` of pings, and completes the syncs that this
+    /// confirms.
     pub(in crate::consensus) fn record_answer(
         &mut self,
         core: &Core,
@@ -68,6 +72,8 @@ impl Leader {
         core.configs.is_quorum_of(|id| id == core.settings.me || has_answered(id))
     }
 
+    /// Completes the oldest syncs whose earlier proposals are committed and whose round a quorum
+    /// has answered.
     pub(super) fn complete_confirmed_syncs(&mut self, core: &Core, out: &mut Vec<Output>) {
         let count = self.syncs.partition_point(|sync| {
             sync.after <= core.history.committed() && self.is_confirmed(core, sync.round)

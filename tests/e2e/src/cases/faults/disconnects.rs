@@ -122,7 +122,7 @@ impl Clients {
                     let writes = output[old.len()..].matches(&format!("{client} wrote")).count();
                     ensure(writes >= 10, || {
                         let log: Vec<_> =
-                            output.lines().filter(|it| !it.contains("wrote")).collect();
+                            output.lines().filter(|line| !line.contains("wrote")).collect();
                         format!("{}'s client {client} does not:\n{}", library.name, log.join("\n"))
                     })?;
                 }
@@ -136,7 +136,8 @@ impl Clients {
         let mut last = self.outputs()?;
         wait_until("the leader has handed over", READY_TIMEOUT, || {
             let (now, outputs) = (Instant::now(), self.outputs()?);
-            if ensemble::member_report(&leader.uid).is_ok_and(|it| it["state"] == "leading") {
+            if ensemble::member_report(&leader.uid).is_ok_and(|report| report["state"] == "leading")
+            {
                 led_at = now;
             } else if led_at.elapsed() >= PRE_STOP {
                 return Ok(());

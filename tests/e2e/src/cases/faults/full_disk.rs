@@ -132,9 +132,9 @@ fn check_deleted_pod(rollout: &mut ChangingEnsemble<'_>, member: &MemberPod) -> 
     kube.run(&["delete", "pod", &member.pod, "--wait=false"])?;
     wait_until("the quorum includes the deleted pod", REPORT_TIMEOUT, || {
         let quorum = condition(&rollout.resource()?, "QuorumAvailable");
-        let includes = quorum
-            .as_ref()
-            .is_some_and(|it| it.status == "True" && it.message.contains("being deleted"));
+        let includes = quorum.as_ref().is_some_and(|condition| {
+            condition.status == "True" && condition.message.contains("being deleted")
+        });
         ensure(includes, || format!("QuorumAvailable is {quorum:?}"))
     })?;
     rollout.writer.wait_for_writes(300)?;

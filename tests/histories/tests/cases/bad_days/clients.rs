@@ -110,7 +110,7 @@ impl RetryingClient {
             }
         }
         self.seen.longest_wait = self.seen.longest_wait.max(started.elapsed());
-        error.filter(|_| count == 0)
+        if count == 0 { error } else { None }
     }
 
     pub(super) fn write(&mut self, bytes: usize, count: usize) {

@@ -166,7 +166,7 @@ impl Subject {
                 observer.start()?;
                 let report =
                     observer.wait_until("to pause", |report| report["fault"].is_string())?;
-                if !report["fault"].to_string().contains("spares the leader")
+                if !report["fault"].to_string().contains("stays disconnected until")
                     || report["observation"]["snapshots"] != 2
                 {
                     return Err(format!(

@@ -125,7 +125,7 @@ async fn undo_a_deletion(ensemble: &Ensemble, observer: &Observer) -> Outcome {
     observer.tool("shell", &["deleteall", "/app"])?.expect(0, "")?;
     let deleted = client.check_stat("/").await.context("/")?.map_or(0, |stat| stat.pzxid);
     wait_until_applied(observer, deleted)?;
-    observer.tool("history", &["/app"])?.expect(0, "--before")?;
+    observer.tool("history", &["/app"])?.expect(0, "--at 0x")?;
     let at = format!("--at={before:#x}");
     observer.tool("get", &["/app/0", &at])?.expect(0, "third")?;
     observer
