@@ -211,6 +211,8 @@ async fn secured(ensemble: &mut Ensemble) -> Outcome<String> {
 async fn new_member(ensemble: &mut Ensemble) -> Outcome<String> {
     ensemble.start_led_by_the_last_voter()?;
     reconfigure(&ensemble.connect_string(), &[], &["3"]).await?;
+    // The removed leader hands over after its reply, and `observe` needs a member that serves.
+    ensemble.leader_except(Some(2))?;
     let mut observer = new_observer(ensemble)?;
     ensemble.members[0].wait_until_it_serves()?;
     observer.start()?;
