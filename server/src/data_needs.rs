@@ -84,6 +84,7 @@ pub(crate) fn logins(tree: &FrozenDatabase) -> BTreeSet<String> {
     named.chain(tenants.map(|node| format!("sasl:{}", node.name()))).collect()
 }
 
+/// Whether any quota in the tree has a hard limit on nodes or bytes.
 fn has_hard_quota(tree: &FrozenDatabase) -> bool {
     let nodes = find(tree, QUOTA_ROOT).into_iter().flat_map(|root| root.subtree());
     let mut limits = nodes
@@ -92,7 +93,7 @@ fn has_hard_quota(tree: &FrozenDatabase) -> bool {
     limits.any(|limit| limit.count_hard_limit() >= 0 || limit.byte_hard_limit() >= 0)
 }
 
-/// A frozen tree has no index.
+/// The node at `path`. Searches the children at each level, because a frozen tree has no index.
 fn find<'a>(tree: &'a FrozenDatabase, path: &str) -> Option<NodeRef<'a>> {
     let mut names = path.split('/').skip(1);
     names.try_fold(tree.root(), |node, name| node.children().find(|child| child.name() == name))

@@ -70,7 +70,8 @@ impl fmt::Debug for OperatorTls {
 }
 
 impl OperatorTls {
-    /// Issues a certificate that lives as long as this value. Connections that need a lost file fail.
+    /// Prepares TLS with the cluster's certificates, and issues the operator a certificate for the
+    /// AdminServers. If a file is lost, only the connections that need it fail.
     pub fn new(files: &CertificateFiles, peer_tls: ProtectionLevel, now: Timestamp) -> Self {
         let own = certificate_verifier(files, CertificateUse::Clients);
         let used = files.certificate(CertificateUse::Clients);
@@ -214,7 +215,7 @@ impl ServerCertVerifier for MemberVerifier {
     }
 }
 
-/// Trusts the authorities of this use.
+/// A verifier that trusts the CAs of this use. `None` if none of them is usable.
 fn certificate_verifier(
     files: &CertificateFiles,
     usage: CertificateUse,
@@ -228,7 +229,8 @@ fn certificate_verifier(
     WebPkiServerVerifier::builder_with_provider(Arc::new(authorities), provider).build().ok()
 }
 
-/// Trusts the members' authorities, and has a new certificate of the operator.
+/// The TLS settings for AdminServers: they trust the members' CAs, and have a new certificate of the
+/// operator. `None` if a necessary file is lost.
 fn admin_config(files: &CertificateFiles, now: Timestamp) -> Option<ClientConfig> {
     let usage = CertificateUse::Members;
     // The certificate of an adopted ensemble's members is itself among the trusted ones.
@@ -242,6 +244,8 @@ fn admin_config(files: &CertificateFiles, now: Timestamp) -> Option<ClientConfig
     client_config(verifier, Some(&identity))
 }
 
+/// TLS settings that check members with `verifier`. `identity` is the operator's key and certificate in
+/// PEM, if it is to present one. `None` if they are invalid.
 fn client_config(verifier: MemberVerifier, identity: Option<&str>) -> Option<ClientConfig> {
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()

@@ -227,6 +227,8 @@ impl EnsembleAdmin for EnsembleClient {
     }
 }
 
+/// Runs `work` for at most `limit`. A timeout is [`EnsembleError::Unconfirmed`], because the request
+/// may have taken effect.
 fn with_timeout<'a, T>(
     limit: Duration,
     work: impl Future<Output = Result<T, EnsembleError>> + Send + 'a,
@@ -274,7 +276,8 @@ async fn connect(
     Session::open(SecureClientPort { address, tls: tls.clone() }, options).await
 }
 
-/// A failed TLS handshake never leads to plaintext: anybody on the path can cause one.
+/// Connects a session to a member's client port with TLS. A failed TLS handshake never leads to
+/// plaintext: anybody on the path can cause one.
 struct SecureClientPort {
     address: SocketAddr,
     tls: OperatorTls,

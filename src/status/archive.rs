@@ -13,13 +13,14 @@ use crate::spec::ValidCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use zk_admin_api::archive::{ArchiveReport, BackupReport, BackupState, LAG_SECONDS_MAX};
 
-/// The chosen member's pod and report.
+/// The pod and the report of the member that the plan has chosen to archive.
 fn archiver<'a>(observed: &'a Observed, plan: &'a Plan) -> Option<(&'a String, &'a ArchiveReport)> {
     let member = plan.archiving.member.as_ref()?;
     Some((&member.pod, observed.archive(member.id)?))
 }
 
-/// While no member can read the archive, the last known range stays: it is needed most then.
+/// `status.backup`. While no member can read the archive, the last known range stays: it is needed most
+/// then.
 pub(super) fn archive_status(
     cluster: &ValidCluster,
     observed: &Observed,
@@ -66,13 +67,15 @@ pub(super) fn archive_status(
     }
 }
 
+/// The warning that the archiver cannot delete expired data, if so.
 pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
     let (_, report) = archiver(observed, plan)?;
     let error = report.expiry_error.as_ref()?;
     Some(format!("the archive keeps growing, because expired data cannot be deleted: {error}"))
 }
 
-/// The last known result stays, because later pods may not report it.
+/// `status.restoredFrom`: the result of the restore that the first member's pod reports, once the
+/// ensemble has formed. The last known result stays, because later pods may not report it.
 pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Option<RestoredFrom> {
     let has_formed = observed.cluster_id.is_some();
     if !has_formed {
@@ -89,6 +92,8 @@ pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Opti
     }
 }
 
+/// The condition `ContinuousArchiving`. It is true only while a member writes the spec's destination,
+/// without an error, a failed check or a lag.
 pub(super) fn condition(
     cluster: &ValidCluster,
     observed: &Observed,

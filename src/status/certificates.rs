@@ -69,6 +69,7 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
     warnings
 }
 
+/// The key store that an adopted cluster has kept of its source for this use, if any.
 fn inherited_key_store(cluster: &ValidCluster, usage: CertificateUse) -> Option<&Store> {
     match (usage, &cluster.client_certificate) {
         (CertificateUse::Members, _) => {
@@ -79,6 +80,8 @@ fn inherited_key_store(cluster: &ValidCluster, usage: CertificateUse) -> Option<
     }
 }
 
+/// What to do about a certificate that expires soon. `is_provided` means that the operator has not
+/// issued it.
 fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {
     match &cluster.client_certificate {
         _ if cluster.paused => {
@@ -98,7 +101,8 @@ fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {
     }
 }
 
-/// The hosts in the binding and in status that a certificate is not for.
+/// The hosts in the binding and in status that the certificate `pem` does not name. A long list is
+/// shortened, and ends with the number of the others.
 fn hosts_not_covered(plan: &Plan, pem: &str) -> Vec<String> {
     let effective = &plan.effective;
     let der = CertificateDer::from_pem_slice(pem.as_bytes());

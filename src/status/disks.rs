@@ -23,6 +23,7 @@ fn remedy(observed: &Observed, plan: &Plan) -> String {
     }
 }
 
+/// The pod and the disk report of each member that has reported its disk.
 fn disks<'a>(
     observed: &'a Observed,
     plan: &'a Plan,
@@ -54,13 +55,15 @@ pub(super) fn full_at(observed: &Observed, plan: &Plan) -> Option<Time> {
     (first.duration_since(observed.now) < DAY * 7).then(|| stored_time(first))
 }
 
-/// A forecast is only a warning, because `Degraded` would make a working ensemble unready.
+/// Warns of disks that will be full within a day. A forecast is only a warning, because `Degraded`
+/// would make a working ensemble unready.
 pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
     let is_soon = |full: Timestamp| full.duration_since(observed.now) < DAY;
     let pods = list_pods(observed, plan, |disk| disk.full_at.map(timestamp).is_some_and(is_soon))?;
     Some(format!("disk space on {pods} will run out within a day: {}", remedy(observed, plan)))
 }
 
+/// Warns of members that have deleted logs early to free disk space, which shortens undo.
 pub(super) fn undo_warning(observed: &Observed, plan: &Plan) -> Option<String> {
     let pods = list_pods(observed, plan, |disk| disk.undo_shortened)?;
     Some(format!(
@@ -87,6 +90,8 @@ pub(super) fn memory_warning(observed: &Observed, plan: &Plan) -> Option<String>
     Some(format!("memory is near its limit on {pods}: {MEMORY_REMEDY}"))
 }
 
+/// The worst problem with memory or disks: refused writes, then low disk space, then a damaged file
+/// that is not repaired.
 pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     let mut memories =
         observed.reports.values().flatten().filter_map(|report| report.memory.as_ref());

@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use zk_protocol::server_list::Role;
 
-/// Java's client asks for the name that reverse DNS gives for the address it connects to
+/// `status.kerberosPrincipals`: a principal for each host name that clients may use. `None` without
+/// Kerberos. Java's client asks for the name that reverse DNS gives for the address it connects to
 /// (`SaslServerPrincipal.java`). kazoo passes the connect string's name to the Kerberos library.
 pub(super) fn principals(observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
     let cluster = &plan.effective;
@@ -33,6 +34,7 @@ pub(super) fn principals(observed: &Observed, plan: &Plan) -> Option<Vec<String>
     Some(hosts.into_iter().map(principal).collect())
 }
 
+/// Warns of the [`principals`] for which the keytab has no usable key.
 pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
     let keytab = plan.keytab.as_ref()?;
     let mut missing = principals(observed, plan)?;
@@ -49,7 +51,8 @@ pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
     })
 }
 
-/// All members have the key of the client Service, and each has its own replay cache.
+/// Warns if clients can use Kerberos without TLS. A recorded login could be replayed to another member:
+/// all members have the key of the client Service, but each has its own replay cache.
 pub(super) fn replay_warning(plan: &Plan) -> Option<String> {
     let cluster = &plan.effective;
     (cluster.kerberos.is_some() && cluster.plaintext != Plaintext::Denied).then(|| {
@@ -59,6 +62,7 @@ pub(super) fn replay_warning(plan: &Plan) -> Option<String> {
     })
 }
 
+/// The Secret has no usable keytab.
 pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     let kerberos = plan.effective.kerberos.as_ref()?;
     let why = observed.secrets.keytab.as_ref()?.as_ref().err()?;

@@ -231,6 +231,7 @@ fn has_outdated_times(
             > TOLERANCE.max(offset(&new.disk_full_at) / 2)
 }
 
+/// A condition without its transition time and generation.
 struct ConditionState {
     type_: &'static str,
     /// `None` if it is unknown.
@@ -246,6 +247,7 @@ fn condition_state(
     ConditionState { type_, status: status.into(), explanation }
 }
 
+/// The status without its conditions and its observed generation.
 fn observed_fields(
     cluster: &RequestedCluster,
     observed: &Observed,
@@ -365,6 +367,7 @@ fn all_members(cluster: &RequestedCluster, plan: &Plan) -> Vec<ClusterMember> {
     all
 }
 
+/// Whether the member serves in the ensemble, and also passes its readiness probe.
 fn serves(cluster: &RequestedCluster, observed: &Observed, plan: &Plan, id: ServerId) -> bool {
     plan.ensemble.serving.contains(&id)
         && cluster.member_with_id(id).is_some_and(|member| is_ready(observed, &member.pod))
@@ -397,6 +400,7 @@ fn last_known<'a>(observed: &'a Observed, member: &ClusterMember) -> Option<&'a 
     members.iter().find(|known| known.pod == member.pod)
 }
 
+/// The member's entry in `status.members`.
 fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> MemberStatus {
     let report = observed.report(member.id);
     let known = last_known(observed, member);
@@ -451,6 +455,7 @@ fn plaintext_clients(observed: &Observed, plan: &Plan) -> Option<i32> {
     }
 }
 
+/// The oldest version among the serving members, compared by the numbers in it.
 fn oldest_version(observed: &Observed) -> Option<String> {
     let numbers = |version: &str| -> Vec<u64> {
         version.split(|c: char| !c.is_ascii_digit()).filter_map(|part| part.parse().ok()).collect()
@@ -464,6 +469,8 @@ fn oldest_version(observed: &Observed) -> Option<String> {
         .min_by_key(|version| numbers(version))
 }
 
+/// All conditions of a cluster that was observed and has a plan. `Ready` needs all members to serve, no
+/// problem, and no pending change other than of certificates.
 fn evaluate_conditions(
     cluster: &RequestedCluster,
     observed: &Observed,
@@ -532,6 +539,9 @@ fn evaluate_conditions(
     conditions
 }
 
+/// The condition `QuorumAvailable`. The first case that applies decides: a stopped cluster, then
+/// evidence of a quorum from strongest to weakest, then reasons why the operator cannot know. Otherwise
+/// there is no quorum.
 fn quorum_condition(
     cluster: &RequestedCluster,
     observed: &Observed,
@@ -632,7 +642,8 @@ fn single_condition(
     }
 }
 
-/// Updates the previous conditions.
+/// The previous conditions, with each of `states` replacing the one of its type or being appended. The
+/// others stay unchanged.
 fn merge_conditions(
     previous: Option<&ZooKeeperClusterStatus>,
     states: Vec<ConditionState>,
@@ -653,7 +664,8 @@ fn merge_conditions(
     conditions
 }
 
-/// The API server stores whole seconds, so fractions would always look like a change.
+/// Rounds down to a whole second. The API server stores whole seconds, so fractions would always look
+/// like a change.
 fn whole_seconds(now: Timestamp) -> Timestamp {
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }

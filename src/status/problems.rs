@@ -29,7 +29,8 @@ const UNREACHABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 /// How long an election may take before the quorum is reported as lost.
 const ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
-/// The most severe problem that needs a person.
+/// The most severe problem that needs a person. The checks are in order of precedence, and the first
+/// that finds a problem decides.
 pub(super) fn worst_problem(
     cluster: &RequestedCluster,
     observed: &Observed,
@@ -404,6 +405,7 @@ fn settings_rejected(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     })
 }
 
+/// Kubernetes has not created a member's pod in time, or cannot schedule or start it.
 fn member_cannot_run(
     cluster: &RequestedCluster,
     observed: &Observed,
@@ -445,7 +447,7 @@ fn member_cannot_run(
     })
 }
 
-/// Reports a crash loop between the kubelet's back-offs.
+/// A member's last start has failed. This reports a crash loop between the kubelet's back-offs.
 fn start_failed(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     plan.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
         let view = observed.pods.get(pod).filter(|view| !view.terminating)?;
@@ -518,6 +520,8 @@ fn member_fault(cluster: &RequestedCluster, observed: &Observed) -> Option<Expla
     })
 }
 
+/// A member's PVC was deleted, and exists only until its pod ends. PVCs that the operator replaces do
+/// not count.
 fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     let claims: Vec<String> = plan
         .roster
@@ -536,6 +540,7 @@ fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Explanation>
     })
 }
 
+/// A restart is due but held back, because the ensemble's data would be lost with the pod.
 fn restart_would_lose_data(cluster: &RequestedCluster, plan: &Plan) -> Option<Explanation> {
     // With more voters, the restart waits for members that join or return.
     if !cluster.loses_data_in_restart() || !plan.ensemble.serves() {
@@ -652,6 +657,7 @@ fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Explanatio
     is_undisturbed_and_unready(observed).then_some(Reason::MembersUnreachable.with(message))
 }
 
+/// A member has been unready for longer than [`SERVE_TIMEOUT`], not counting the time of a restore.
 fn member_does_not_serve(
     cluster: &RequestedCluster,
     observed: &Observed,
@@ -705,6 +711,7 @@ fn member_lags(observed: &Observed, plan: &Plan) -> Option<Explanation> {
         .then_some(Reason::MemberNotServing.with(message))
 }
 
+/// The server in a pod is not the member that the operator expects there, as with another pod's volume.
 fn wrong_member(observed: &Observed) -> Option<Explanation> {
     observed.reports.iter().find_map(|(id, report)| match report {
         Err(ReportError::WrongMember(found)) => {

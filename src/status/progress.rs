@@ -10,7 +10,8 @@ use zk_admin_api::member::ProtectionLevel;
 
 pub(super) const STOPPED: &str = "spec.replicas is 0, so no member runs";
 
-/// The step of a change between plaintext and TLS.
+/// The end of a message that describes the current step of a change between plaintext and TLS. `now` is
+/// the level of this step.
 fn tls_step(now: ProtectionLevel, goal: ProtectionLevel) -> String {
     let when = if now == goal { "after this last step" } else { "until the next step" };
     let now = match now {
@@ -74,6 +75,7 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
     }
 }
 
+/// The reason and message of `Progressing` while the plan's action is to wait.
 fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
     let blocked: Vec<&str> = plan.blocked_by.iter().map(|failed| failed.message.as_str()).collect();
     let blocked = blocked.join("; ");

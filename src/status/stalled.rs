@@ -23,7 +23,7 @@ const NEEDS_DECISION: [Reason; 5] = [
     Reason::VolumeNotExpandable,
 ];
 
-/// Why waiting for the cluster is in vain. `degraded` is its worst problem.
+/// Why the cluster is stalled, or `None` if waiting may still help. `degraded` is its worst problem.
 pub(super) fn cause(
     observed: &Observed,
     plan: &Plan,

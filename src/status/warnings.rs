@@ -18,10 +18,12 @@ const FAILURE_REPORTED: SignedDuration = SignedDuration::from_hours(1);
 /// How long replaced credentials and an empty start are reported.
 const REPLACEMENT_REPORTED: SignedDuration = SignedDuration::from_hours(24);
 
+/// An entry of `status.warnings`. With `until`, it is dropped at that time.
 fn warning(reason: WarningReason, message: String, until: Option<Timestamp>) -> Warning {
     Warning { reason: reason.name().to_owned(), message, until: until.map(stored_time) }
 }
 
+/// All current entries of `status.warnings`.
 pub(super) fn warnings(
     cluster: &RequestedCluster,
     observed: &Observed,
@@ -126,6 +128,8 @@ fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<St
     ))
 }
 
+/// Warns, for [`REPLACEMENT_REPORTED`], that the ensemble has lost all data with its pods and starts
+/// empty.
 fn empty_start(plan: &Plan) -> Option<Warning> {
     let since = plan.recovery.as_ref().filter(|recovery| recovery.starts_empty())?.since;
     let message = format!(
@@ -140,6 +144,7 @@ fn empty_start(plan: &Plan) -> Option<Warning> {
     ))
 }
 
+/// Warns of a PVC that differs from the spec, and stays because `storage.mismatchPolicy` is `Keep`.
 fn kept_volumes(cluster: &RequestedCluster, plan: &Plan) -> Option<String> {
     if cluster.volume_mismatch != VolumeMismatchPolicy::Keep {
         return None;
@@ -220,6 +225,7 @@ fn setting_warnings(
     all
 }
 
+/// Warns of the last failure of a member's server, for [`FAILURE_REPORTED`] after it.
 fn recent_failure(observed: &Observed, member: &ClusterMember) -> Option<Warning> {
     let failure = observed.pods.get(&member.pod)?.last_failure.as_ref()?;
     let message =
@@ -231,7 +237,8 @@ fn recent_failure(observed: &Observed, member: &ClusterMember) -> Option<Warning
     ))
 }
 
-/// Credentials that clients may hold, and that the next step or a recent one generates again.
+/// Warns of lost credentials that the next step generates again, since clients may hold the old ones.
+/// Also returns the earlier warnings of this kind, which the caller drops once they expire.
 fn replaced_credentials(
     cluster: &RequestedCluster,
     observed: &Observed,

@@ -218,6 +218,7 @@ impl<'a> Survey<'a> {
         }
     }
 
+    /// Records an obstacle for each property of the StatefulSet that the operator cannot take over.
     fn check_stateful_set(&mut self, set: &StatefulSet) {
         let service = format!("{}-headless", self.cluster.name);
         self.require(
@@ -247,7 +248,8 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// The operator's server list has to be the source's.
+    /// Inherits the number of replicas. Records obstacles unless the operator's client port and server
+    /// list would be the source's. Removes the keys that it has read from `settings`.
     fn check_members(&mut self, settings: &mut Settings) {
         let (cluster, replicas) = (self.cluster, self.set.replicas.unwrap_or(1));
         self.inheritance.defaults.replicas = replicas;
@@ -298,6 +300,8 @@ impl<'a> Survey<'a> {
         );
     }
 
+    /// Derives the cluster's storage from the volumes with `dataDir` and `dataLogDir`, and removes
+    /// these keys from `settings`. Records obstacles for volumes that the members cannot keep.
     fn inherit_volumes(&mut self, settings: &mut Settings) {
         let (server, set) = (self.server, self.set);
         let data_dir = settings.values.remove("dataDir").unwrap_or_default();
@@ -390,6 +394,7 @@ impl<'a> Survey<'a> {
         Some(&volume.persistent_volume_claim.as_ref()?.claim_name)
     }
 
+    /// The obstacle for a pod that mounts `claim` by name, in place of a claim template named `volume`.
     fn needs_claim_template(&self, volume: &str, claim: &str) -> String {
         format!(
             "the StatefulSet mounts the PVC {claim} by name (existingClaim), but each of the \
@@ -399,7 +404,8 @@ impl<'a> Survey<'a> {
         )
     }
 
-    /// Clients keep their port, the certificate that they trust, and their own certificates.
+    /// Inherits the source's TLS for clients. Clients keep their port, the certificate that they trust,
+    /// and their own certificates.
     fn inherit_client_tls(&mut self, settings: &mut Settings) {
         let found = security::client_tls(self.server, settings);
         self.client_tls = self.unless_obstacle(found);
@@ -428,7 +434,8 @@ impl<'a> Survey<'a> {
         }));
     }
 
-    /// The members need the source's certificate and passwords to connect to Apache's.
+    /// Inherits the source's TLS and logins between members, unless it has only one member. The members
+    /// need the source's certificate and passwords to connect to Apache's.
     fn inherit_member_security(&mut self, settings: &mut Settings) {
         let tls = security::member_tls(self.server, settings);
         let logins = security::member_logins(self.server, settings);
@@ -475,6 +482,8 @@ impl<'a> Survey<'a> {
         );
     }
 
+    /// Inherits the pods' user, labels, annotations, resources and placement. Lists in the plan what is
+    /// dropped.
     fn inherit_pod(&mut self) {
         let (pod, container) = (self.server.pod.clone(), self.server.container.clone());
         let own = container.security_context.unwrap_or_default();
@@ -528,7 +537,8 @@ impl<'a> Survey<'a> {
         );
     }
 
-    /// The pods keep the labels of all selectors. The Services for clients also become fields of the spec.
+    /// Inherits what the source's Services need. The pods keep the labels of all selectors. The
+    /// Services for clients also become fields of the spec.
     fn inherit_services(&mut self) {
         let services =
             self.server.objects.iter().filter(|(object, _)| object.0 == SourceKind::Service);
@@ -577,7 +587,8 @@ impl<'a> Survey<'a> {
         Some(found?.port)
     }
 
-    /// The members keep the source's port, so that its monitors and NetworkPolicies stay valid.
+    /// Inherits the port for metrics, if the source has a metrics provider. The members keep the
+    /// source's port, so that its monitors and NetworkPolicies stay valid.
     fn inherit_metrics(&mut self, settings: &mut Settings) {
         let provider = settings.values.remove("metricsProvider.className");
         let port = settings.values.remove("metricsProvider.httpPort");
@@ -624,7 +635,8 @@ impl<'a> Survey<'a> {
         lines
     }
 
-    /// The users get their passwords from the source's list.
+    /// Inherits the users `names`, with their passwords from the list in the source's Secret. Without
+    /// such a list, each user that the spec gives no password is an obstacle.
     fn inherit_users(&mut self, names: &[String]) {
         if names.is_empty() {
             return;
@@ -671,6 +683,8 @@ impl<'a> Survey<'a> {
         auth.users = Some((0..).zip(names).map(user).collect());
     }
 
+    /// Inherits whether clients have to log in. Records obstacles if the spec lacks the source's
+    /// superuser or its requirement to log in, or if the source requires other logins than SASL.
     fn check_logins(&mut self, settings: &mut Settings) {
         let auth = self.cluster.spec.auth.clone().unwrap_or_default();
         let superuser = auth.superuser.and_then(|superuser| superuser.password_secret_ref);
@@ -707,6 +721,8 @@ impl<'a> Survey<'a> {
         }
     }
 
+    /// Handles the settings that no earlier step has removed, so it must run last. Each becomes an
+    /// obstacle, becomes part of the way back or of `spec.config`, or is dropped.
     fn inherit_settings(&mut self, Settings { mut values, mut unreadable, .. }: Settings) {
         unreadable.dedup();
         for place in unreadable {
@@ -824,7 +840,8 @@ fn managers(set: &StatefulSet, objects: &SourceObjects) -> (Vec<String>, Vec<Str
     (active, helm.into_iter().collect())
 }
 
-/// The steps of the adoption.
+/// The plan's sections on the steps of the adoption, and on Revert and Finish. `user` is the id of the
+/// user that the server will run as.
 fn changes(
     inheritance: &Inheritance,
     way_back: &WayBack,

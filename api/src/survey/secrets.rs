@@ -87,12 +87,14 @@ impl<'a> Server<'a> {
         })
     }
 
+    /// The init container [`STORES_CONTAINER`] of the same pod, if there is one.
     fn stores_container(self) -> Option<Self> {
         let mut containers = self.pod.init_containers.iter().flatten();
         let container = containers.find(|container| container.name == STORES_CONTAINER)?;
         Some(Self { container, ..self })
     }
 
+    /// The Secrets that the pod's volume of this name shows, directly or as a projected volume.
     fn secrets_in(self, volume: &str) -> Vec<MountedSecret<'a>> {
         let Some(volume) = self.pod.volumes.iter().flatten().find(|found| found.name == volume)
         else {
@@ -109,6 +111,7 @@ impl<'a> Server<'a> {
         direct.chain(projected).collect()
     }
 
+    /// Whether the source has the entry's Secret, and that Secret has the entry's key.
     fn exists(self, entry: &SecretKeyRef) -> bool {
         let secret = self.objects.get(&SourceRef(SourceKind::Secret, entry.name.clone()));
         secret

@@ -220,7 +220,8 @@ impl<'a> Server<'a> {
         self.variable(name, settings).is_some_and(is_on)
     }
 
-    /// The content of a file that a ConfigMap provides.
+    /// The content of a file that a ConfigMap provides. `None` if none does. If the file may come from
+    /// a volume that the operator cannot read, that is recorded in `settings.unreadable`.
     pub(super) fn file(self, path: &str, settings: &mut Settings) -> Option<&'a str> {
         let (mount, inner) = self.mount_of(path)?;
         let volume = self.pod.volumes.iter().flatten().find(|volume| volume.name == mount.name);

@@ -22,6 +22,8 @@ pub(super) enum Access {
 }
 
 impl Access {
+    /// Fails unless the request's client has this access. A request that is allowed because its client
+    /// is the superuser is marked for the audit log.
     pub(super) async fn check(
         self,
         config: &AdminConfig,

@@ -6,11 +6,13 @@ use axum::http::StatusCode;
 use std::sync::Arc;
 use zk_archive::Archiver;
 
+/// This member's archiver, or the response 409 if it has none.
 fn archiver(context: &AdminContext) -> Result<Arc<Archiver>, CommandError> {
     let text = "this member has no archive; set archive.url";
     context.archiver.clone().ok_or_else(|| CommandError::new(StatusCode::CONFLICT, text))
 }
 
+/// Asks the archiver for a backup with this name. `/member` shows its result later.
 pub(super) fn request_backup(
     context: &AdminContext,
     name: Option<&str>,
@@ -27,6 +29,7 @@ pub(super) fn request_backup(
     Ok(Fields::new())
 }
 
+/// Starts or stops archiving on this member. `active` is the URL's parameter: `true` or `false`.
 pub(super) async fn set_active(
     context: &AdminContext,
     active: Option<&str>,

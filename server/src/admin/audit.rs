@@ -14,7 +14,8 @@ use zk_frontend::audit::{AuditLog, Event, Outcome};
 use zk_protocol::client::Id;
 use zk_protocol::client::describe::cut;
 
-/// Is recorded when dropped: a client that disconnects cancels the handler, but not its effect.
+/// A request that may belong in the audit log. It is recorded when dropped, because a client that
+/// disconnects cancels the handler, but not the handler's effect.
 struct AuditedRequest {
     log: AuditLog,
     from: SocketAddr,

@@ -44,7 +44,8 @@ impl Backups {
         }
     }
 
-    /// Checks whether a snapshot or restore may run, in the order of Java's checks.
+    /// Checks whether a snapshot or restore may run, in the order of Java's checks. `limiter` is `None`
+    /// if the command is disabled. Returns the access to the disk that the command needs.
     fn check(
         &self,
         context: &AdminContext,
@@ -156,6 +157,8 @@ impl RateLimiter {
         RateLimiter { refusals, interval, last: Mutex::new(None) }
     }
 
+    /// Whether a request may run at `now`. If so, a new interval begins. Otherwise the refusal is
+    /// counted.
     fn try_acquire(&self, now: Instant) -> bool {
         let mut last = self.last.lock();
         if last.is_some_and(|last| now.duration_since(last) <= self.interval) {

@@ -42,6 +42,8 @@ fn is_from_web_page(headers: &HeaderMap) -> bool {
         || site.is_some_and(|site| site != "none" && site != "same-origin")
 }
 
+/// Whether the header `Host` has a name other than `localhost`, rather than an IP address. An invalid
+/// header counts as such a name.
 fn has_dns_name(headers: &HeaderMap) -> bool {
     let Some(host) = headers.get(header::HOST) else {
         return false;

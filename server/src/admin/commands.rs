@@ -74,7 +74,7 @@ pub(super) fn is_slow(name: &str) -> bool {
     )
 }
 
-/// As in Java, these are the `error` of a page with the status 200.
+/// Why a command has failed. As in Java, the text is the `error` of a page with the status 200.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PageError {
     #[error("{NOT_SERVING}")]
@@ -190,6 +190,7 @@ fn buffer_stats((last, min, max): (i64, i64, i64)) -> Value {
     json!({"last_buffer_size": last, "min_buffer_size": min, "max_buffer_size": max})
 }
 
+/// The page `server_stats`. With `clients`, the page `stats`, which also lists the connections.
 fn stats(context: &AdminContext, clients: bool) -> PageResult {
     let serving = context.frontend.serving().ok_or(PageError::NotServing)?;
     let latency = context.frontend.stats.latency();
@@ -281,6 +282,7 @@ fn leader(context: &AdminContext) -> PageResult {
     })))
 }
 
+/// The zxid and the time of the newest snapshot on the disk. Both are -1 if there is none.
 fn last_snapshot(context: &AdminContext) -> PageResult {
     let last = match context.maintenance.as_ref() {
         Some(maintenance) => maintenance.last_snapshot()?,
@@ -297,6 +299,7 @@ fn last_snapshot(context: &AdminContext) -> PageResult {
     Ok(fields(page))
 }
 
+/// The page `dump`: the sessions' expiry times, timeouts and ephemeral nodes.
 fn dump(context: &AdminContext) -> PageResult {
     if context.frontend.serving().is_none() {
         return Err(PageError::NotServing);
@@ -329,6 +332,7 @@ fn dump(context: &AdminContext) -> PageResult {
     })))
 }
 
+/// The page `hash`: recent digests of the tree, each with its zxid.
 fn hash(frontend: &Frontend) -> Fields {
     let digests: Vec<_> = frontend.replica.read().digest_log().collect();
     let version = zk_tree::DIGEST_VERSION;
@@ -386,6 +390,7 @@ fn watches_by_path(frontend: &Frontend) -> PageResult {
     Ok(fields(json!({"path_to_session_ids": map})))
 }
 
+/// The page `observers`: the connections of the synchronised observers that learn from this member.
 fn observers(context: &AdminContext) -> PageResult {
     let connections = context.maintenance.as_ref().and_then(|engine| engine.learner_connections());
     let mut synced = connections.ok_or(PageError::EngineBusy)?;
@@ -405,6 +410,7 @@ fn voting_view(context: &AdminContext) -> Fields {
     fields(json!({"current_config": voters.collect::<Map<_, _>>()}))
 }
 
+/// A member's addresses as text. `port` selects the quorum port or the election port.
 fn addresses(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Vec<String> {
     member.addresses.iter().map(|address| port(address).to_string()).collect()
 }
@@ -418,6 +424,7 @@ fn voter_view(voter: &Member) -> Value {
     })
 }
 
+/// A member's addresses as Java serialises them. `port` selects the quorum port or the election port.
 /// Source: `MultipleAddresses.java`, without the fields for which Java probes the addresses.
 fn addresses_view(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Value {
     let all = member.addresses.iter().map(port);
@@ -430,6 +437,7 @@ fn addresses_view(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Value 
     })
 }
 
+/// The page `zabstate`: this member's addresses, role, last zxid and phase of the protocol.
 fn zabstate(context: &AdminContext) -> Fields {
     let serving = context.frontend.serving();
     let last_zxid = context.frontend.replica.read().last_processed();

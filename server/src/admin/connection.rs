@@ -24,7 +24,7 @@ pub struct Certificates {
 }
 
 impl Certificates {
-    /// None: no port uses TLS. Must be called on a Tokio runtime.
+    /// The certificates of a server on which no port uses TLS. Must be called on a Tokio runtime.
     #[must_use]
     pub fn none() -> Self {
         Certificates { clients: None, members: PeerSecurity::plain() }

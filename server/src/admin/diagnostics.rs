@@ -25,6 +25,7 @@ const LOOKUP_REUSE: Duration = Duration::from_secs(5);
 const LARGEST_NODES: usize = 5;
 const PATH_CHARS_MAX: usize = 1024;
 
+/// The last results of resolving the members' names, and when they were obtained.
 pub(super) type RecentLookups = Mutex<Option<(Instant, Vec<Lookup>)>>;
 
 pub(super) async fn diagnostics(context: &AdminContext, recent: &Arc<RecentLookups>) -> Fields {
@@ -73,6 +74,7 @@ fn revealing_words(frontend: &Frontend) -> Vec<String> {
     allowed.map(str::to_owned).collect()
 }
 
+/// Resolves the host names of all members at the same time. Results are reused for [`LOOKUP_REUSE`].
 async fn resolve_members(status: Arc<SharedStatus>, recent: Arc<RecentLookups>) -> Vec<Lookup> {
     let mut recent = recent.lock().await;
     if let Some((at, lookups)) = &*recent
@@ -98,7 +100,8 @@ async fn resolve(host: String) -> Lookup {
     Lookup { host, problem }
 }
 
-/// Visits every node.
+/// The nodes with the most data, and those with the longest lists of children. Visits every node.
+/// `limit_bytes` is only copied into the result.
 pub(crate) fn find_largest_nodes(tree: &FrozenDatabase, limit_bytes: usize) -> LargestNodes {
     LargestNodes {
         by_data: largest(tree, |node| node.data().map_or(0, <[u8]>::len)),
@@ -110,6 +113,7 @@ pub(crate) fn find_largest_nodes(tree: &FrozenDatabase, limit_bytes: usize) -> L
     }
 }
 
+/// The [`LARGEST_NODES`] nodes with the highest `size`, largest first. Nodes of size 0 are left out.
 fn largest(tree: &FrozenDatabase, size: fn(&NodeRef<'_>) -> usize) -> Vec<NodeSize> {
     let mut largest: Vec<(usize, NodeRef<'_>)> = Vec::new();
     for node in tree.root().subtree() {
@@ -128,6 +132,7 @@ fn largest(tree: &FrozenDatabase, size: fn(&NodeRef<'_>) -> usize) -> Vec<NodeSi
     sizes.collect()
 }
 
+/// The page `largest_nodes`. Waits for one of `permits`, and searches the tree on a blocking thread.
 pub(super) async fn largest_nodes(
     frontend: &Frontend,
     permits: &Arc<Semaphore>,

@@ -54,7 +54,8 @@ enum Command {
 }
 
 impl Command {
-    /// `name` is no short form.
+    /// The command that a request asks for. `name` must be the full name, not a short form. A wrong
+    /// method fails with 405. An unknown name fails with the status 200, as in Java.
     fn parse(method: &Method, name: &str, arguments: &Arguments) -> Result<Self, CommandError> {
         let not_allowed = |text: &str| Err(CommandError::new(StatusCode::METHOD_NOT_ALLOWED, text));
         let is_post = method == Method::POST;
@@ -106,7 +107,8 @@ impl Command {
         }
     }
 
-    /// As in Java, this is checked before the access.
+    /// Whether the command can run in the member's current state. As in Java, this is checked before
+    /// the access.
     fn is_available(self, serving: Option<Serving>) -> bool {
         match self {
             // In read-only mode, the tree may have transactions that were never committed.
@@ -164,6 +166,7 @@ impl Dispatcher {
         }
     }
 
+    /// Finds the command `name`, checks that it is available and allowed, and runs it.
     async fn run(
         &self,
         name: &str,

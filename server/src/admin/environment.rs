@@ -6,6 +6,7 @@ use std::fs;
 /// Java's value of a property that is not set.
 const NOT_AVAILABLE: &str = "<NA>";
 
+/// The keys and values of `envi`, in Java's order. Those of the JVM are [`NOT_AVAILABLE`].
 pub(super) fn environment() -> Vec<(&'static str, String)> {
     let uname = rustix::system::uname();
     let text = |part: &CStr| Some(part.to_string_lossy().into_owned());
@@ -39,6 +40,7 @@ pub(super) fn environment() -> Vec<(&'static str, String)> {
     .into()
 }
 
+/// The name and the home directory of this process's user, if `/etc/passwd` lists the user.
 fn user_and_home() -> Option<(String, String)> {
     let own = rustix::process::getuid().as_raw().to_string();
     let users = fs::read_to_string("/etc/passwd").ok()?;

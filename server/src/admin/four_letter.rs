@@ -158,6 +158,7 @@ pub fn execute(context: &AdminContext, word: &str, argument: &[u8]) -> String {
     }
 }
 
+/// The answer to `srvr`. With `clients`, the answer to `stat`, which also lists the connections.
 /// Source: `StatCommand.java`, `ServerStats.java` toString.
 fn srvr(frontend: &Frontend, serving: Serving, clients: bool) -> String {
     let mut out = format!("Zookeeper version: {}\n", full_version());
@@ -196,7 +197,8 @@ fn srvr(frontend: &Frontend, serving: Serving, clients: bool) -> String {
     out
 }
 
-/// Source: `ServerCnxn.java` dumpConnectionInfo.
+/// Appends a connection's line. `brief` leaves out its session and latencies. Source: `ServerCnxn.java`
+/// dumpConnectionInfo.
 fn describe(connection: &ConnectionSummary, brief: bool, out: &mut String) {
     let info = &connection.stats;
     let interest = u8::from(connection.is_open);
@@ -242,7 +244,7 @@ fn cons(frontend: &Frontend) -> String {
     out
 }
 
-/// Source: `MonitorCommand.java`.
+/// The answer to `mntr`: one line for each metric. Source: `MonitorCommand.java`.
 fn mntr(context: &AdminContext) -> String {
     let mut out = String::new();
     for (name, value) in super::metrics::monitor_values(context) {
@@ -254,7 +256,8 @@ fn mntr(context: &AdminContext) -> String {
     out
 }
 
-/// Source: `ZooKeeperServer.java` and `QuorumZooKeeperServer.java` dumpConf.
+/// The answer to `conf`: the settings, the directories' sizes and the membership. Source:
+/// `ZooKeeperServer.java` and `QuorumZooKeeperServer.java` dumpConf.
 fn conf(context: &AdminContext) -> String {
     let mut out = String::new();
     let sizes = directory_sizes(context);
@@ -273,8 +276,8 @@ fn conf(context: &AdminContext) -> String {
     out
 }
 
-/// Source: `DumpCommand.java`, `LearnerSessionTracker.java` dumpSessions,
-/// `DataTree.java` dumpEphemerals.
+/// The answer to `dump`: sessions, ephemeral nodes and connections. Source: `DumpCommand.java`,
+/// `LearnerSessionTracker.java` dumpSessions, `DataTree.java` dumpEphemerals.
 fn dump(context: &AdminContext) -> Listing {
     let mut page = PageLimit::new(&context.frontend);
     let mut out = String::from("SessionTracker dump:\n");
@@ -329,7 +332,8 @@ fn expiry_ms(connection: &ConnectionSummary) -> i64 {
     (at_ms / INTERVAL_MS + 1) * INTERVAL_MS
 }
 
-/// Source: `ExpiryQueue.java` dump.
+/// Appends entries grouped by their time of expiry, in milliseconds since 1970. `line` formats one
+/// entry. Source: `ExpiryQueue.java` dump.
 fn write_expiries<T>(
     name: &str,
     expiries: &BTreeMap<i64, Vec<T>>,
@@ -356,7 +360,8 @@ fn envi() -> String {
     out
 }
 
-/// Source: `WatchManager.java` dumpWatches.
+/// The answer to `wchp`: each path with data watches, followed by the sessions that watch it. Source:
+/// `WatchManager.java` dumpWatches.
 fn watches_by_path(frontend: &Frontend) -> Listing {
     let sessions = values::sessions_by_connection(frontend);
     let mut page = PageLimit::new(frontend);
@@ -376,6 +381,7 @@ fn watches_by_path(frontend: &Frontend) -> Listing {
     Ok(out)
 }
 
+/// The answer to `wchc`: each session with data watches, followed by its paths.
 fn watches_by_session(frontend: &Frontend) -> Listing {
     let mut out = String::new();
     for (session, paths) in values::watched_paths_by_session(frontend)? {

@@ -41,6 +41,8 @@ const LOG_DELAY_MAX: Duration = Duration::from_secs(30);
 /// The error's text is for the tool's user.
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
+/// The page `has_session`: whether this member knows the session with this decimal id. A missing or
+/// invalid id gives false.
 pub(super) fn has_session(frontend: &Frontend, id: Option<&str>) -> Fields {
     // A local session has only its connection.
     let exists = id.and_then(|id| id.parse().ok()).map(SessionId).is_some_and(|id| {
@@ -85,7 +87,7 @@ pub(super) fn stream(
     ([(CONTENT_TYPE, ITEMS_TYPE)], Body::from_stream(body)).into_response()
 }
 
-/// Each piece has only complete items.
+/// Collects items into pieces of the response's body. Each piece has only complete items.
 struct BodySink {
     pieces: mpsc::Sender<Vec<u8>>,
     piece: RefCell<Writer>,
@@ -121,7 +123,8 @@ impl Sink for BodySink {
     }
 }
 
-/// The tool joins the parts that several members and the archive have.
+/// The part of the history that a request asks for. The tool joins the parts that several members and
+/// the archive have.
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Part {
@@ -146,6 +149,8 @@ struct HistoryQuery {
     archive: bool,
 }
 
+/// Sends the [`Part`] that the query in `uri` asks for, from this member or from its archive. First
+/// waits up to [`LAG_MAX`] until this member has applied the query's `seen`.
 pub(super) fn read_history(
     context: &AdminContext,
     runtime: &Handle,
@@ -198,7 +203,8 @@ pub(super) fn read_history(
     Ok(())
 }
 
-/// Takes the lock on the runtime, because a low-priority thread must not hold it.
+/// Calls `read` with the locked database, and waits for its result. That happens in a task of
+/// `runtime`, because the calling thread has a low priority and must not hold the lock.
 fn read_database<T: Send + 'static>(
     context: &AdminContext,
     runtime: &Handle,
@@ -209,6 +215,7 @@ fn read_database<T: Send + 'static>(
     Ok(runtime.block_on(task)?)
 }
 
+/// Opens this member's archive. Fails if the archive has another cluster id than this member.
 fn open_archive(context: &AdminContext) -> Outcome<Archive> {
     let archiver = context.archiver.as_ref().ok_or("archive.url is not set")?;
     let archive = Archive::open(archiver.location())?;
@@ -224,7 +231,8 @@ fn open_archive(context: &AdminContext) -> Outcome<Archive> {
     Ok(archive)
 }
 
-/// Without a quorum, a member does not know which of its transactions are committed.
+/// Fails unless this member is part of a quorum and has applied `zxid`. Without a quorum, a member does
+/// not know which of its transactions are committed.
 fn require_applied(context: &AdminContext, zxid: Zxid) -> Outcome {
     match context.frontend.serving() {
         None | Some(Serving::ReadOnly) => Err("the member is not part of a quorum".into()),
@@ -245,6 +253,8 @@ struct JournalQuery {
     archive: bool,
 }
 
+/// Sends the session journal's lines about the sessions that the query in `uri` names, from this member
+/// or from its archive.
 pub(super) fn read_journal(
     context: &AdminContext,
     _: &Handle,

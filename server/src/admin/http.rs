@@ -101,6 +101,8 @@ impl AdminServer {
     }
 }
 
+/// Middleware for `admin.needClientAuth`: responds with 403 unless the client has a trusted
+/// certificate. With `trusts_loopback`, clients on this host need none.
 async fn require_certificate(
     trusts_loopback: bool,
     Extension(origin): Extension<Origin>,

@@ -110,6 +110,8 @@ pub(super) async fn leave(
     Json(response)
 }
 
+/// Asks whether this member may stop. A leader decides itself, and a follower asks its leader. A member
+/// on which no quorum depends needs no decision.
 async fn request_permission(handler: &LeaveHandler) -> LeaveResponse {
     let stopping = handler.state.lock().leaving(Instant::now());
     let leader = {
@@ -188,7 +190,9 @@ async fn is_address_of(handler: &LeaveHandler, id: ServerId, from: IpAddr) -> bo
     known.iter().any(|known| known.ip().to_canonical() == from)
 }
 
-/// The leader's decision. Unless `is_recorded` is set, it has no effect on other members.
+/// The leader's decision whether the member `who` may stop. `stopping` has the members that an earlier
+/// leader reported as stopping. Unless `is_recorded` is set, the decision has no effect on those about
+/// other members.
 fn decide(
     handler: &LeaveHandler,
     who: ServerId,
@@ -282,6 +286,7 @@ fn record_response(handler: &LeaveHandler, response: &LeaveResponse) {
     state.last_response = Some(response.clone());
 }
 
+/// Sends a request for `/leave` to the AdminServer `at`. `path` includes the query.
 pub(crate) async fn post_leave(
     security: &AdminSecurity,
     at: &HostPort,

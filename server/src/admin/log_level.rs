@@ -55,6 +55,7 @@ pub(super) fn show() -> Fields {
     fields(json!({"level": level}))
 }
 
+/// Sets the log level, and returns the page with the new one. `from` is the client, for the log.
 pub(super) fn change(level: Option<&str>, from: SocketAddr) -> Result<Fields, CommandError> {
     let level =
         level.ok_or_else(|| bad_request("add the new level to the URL, such as ?level=debug"))?;

@@ -79,7 +79,8 @@ pub(super) fn monitor_values(context: &AdminContext) -> Vec<(String, Value)> {
     values
 }
 
-/// May wait for the disk, so the caller must not hold a lock.
+/// Refreshes the cache of the metrics that are expensive to read. May wait for the disk, so the caller
+/// must not hold a lock.
 pub(super) fn refresh_slow_metrics(context: &AdminContext) {
     context.slow_metrics.refresh(|| {
         let mut report = (context.engine_metrics)();
@@ -185,6 +186,8 @@ fn add_unsent_replies(report: &mut Report, frontend: &Frontend) {
     report.set(&METRICS.unsent_reply_limit_bytes, frontend.admission.memory.connection_bytes_max());
 }
 
+/// Adds this member's state, disks and memory. A member of an ensemble also reports its epoch and its
+/// learners, and a leader its followers and proposals.
 fn add_ensemble(report: &mut Report, context: &AdminContext) {
     let serving = context.frontend.serving_with_lease();
     report.set(&METRICS.serving, u8::from(serving.is_some()));
@@ -273,7 +276,7 @@ fn add_quotas(report: &mut Report, frontend: &Frontend) {
     }
 }
 
-/// Source: proc_pid_stat(5), proc_pid_status(5).
+/// Adds this process's open files, CPU time and memory. Source: proc_pid_stat(5), proc_pid_status(5).
 fn add_process(report: &mut Report) {
     /// `USER_HZ`.
     const TICKS_PER_SECOND: f64 = 100.0;

@@ -13,6 +13,7 @@ pub(super) const NOT_SERVING: &str = "This ZooKeeper instance is not currently s
 /// A page without the fields that all pages have: `command` and `error`.
 pub(super) type Fields = Map<String, Value>;
 
+/// The fields of a JSON object. Any other value has none.
 pub(super) fn fields(object: Value) -> Fields {
     match object {
         Value::Object(fields) => fields,
@@ -54,7 +55,8 @@ impl CommandError {
         CommandError::new(StatusCode::INTERNAL_SERVER_ERROR, problem)
     }
 
-    /// `asked` is the command as the client wrote it, and `name` its full name.
+    /// The error as a JSON page with its HTTP status. Logs a refusal. `asked` is the command as the
+    /// client wrote it, and `name` its full name.
     pub(super) fn into_page(self, asked: &str, name: &str, from: SocketAddr) -> Response {
         let (status, command, text) = match self {
             // Apache's server responds with 200, which a script would take for a backup.

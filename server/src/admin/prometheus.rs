@@ -29,6 +29,8 @@ pub(crate) async fn serve_metrics(socket: TcpListener, context: Arc<AdminContext
     serve(socket, app, AdminSecurity::default()).await;
 }
 
+/// Handles `GET /metrics`, in the format that the header `Accept` allows. A rendered page is reused for
+/// [`PAGE_LIFETIME`].
 async fn metrics(
     State((context, pages)): State<(Arc<AdminContext>, Pages)>,
     headers: HeaderMap,

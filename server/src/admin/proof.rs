@@ -10,7 +10,9 @@ use std::time::Instant;
 use zk_admin_api::commands::Proof;
 use zk_auth::member_proof::{Challenge, Prover};
 
-/// `port` is the AdminServer's. A wrong proof is a guess of the password, and counts as a failed login.
+/// Checks the tool's proof that it knows the superuser's password, and responds with this member's
+/// proof, or with 403. `port` is the AdminServer's. A wrong proof is a guess of the password, and
+/// counts as a failed login.
 pub(super) async fn prove(
     State((context, port)): State<(Arc<AdminContext>, u16)>,
     Query(Proof { nonce, proof }): Query<Proof>,

@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) trait Sink {
     fn send(&self, item: &Item);
 
-    /// Fails if the receiver has disconnected.
+    /// Reports the progress of the step `label`, from 0 to 1. Fails if the receiver has disconnected.
     fn report(&self, label: &str, part_done: f64) -> io::Result<()>;
 }
 
@@ -43,7 +43,8 @@ pub(crate) struct SubtreeReader<'a> {
 }
 
 impl SubtreeReader<'_> {
-    /// `/zookeeper` is never selected: it has the secret of the sessions' passwords.
+    /// Whether the selection includes `path`: as its own path, below it if `recursive`, or above it if
+    /// `context`. `/zookeeper` is never selected: it has the secret of the sessions' passwords.
     fn selects(&self, path: &str) -> bool {
         let Selection { path: root, recursive, context, .. } = &self.selection;
         let is_wanted = path == root
@@ -52,6 +53,8 @@ impl SubtreeReader<'_> {
         is_wanted && !is_same_or_below(path, "/zookeeper")
     }
 
+    /// Sends the selected nodes of the snapshot `base`, and then an item that says how far the snapshot
+    /// is fuzzy.
     pub(crate) fn send_snapshot(
         &self,
         source: &dyn Source,
@@ -81,7 +84,8 @@ impl SubtreeReader<'_> {
         Ok(())
     }
 
-    /// Waits up to `patience` for a log that ends too early.
+    /// Sends the selected changes between `after` and `until`. If the log ends too early, retries for
+    /// up to `patience`, because the missing transactions may still be written.
     pub(crate) fn send_log(
         &self,
         source: &dyn Source,
@@ -186,6 +190,7 @@ impl SubtreeReader<'_> {
         }
     }
 
+    /// Sends the selected nodes of `tree`, each before its children.
     pub(crate) fn send_tree(&self, tree: &FrozenDatabase) -> io::Result<()> {
         let send = |node: &NodeRef<'_>| {
             let path = node.path();
@@ -210,6 +215,7 @@ impl SubtreeReader<'_> {
     }
 }
 
+/// Reports to `sink` how much of a snapshot of `total` bytes has been read.
 struct ReportingReader<'a, R> {
     input: R,
     sink: &'a dyn Sink,

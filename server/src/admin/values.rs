@@ -7,7 +7,7 @@ use zk_protocol::ids::{ConnId, SessionId};
 use zk_tree::Database;
 use zk_tree::hash::HashMap;
 
-/// Java counts the root twice, as `""` and `"/"`.
+/// The number of nodes as Apache's server reports it. Java counts the root twice, as `""` and `"/"`.
 pub(super) fn java_node_count(db: &Database) -> usize {
     db.tree.node_count() + 1
 }

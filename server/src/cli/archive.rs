@@ -144,17 +144,21 @@ struct Input {
 struct Warnings(RefCell<Vec<String>>);
 
 impl Warnings {
+    /// Prints a warning, and keeps it for the exit code and the JSON output.
     fn add(&self, problem: String) {
         self.0.borrow_mut().push(problem.clone());
         warn(problem);
     }
 
+    /// [`Exit::Partial`] if there was a warning, otherwise success.
     fn verdict(&self) -> Verdict {
         Verdict((!self.0.borrow().is_empty()).then_some(Exit::Partial))
     }
 }
 
 impl Input {
+    /// Opens the archive or the data directory, and adds its known problems to `warnings`. `scope` is
+    /// the part of an archive whose damage matters. Backups are listed only with [`Scope::All`].
     fn open(self, scope: Scope, warnings: &Warnings) -> Result<Opened, PrintError> {
         match (self.from.contains("://"), self.from_log_dir.as_deref()) {
             (false, _) if self.expectation.origin.is_some() => Err(PrintError::Usage(
@@ -182,6 +186,8 @@ impl Input {
     }
 }
 
+/// Opens a server's dataDir, and its dataLogDir `logs` if that is separate. Fails without a snapshot,
+/// and warns if there is no transaction log.
 fn open_data_dir(
     data: &Path,
     logs: Option<&Path>,
@@ -285,6 +291,8 @@ impl ArchiveCommand {
     }
 }
 
+/// Prints the snapshots, backups, restorable ranges and gaps of a source. The verdict is a failure if
+/// nothing can be restored, and partial if there are gaps or warnings.
 fn write_content(
     Opened { source, origin, backups }: &Opened,
     warnings: &Warnings,
@@ -422,6 +430,7 @@ pub(super) fn describe_changes(restored: &Restored) -> Vec<String> {
     changes
 }
 
+/// Joins the first few items with commas, and says how many more there are.
 fn list_first(items: impl ExactSizeIterator<Item = String>) -> String {
     const SHOWN: usize = 8;
     let rest = (items.len() > SHOWN).then(|| format!("and {} more", items.len() - SHOWN));

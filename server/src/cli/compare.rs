@@ -50,7 +50,7 @@ impl DifferenceCounts {
 }
 
 impl Compare {
-    /// Returns whether the snapshots are equal.
+    /// Prints the differences and a summary. Returns whether the snapshots are equal.
     pub(super) fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let (left, left_info) = open_snapshot(&snapshot_at(&self.left)?)?;
         let (right, right_info) = open_snapshot(&snapshot_at(&self.right)?)?;
@@ -119,6 +119,7 @@ impl Compare {
         Ok(counts.are_all_zero())
     }
 
+    /// Prints each subtree whose size has changed by more than `--bytes` or `--nodes`.
     fn write_subtrees(&self, left: &Tree, right: &Tree, out: &mut dyn Write) -> io::Result<()> {
         let (left, right) = (subtree_sizes(left), subtree_sizes(right));
         let paths: BTreeSet<&String> = left.keys().chain(right.keys()).collect();
@@ -152,6 +153,7 @@ impl Compare {
     }
 }
 
+/// Calls `found` with the id of each session that is in only one snapshot, or whose timeouts differ.
 fn compare_sessions(
     left: &Database,
     right: &Database,
@@ -170,6 +172,8 @@ fn compare_sessions(
     Ok(())
 }
 
+/// Calls `found` with the path of each node that differs: parents first, and siblings in alphabetical
+/// order.
 fn compare_trees(
     left: &Tree,
     right: &Tree,
@@ -224,6 +228,7 @@ fn pair_children<'a>(
     }
 }
 
+/// The names of the fields that differ between two nodes with the same path.
 fn changed_parts(left: &NodeRef<'_>, right: &NodeRef<'_>) -> Vec<&'static str> {
     let (a, b) = (left.stat_persisted(), right.stat_persisted());
     [

@@ -25,6 +25,7 @@ pub(super) struct CompareLogs {
     printing: Printing,
 }
 
+/// One of the two logs, read one transaction ahead.
 struct Side {
     reader: LogReader,
     next: Option<(Zxid, Bytes)>,
@@ -52,14 +53,15 @@ impl Side {
         Ok(())
     }
 
+    /// The zxids of the first transaction and of the last one that was passed. Zero for an empty log.
     fn range(&self) -> (Zxid, Zxid) {
         (self.first.unwrap_or_default(), self.last.unwrap_or_default())
     }
 }
 
 impl CompareLogs {
-    /// Returns whether the logs agree where they overlap. One may begin later because of a purge,
-    /// and one may lag behind the other.
+    /// Prints the differences and a summary. Returns whether the logs agree where they overlap. One may
+    /// begin later because of a purge, and one may lag behind the other.
     pub(super) fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let (mut left, mut right) = (Side::open(&self.left)?, Side::open(&self.right)?);
         let from = left.first.max(right.first);
@@ -109,6 +111,8 @@ impl CompareLogs {
         Ok(counts.are_all_zero())
     }
 
+    /// Prints one difference. `place` is the log that has the transaction: `left`, `right` or `both`.
+    /// `parts` names what differs if both have it.
     fn write_line(
         &self,
         zxid: Zxid,

@@ -131,8 +131,9 @@ impl Setup {
         Ok(Setup { file: generated.file(), define, environment, image, generated: Some(generated) })
     }
 
-    /// The images of Bitnami and Confluent do not start as root. They can return only to files of
-    /// their own user, who may also be the only reader of a key store.
+    /// The user and group that the server runs as. For the images of Bitnami and Confluent, it is that
+    /// image's own user. Those images do not start as root, so a return to them needs files of that
+    /// user, who may also be the only reader of a key store.
     fn owner(&self) -> Owner {
         match self.image {
             Image::Official => Owner { user: USER, group: USER },
@@ -189,6 +190,8 @@ impl Setup {
         Err(ContainerError::User(owner.user, owner.restart_program()))
     }
 
+    /// Writes `myid`. The id is `from_file`, or else that of the image's variable. Without either, an
+    /// existing file stays, and a standalone server needs none.
     fn write_id(&self, config: &ServerConfig, from_file: Option<&str>) -> Result<()> {
         let given = from_file.map(|text| ("ZOO_SERVER_ID", text)).or(self.environment.server_id());
         let file = config.data_dir.join("myid");
@@ -298,7 +301,8 @@ fn restrict_new_tree(config: &ServerConfig, users: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Members that share the file may start at the same time. The first complete password wins.
+/// Creates a file with a random password, unless it exists by then. Members that share the file may
+/// start at the same time, so it appears complete or not at all, and the first one wins.
 fn create_password(path: &Path, owner: Owner) -> io::Result<()> {
     let new = path.with_extension(format!("{:x}", u64::from_be_bytes(zk_os::random_bytes()?)));
     let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
@@ -338,7 +342,8 @@ fn write_if_changed(file: &Path, text: &str) -> Result<()> {
     fs::rename(&new, file).map_err(ContainerError::io("replace", file))
 }
 
-/// After a `reconfig`, the variables no longer determine the members.
+/// Warns if `listed`, the server lines from the variables, has other ids than the configuration in
+/// force. After a `reconfig`, the variables no longer determine the members.
 fn warn_of_reconfig(config: &ServerConfig, listed: &str) {
     let ids = |ensemble: &Ensemble| ensemble.members.keys().copied().collect::<Vec<_>>();
     let in_force = ids(&config.ensemble);
@@ -354,8 +359,8 @@ fn warn_of_reconfig(config: &ServerConfig, listed: &str) {
     }
 }
 
-/// A dataLogDir outside of the volumes would be lost with the container, and with it the latest
-/// changes. If it does not exist yet, it becomes a symbolic link into dataDir.
+/// Makes a missing dataLogDir a symbolic link into dataDir, if only dataDir is on a volume. Otherwise
+/// the log would be lost with the container, and with it the latest changes.
 fn keep_log_on_volume(config: &ServerConfig, environment: &Environment) -> Result<()> {
     let (data, log) = (&config.data_dir, &config.data_log_dir);
     if fs::symlink_metadata(log).is_ok()

@@ -134,7 +134,8 @@ impl Dev {
         result.inspect(|()| print(&format!("\nStopped. The data stays in {}", dir.display())))
     }
 
-    /// Each kind of port has a block of consecutive numbers, with one number for each member.
+    /// The ports of the member `id`, which counts from 1. Each kind of port has a block of consecutive
+    /// numbers, with one number for each member.
     fn ports(&self, id: u16) -> MemberPorts {
         let in_block = |block: u16| self.port + block * MEMBERS + id - 1;
         MemberPorts {
@@ -205,7 +206,7 @@ impl Dev {
         fs::write(home.join("zoo.cfg"), config)
     }
 
-    /// Returns the leader's id.
+    /// Waits until all members serve, and returns the leader's id.
     async fn wait_until_serving(&self, dir: &Path) -> Outcome<u16> {
         let mut leader = 1;
         for id in 1..=MEMBERS {
@@ -237,7 +238,8 @@ fn stop_request(with_stdin: bool) -> Outcome<impl Future<Output = ()>> {
     })
 }
 
-/// Returns the text of `/ready`, or why the member does not serve.
+/// Polls `/ready` for up to [`START_TIMEOUT`]. Returns the text of `/ready`, or why the member does not
+/// serve.
 async fn wait_until_ready(admin_port: u16) -> Result<String, String> {
     let (deadline, admin) = (Instant::now() + START_TIMEOUT, HostPort::new(HOST, admin_port));
     loop {
@@ -252,6 +254,8 @@ async fn wait_until_ready(admin_port: u16) -> Result<String, String> {
     }
 }
 
+/// Runs one server in a temporary directory, and prints its address once it serves. Ends when `stop`
+/// completes, at SIGHUP, or when the server fails.
 async fn run_temporary(stop: impl Future<Output = ()>) -> Outcome {
     let dir =
         tempfile::TempDir::with_prefix("zabra-").map_err(system("create a temporary directory"))?;
@@ -329,6 +333,7 @@ impl MemberProcess {
         DevError::Start(self.id, self.cause_of_exit(status), self.log.clone())
     }
 
+    /// The last error message in the member's log, or else its exit status.
     fn cause_of_exit(&self, status: ExitStatus) -> String {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let error = log.lines().rev().find_map(|line| line.strip_prefix("zabra: "));
@@ -359,6 +364,7 @@ fn lock_directory(dir: &Path) -> Outcome<File> {
     })
 }
 
+/// Fails unless a member could listen on `port`.
 fn check_port(port: u16) -> Outcome {
     match TcpListener::bind((HOST, port)).map(drop) {
         Err(error) if error.kind() != ErrorKind::AddrInUse => Err(DevError::Listen(port, error)),
@@ -378,6 +384,8 @@ fn read_or_create_password(dir: &Path) -> io::Result<String> {
     Ok(password.trim_end_matches(['\r', '\n']).to_owned())
 }
 
+/// The text that `dev` prints once the members serve. `publish_error` is why the tools can't find the
+/// ensemble by themselves; the examples then have options for that.
 fn introduction(
     ensemble: &DevEnsemble,
     program: &Path,

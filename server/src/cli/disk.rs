@@ -31,7 +31,8 @@ pub(super) struct DiskSettings {
 }
 
 impl DataDirs {
-    /// Fails for directories that no server has used, where a command would have no effect.
+    /// Finds the directories in the options and in zoo.cfg. Fails for directories that no server has
+    /// used, where a command would have no effect.
     pub(super) fn read(&self) -> Result<DiskSettings, PrintError> {
         let mut disk = match &self.config {
             Some(file) => {
@@ -92,18 +93,21 @@ impl From<bool> for Verdict {
     }
 }
 
-/// Runs a command that only prints. A closed pipe (`| head`) ends it, and is no failure.
+/// Runs a command that only prints. A closed pipe (`| head`) ends it, and is no failure. `work` returns
+/// whether all is well.
 pub(super) fn run_dump(work: impl FnOnce(&mut dyn Write) -> Result<bool, PrintError>) -> ExitCode {
     run_printing(io::stdout().lock(), work)
 }
 
-/// Runs a command whose exit code is a result. So it continues after its pipe was closed.
+/// Runs a command whose exit code reports a result, such as damage. If its pipe is closed, the command
+/// continues without output, so that the code is still right.
 pub(super) fn run_listing<V: Into<Verdict>>(
     work: impl FnOnce(&mut dyn Write) -> Result<V, PrintError>,
 ) -> ExitCode {
     run_printing(ClosableStdout, work)
 }
 
+/// Runs `work` with a buffer before `out`, and turns its verdict or error into the exit code.
 fn run_printing<V: Into<Verdict>>(
     out: impl Write,
     work: impl FnOnce(&mut dyn Write) -> Result<V, PrintError>,
@@ -120,6 +124,7 @@ fn run_printing<V: Into<Verdict>>(
     }
 }
 
+/// Standard output that discards all bytes once its pipe is closed.
 struct ClosableStdout;
 
 impl Write for ClosableStdout {
@@ -132,6 +137,7 @@ impl Write for ClosableStdout {
     }
 }
 
+/// Returns `result`, but `Ok(instead)` in place of the error of a closed pipe.
 fn unless_closed<T>(result: io::Result<T>, instead: T) -> io::Result<T> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(instead),

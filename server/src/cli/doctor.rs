@@ -61,6 +61,8 @@ impl DataDirectory for DirectoryOptions {
     }
 }
 
+/// Reads a dataDir and its dataLogDir without changing them. Damage becomes part of the facts. A
+/// directory that is unreadable or has no data is an error.
 fn gather(data: &Path, log: &Path) -> Result<DirectoryFacts, DirectoryError> {
     let mut disks = Vec::new();
     for dir in [data, log] {

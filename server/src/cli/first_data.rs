@@ -134,7 +134,8 @@ struct Request {
 }
 
 impl Request {
-    /// The first of its options that `other` does not have.
+    /// The first option in which this request differs from `other`, with this request's value, for a
+    /// message. `None` if they ask for the same data.
     fn difference_from(&self, other: &Self) -> Option<String> {
         if (&self.url, &self.endpoint) != (&other.url, &other.endpoint) {
             Some(format!(
@@ -189,6 +190,8 @@ impl RestoreOptions {
         self.restore(archive, source, target).map(Some)
     }
 
+    /// What to restore, as the table at the top of this module shows. `None` if the ensemble starts
+    /// empty.
     fn choose_source(&self, config: &ServerConfig) -> Result<Option<Source>, FirstDataError> {
         if let Some(own) = Location::of(&config.archive)
             && Archive::is_used(&own).map_err(FirstDataError::UnreadableDestination)?
@@ -232,6 +235,8 @@ impl RestoreOptions {
         })
     }
 
+    /// Restores `archive` into `target`, and records the request and the warnings on the disk. For a
+    /// rebuild, this ensemble also takes over the archive.
     fn restore(
         &self,
         archive: Archive,
@@ -303,6 +308,7 @@ impl RestoreOptions {
         Ok(())
     }
 
+    /// Writes `record` to the file of `--restore-report`, if that is set. A failure is only a warning.
     fn report(&self, record: &str) {
         if let Some(path) = &self.restore_report
             && let Err(error) = fs::write(path, record)

@@ -175,7 +175,9 @@ impl Init {
         Ok(())
     }
 
-    /// Root does nothing else on the disk, where the server's user can make links to any file.
+    /// If this process is root and has `--owner`, gives the directories to that owner, and restarts the
+    /// program as that user. It then returns only on failure, or if the owner is root. Root does
+    /// nothing else on the disk, where the server's user can make links to any file.
     fn switch_to_owner(&self, config: Option<&ServerConfig>) -> Result<(), InitError> {
         let Some(owner) = self.owner else {
             return Ok(());
@@ -199,10 +201,12 @@ impl Init {
         from_hostname(&name, self.first_server_id)
     }
 
+    /// The value of `--adopt`, or the content of `--adopt-file` if that file exists.
     fn adoption_id(&self) -> Result<Option<String>, InitError> {
         self.adopt_file.as_deref().map_or_else(|| Ok(self.adopt.clone()), read_if_present)
     }
 
+    /// What `--bootstrap` or `--bootstrap-file` allows the member `id`.
     fn read_bootstrap(&self, id: ServerId) -> Result<Bootstrap, InitError> {
         let Some(path) = &self.bootstrap_file else {
             return Ok(if self.bootstrap { Bootstrap::Yes } else { Bootstrap::No });

@@ -49,7 +49,8 @@ impl Leave {
         ExitCode::SUCCESS
     }
 
-    /// Returns the reason why the wait ended.
+    /// Asks the member's AdminServer repeatedly whether the member may stop, until [`WaitLimits`] ends
+    /// the wait. Returns the reason that the last response gave.
     async fn wait(
         &self,
         server: &HostPort,
@@ -102,6 +103,9 @@ struct WaitLimits {
 }
 
 impl WaitLimits {
+    /// Records an answer that arrived `elapsed` after the start, and returns whether the wait ends. It
+    /// always ends at `at_most`. Before that, the member needs a permission, or `unknown_max` without
+    /// any decision. Also, `at_least` must have passed since the member last had to keep running.
     fn is_over(&mut self, elapsed: Duration, answer: LeavePermission) -> bool {
         if answer != LeavePermission::Unknown {
             (self.last_decision, self.unknown_max) = (elapsed, UNKNOWN_MAX);

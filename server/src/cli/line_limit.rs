@@ -33,6 +33,8 @@ struct Period {
 }
 
 impl LineLimit {
+    /// Whether a line may be written, which is then counted. `place` is its place in the source, and
+    /// `cause` the result of [`cause_of`].
     fn allows(&self, place: &'static str, cause: String, now: Instant) -> bool {
         let mut periods = self.periods.lock();
         let period = periods.entry(place).or_insert(Period { began: now, causes: Vec::new() });

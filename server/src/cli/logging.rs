@@ -34,6 +34,7 @@ pub(super) struct Logging {
     log_level: String,
 }
 
+/// Validates the value of `--log-level`, and returns it unchanged.
 fn filter(text: &str) -> Result<String, log_level::InvalidLogLevel> {
     log_level::parse(text).map(|_| text.to_owned())
 }
@@ -60,8 +61,9 @@ impl FormatTime for Clock {
     }
 }
 
-/// Only a panic of the engine ends the process. Others end a connection or background work, such as
-/// deleting old files, and would go unnoticed.
+/// Makes each panic count as an internal error in the metrics, and go to the log. Only a panic of the
+/// engine ends the process. Others end a connection or background work, such as deleting old files, and
+/// would go unnoticed.
 fn count_panics() {
     std::panic::set_hook(Box::new(|panic| {
         METRICS.internal_errors.add(1);

@@ -87,7 +87,8 @@ impl Owner {
     }
 }
 
-/// A mounted myid file, or the snapshots of a storage server, which may be part of a writable mount.
+/// Whether `path` is read-only, so that its owner can't be changed. Examples are a mounted myid file,
+/// and a storage server's directory `.snapshot`, which may be part of a writable mount.
 fn is_read_only(path: &Path) -> bool {
     path.ends_with(".snapshot")
         || rustix::fs::access(path, rustix::fs::Access::WRITE_OK) == Err(rustix::io::Errno::ROFS)

@@ -62,6 +62,8 @@ impl Ready {
     }
 }
 
+/// Sends `srvr` to the client port, and prints the line "Mode:" of the answer. Fails if there is none,
+/// because the server does not serve.
 fn print_mode(config: &ServerConfig) -> ExitCode {
     let Some(address) = &config.client.address else {
         return fail(Exit::Usage, "the check needs clientPort, or the AdminServer and no --mode");

@@ -53,6 +53,8 @@ impl Snapshot {
 }
 
 impl Dump {
+    /// Prints the snapshot's sessions and nodes. Always returns true: a snapshot that can't be read is
+    /// an error.
     fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let (database, info) = open_snapshot(&snapshot_at(&self.file)?)?;
         let mut sessions: Vec<_> = database.sessions().iter().collect();
@@ -157,7 +159,8 @@ fn escape(data: &[u8]) -> String {
 }
 
 impl Verify {
-    /// Returns whether all snapshots are undamaged.
+    /// Prints the result for each snapshot, and returns whether all are undamaged. A file that can't be
+    /// read is an error, after the others were checked.
     fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let files = if self.path.is_dir() {
             let dir = version_dir(&self.path);

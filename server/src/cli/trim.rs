@@ -42,7 +42,8 @@ struct KeptPart {
 }
 
 impl Trim {
-    /// Always returns true: a log that can't be trimmed is an error.
+    /// Trims the log or writes a trimmed copy, and prints what was kept. Always returns true: a log
+    /// that can't be trimmed is an error.
     pub(super) fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let _lock = self.in_place.then(|| lock_directory_of(&self.file)).transpose()?;
         let kept = find_kept_part(&self.file, self.to)?;
@@ -108,6 +109,8 @@ impl Trim {
     }
 }
 
+/// Reads the log up to the transaction `to`, the first damaged record or its end, whichever comes
+/// first.
 fn find_kept_part(file: &Path, to: Option<Zxid>) -> Result<KeptPart, StorageError> {
     let mut reader = read_log_file(file);
     let mut kept = KeptPart {

@@ -66,11 +66,15 @@ impl TxnLog {
     }
 }
 
+/// Opens a log file, or the logs in a directory. `from` applies only to a directory: a single file is
+/// always read from its start.
 pub(super) fn open_log(path: &Path, from: Zxid) -> Result<LogReader, StorageError> {
     if path.is_dir() { read_log(&version_dir(path), from) } else { Ok(read_log_file(path)) }
 }
 
 impl Dump {
+    /// Prints the transactions and any torn records. Returns whether all printed transactions could be
+    /// decoded.
     fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let from = self.from.unwrap_or(Zxid(i64::MIN));
         let mut reader = open_log(&self.path, from)?;
@@ -159,6 +163,7 @@ fn describe(op: OpCode, txn: &Txn) -> String {
     }
 }
 
+/// Adds a transaction's path and other short details to the JSON object `line`.
 fn add_details(txn: &Txn, line: &mut Value) {
     if let Some(path) = txn.path() {
         line["path"] = path.into();
@@ -193,7 +198,7 @@ fn add_details(txn: &Txn, line: &mut Value) {
     }
 }
 
-/// Source: `Request.java` op2String.
+/// The name of an operation, as Apache's tools print it. Source: `Request.java` op2String.
 fn op_name(op: OpCode) -> String {
     let name = match op {
         OpCode::CREATE => "create",
@@ -229,7 +234,9 @@ fn received_snapshots(dir: &Path) -> Result<Option<Vec<Zxid>>, StorageError> {
 }
 
 impl Verify {
-    /// A torn record at the end is no damage, because it was never acknowledged.
+    /// Checks the log, and prints a summary and each problem. The verdict is a failure for damage, and
+    /// partial for a gap that a leader's snapshot may have replaced. A torn record at the end is no
+    /// damage, because it was never acknowledged.
     fn write(&self, out: &mut dyn Write) -> Result<Verdict, PrintError> {
         let data_dir = version_dir(self.data_dir.as_ref().unwrap_or(&self.path));
         // A member has no log until the first write after its leader's snapshot.

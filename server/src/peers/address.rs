@@ -77,7 +77,7 @@ async fn connect_to_any(addresses: &[SocketAddr], limit: Duration) -> io::Result
     Err(last)
 }
 
-/// Configures either end of a connection between members.
+/// Makes either end of a connection between members send at once, and retransmit without backoff.
 pub(super) fn reduce_latency(stream: &TcpStream) -> io::Result<()> {
     // With TCP's usual backoff, a heartbeat that is lost three times would already end a leadership.
     if let Err(error) = zk_os::set_tcp_linear_timeouts(stream) {
@@ -106,6 +106,7 @@ async fn repeat_until_answered<F: Future>(attempt: impl Fn() -> F) -> F::Output 
     }
 }
 
+/// Runs `work` for at most `limit`. `action` is a verb phrase for the text of the timeout error.
 async fn within<T>(
     limit: Duration,
     action: &str,

@@ -19,8 +19,9 @@ impl BoundedTasks {
         BoundedTasks { max, tasks: Vec::new() }
     }
 
-    /// Returns once an aborted task has closed its connection. Otherwise a flood could be accepted faster
-    /// than that, and use up the open files.
+    /// Starts `task` for a connection from `from`. If that exceeds the limit, aborts another task, and
+    /// waits until it has closed its connection. Without that wait, a flood of connections could use up
+    /// the open files.
     pub(crate) async fn spawn<F>(&mut self, from: IpAddr, task: F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -38,6 +39,7 @@ impl BoundedTasks {
         }
     }
 
+    /// The index in `tasks` of the oldest task of the address that has the most tasks.
     fn oldest_of_busiest_address(&self) -> Option<usize> {
         let mut counts = BTreeMap::<_, usize>::new();
         for (address, _) in &self.tasks {

@@ -60,6 +60,7 @@ pub struct ElectionTimeouts {
     pub unacknowledged: Duration,
 }
 
+/// Another server, and the state that the tasks of its connection share.
 struct Peer {
     id: ServerId,
     state: Mutex<PeerState>,
@@ -211,6 +212,8 @@ impl ElectionNet {
         }
     }
 
+    /// Returns the peer `id`, which is added if it is unknown. `address` is its address in a
+    /// configuration: passing one also marks the peer as a member.
     fn get_or_add_peer(&self, id: ServerId, address: Option<HostPort>) -> Arc<Peer> {
         let mut peers = self.shared.peers.lock();
         let peer = peers.entry(id).or_insert_with(|| {
@@ -243,6 +246,8 @@ impl ElectionNet {
         }
     }
 
+    /// The peer's dialer: retries with growing pauses. Ends once there is a connection, the newest
+    /// message has been sent, or the peer has no address any more.
     async fn dial_until_connected(self, peer: Arc<Peer>) {
         let mut pause = RETRY_MIN;
         let mut is_reported = false;
@@ -313,6 +318,9 @@ impl ElectionNet {
         used.all(|used| used.to_canonical() != ip).then_some(ip)
     }
 
+    /// Makes one attempt to connect, first at `seen`, the peer's recent IP address. Only the member
+    /// with the larger id keeps the connection. If that is the peer, `Ok` means that the peer was asked
+    /// to dial back.
     async fn dial(
         &self,
         peer: &Arc<Peer>,
@@ -340,6 +348,7 @@ impl ElectionNet {
         Ok(())
     }
 
+    /// Accepts connections until dropped, and performs each handshake in a task of its own.
     async fn accept(self, listener: TcpListener) {
         let mut unidentified = BoundedTasks::new(UNIDENTIFIED_MAX);
         loop {
@@ -364,6 +373,9 @@ impl ElectionNet {
         }
     }
 
+    /// Performs the handshake on an accepted connection, and reads the peer's id. Keeps the connection
+    /// if that id is larger than this member's. If it is smaller, closes the connection and dials back.
+    /// An error is a failed handshake, which the caller reports.
     async fn receive_connection(
         &self,
         stream: TcpStream,
@@ -442,7 +454,8 @@ impl ElectionNet {
         peers.len() < KNOWN_PEERS_MAX || peers.contains_key(&id)
     }
 
-    /// Makes `stream` the connection to the peer, replacing any older one.
+    /// Makes `stream` the connection to the peer, replacing any older one. `used_recent_ip` means that
+    /// this member has dialled, and tried the peer's recent IP address before its name.
     fn replace_connection(&self, peer: &Arc<Peer>, stream: PeerStream, used_recent_ip: bool) {
         let PeerStream { read, write, remote } = stream;
         let mut state = peer.state.lock();
@@ -464,6 +477,9 @@ impl ElectionNet {
             vec![self.runtime.spawn(reader), self.runtime.spawn(writer), self.runtime.spawn(check)];
     }
 
+    /// Passes the notifications on the connection `number` to the engine, until the connection ends.
+    /// Pauses while [`PENDING_NOTIFICATIONS_MAX`] of them are unprocessed. If `used_recent_ip` is set
+    /// and the peer has sent nothing, it then dials again by name.
     async fn read_frames(
         self,
         peer: Arc<Peer>,
@@ -539,8 +555,9 @@ impl ElectionNet {
     }
 }
 
-/// Election connections are idle while there is a leader, so a firewall may expire them without a
-/// reset. The next election would then wait a quarter of an hour for TCP's retransmissions
+/// Makes the kernel probe an idle connection, and end it after `unacknowledged_timeout` without an
+/// answer. Election connections are idle while there is a leader, so a firewall may expire them without
+/// a reset. The next election would then wait a quarter of an hour for TCP's retransmissions
 /// (ZOOKEEPER-1748).
 fn enable_keepalive(stream: &TcpStream, unacknowledged_timeout: Duration) {
     let socket = SockRef::from(stream);
@@ -560,6 +577,8 @@ fn abort_tasks(state: &mut PeerState) {
     }
 }
 
+/// Records that the connection `number` has ended with `error`. Does nothing if it was already
+/// replaced.
 fn mark_disconnected(peer: &Peer, number: u64, error: &io::Error) {
     use io::ErrorKind::{HostUnreachable, NetworkUnreachable, TimedOut};
     let mut state = peer.state.lock();
@@ -574,6 +593,8 @@ fn mark_disconnected(peer: &Peer, number: u64, error: &io::Error) {
     }
 }
 
+/// Sends the newest message for the peer whenever there is an unsent one, until the connection `number`
+/// fails or is replaced.
 async fn write_latest(peer: Arc<Peer>, number: u64, mut write: PeerWriteHalf) {
     loop {
         let message = {
@@ -606,6 +627,7 @@ async fn write_latest(peer: Arc<Peer>, number: u64, mut write: PeerWriteHalf) {
     }
 }
 
+/// Reads the peer's [`Hello`] byte by byte, so that nothing behind it is consumed.
 async fn read_hello(stream: &mut PeerReadHalf) -> io::Result<Hello> {
     let mut bytes = Vec::new();
     loop {
@@ -617,6 +639,7 @@ async fn read_hello(stream: &mut PeerReadHalf) -> io::Result<Hello> {
     }
 }
 
+/// Reads a length and that many bytes. A peer that is no member has a lower limit on the length.
 async fn read_frame(peer: &Peer, input: &mut BufReader<PeerReadHalf>) -> io::Result<Vec<u8>> {
     let len = input.read_i32().await?;
     let size = usize::try_from(len).unwrap_or(usize::MAX);

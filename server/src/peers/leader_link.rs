@@ -254,6 +254,8 @@ impl LeaderLink {
     }
 }
 
+/// Connects to one of the destinations, and runs the connection. Returns only when the link has ended,
+/// with the last address that was used and the cause.
 async fn run(
     link: u64,
     destinations: &[Destination],
@@ -324,6 +326,8 @@ async fn dial(
     }
 }
 
+/// Reports an established connection to the engine. Then reads, writes and sends heartbeats until it
+/// fails.
 async fn run_connection(
     link: u64,
     stream: PeerStream,
@@ -432,7 +436,9 @@ async fn read_all(
     }
 }
 
-/// The kernel of a frozen leader accepts the connection.
+/// Waits until the leader sends anything. Fails as unreachable `timeout` after this member has queued
+/// its first message. An established connection alone proves nothing: the kernel of a frozen leader
+/// accepts it, too.
 async fn wait_for_first_bytes(
     input: &mut Input,
     outgoing: &Outgoing,
@@ -464,6 +470,8 @@ fn read_ahead_kb(packet: &QuorumPacket) -> usize {
     }
 }
 
+/// Receives the snapshot that follows SNAP, and reports its start and its result to the engine. Returns
+/// `input`, positioned at the next packet.
 async fn receive_snapshot(
     link: u64,
     input: Input,
@@ -550,7 +558,9 @@ impl EarlyAck {
         Some(byte)
     }
 
-    /// Returns the rest of the first packet that is due, if some of its bytes were sent already.
+    /// Ends the early acknowledgement, because the packet `due` is to be sent now. Returns its unsent
+    /// bytes, or `None` if no byte was sent early. Fails if bytes were sent early and `due` is another
+    /// packet.
     fn complete(&mut self, due: &QuorumPacket) -> io::Result<Option<Vec<u8>>> {
         let early = std::mem::take(self);
         if early.sent == 0 {

@@ -94,6 +94,8 @@ fn cancelled_error() -> io::Error {
     io::Error::other("the transfer was cancelled")
 }
 
+/// Builds the tree from `stream` while copying its bytes to a snapshot file. Then checks the signature
+/// that ends the transfer, and completes the file. Blocks.
 fn read_snapshot(
     stream: &mut BlockingReader,
     zxid: Zxid,

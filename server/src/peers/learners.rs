@@ -72,6 +72,7 @@ enum Disconnect {
     QueueFull { queued: usize, limit: usize },
 }
 
+/// The connection of a learner that has identified itself.
 struct Conn {
     member: ServerId,
     address: SocketAddr,
@@ -222,13 +223,17 @@ impl LearnerNet {
         net
     }
 
-    /// `None` beside Apache's followers, which would stay with a leader that the others have left.
+    /// The timeout that this member's heartbeats announce. `None` while any follower lacks heartbeats,
+    /// as Apache's do: it would stay with this leader after the other followers have timed out and
+    /// left.
     fn heartbeat_timeout(&self, conns: &HashMap<LearnerConn, Conn>) -> Option<Duration> {
         let mut followers = conns.values().filter(|conn| conn.role == Role::Participant);
         let all_have_heartbeats = followers.all(|conn| conn.has_heartbeats);
         all_have_heartbeats.then_some(self.shared.settings.heartbeat_timeout)
     }
 
+    /// Once per heartbeat interval, sends an empty heartbeat on each connection where the engine has
+    /// sent none.
     async fn send_heartbeats(self) {
         loop {
             sleep(heartbeat_interval(self.shared.settings.heartbeat_timeout)).await;
@@ -447,6 +452,8 @@ impl LearnerNet {
         conns.insert(conn, connection);
     }
 
+    /// Passes a learner's messages to the engine and counts them in `received`. Disconnects the learner
+    /// once reading fails.
     async fn read(self, conn: LearnerConn, read: PeerReadHalf, received: Arc<Mutex<Received>>) {
         let sink = Arc::clone(&self.shared.sink);
         let report_silence = move |_| sink(PeerEvent::LearnerSilent { conn });
@@ -471,6 +478,8 @@ impl LearnerNet {
         self.disconnect(conn, &reason);
     }
 
+    /// The writer task of a connection. After `closing` is cancelled, it has [`CLOSE_TIMEOUT`] to send
+    /// what is queued. Disconnects the learner if writing fails.
     async fn write(
         self,
         conn: LearnerConn,
@@ -497,6 +506,8 @@ impl LearnerNet {
         }
     }
 
+    /// Sends the queue's packets and transfers. Returns `Ok` once the queue is closed and empty, or if
+    /// `closing` interrupts a transfer.
     async fn send_all(
         &self,
         conn: LearnerConn,
@@ -562,6 +573,8 @@ impl LearnerNet {
         ProgressReporter::new(move || sink(PeerEvent::LearnerActive { conn }))
     }
 
+    /// Ends a connection without sending its queued messages, and reports that to the engine. Does
+    /// nothing if the connection is already closed.
     fn disconnect(&self, conn: LearnerConn, reason: &Disconnect) {
         let removed = self.shared.conns.lock().remove(&conn);
         if let Some(removed) = removed {
@@ -619,6 +632,8 @@ fn close(conn: Conn) {
     conn.reader.abort();
 }
 
+/// Passes the bytes of a transfer from its blocking thread to the writer task. Blocks while the channel
+/// is full.
 struct ChunkWriter(mpsc::Sender<Vec<u8>>);
 
 impl io::Write for ChunkWriter {

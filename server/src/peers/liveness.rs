@@ -15,11 +15,13 @@ use zk_zab::wire::{PacketType, QuorumPacket};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The time between heartbeats. Five fit into `timeout`, so a few late ones do not look like a failure.
 pub(super) fn heartbeat_interval(timeout: Duration) -> Duration {
     timeout / 5
 }
 
-/// Makes a HEARTBEAT announce more bytes within `timeout`, if there is one. So members may have
+/// Stores `timeout` in a HEARTBEAT's zxid field, in milliseconds; 0 means none. The receiver reports a
+/// silence if no more bytes arrive within that time. Since the sender chooses it, members may have
 /// different settings.
 pub(super) fn with_timeout(heartbeat: QuorumPacket, timeout: Option<Duration>) -> QuorumPacket {
     let timeout_ms = timeout.map_or(0, |timeout| timeout.as_millis());
@@ -68,6 +70,7 @@ pub(super) struct MonitoredReader<R> {
     timer: Pin<Box<Sleep>>,
 }
 
+/// How far the wait for the next bytes has progressed.
 #[derive(Clone, Copy)]
 enum Silence {
     None,
@@ -102,6 +105,7 @@ impl<R> MonitoredReader<R> {
         self.has_heartbeats
     }
 
+    /// Adopts the timeout that a received heartbeat announces. See [`with_timeout`].
     pub(super) fn record_heartbeat(&mut self, heartbeat: &QuorumPacket) {
         self.has_heartbeats = true;
         let timeout_ms = u32::try_from(heartbeat.zxid).ok().filter(|ms| *ms > 0);
@@ -116,6 +120,8 @@ impl<R> MonitoredReader<R> {
         self.expects_heartbeat = self.has_heartbeats;
     }
 
+    /// To be called when a read has to wait. Calls `report_silence` once if reads have waited for the
+    /// whole announced timeout. Until then, the timer wakes the task.
     fn measure_silence(&mut self, context: &mut Context<'_>) {
         let Some(timeout) = self.timeout else {
             return;

@@ -48,6 +48,7 @@ impl Logins {
         })
     }
 
+    /// How far this member uses logins: it requires them, logs in itself, or only accepts them.
     pub(super) fn level(&self) -> ProtectionLevel {
         match self.credentials {
             _ if self.is_required => ProtectionLevel::Required,
@@ -86,6 +87,8 @@ impl Logins {
         checked
     }
 
+    /// Runs the accepting side of a login. If logins are optional, it also succeeds when the peer
+    /// begins with other bytes, or is silent for [`OPTIONAL_LOGIN_TIMEOUT`].
     async fn exchange_as_server(&self, stream: &mut PeerStream) -> Result<(), HandshakeError> {
         let PeerStream { read, write, .. } = stream;
         let first = if self.is_required {
@@ -110,6 +113,7 @@ impl Logins {
     }
 }
 
+/// Runs the connecting side of a login, and verifies that the other member knows the password, too.
 async fn exchange_as_client(credentials: &Credentials, stream: &mut PeerStream) -> io::Result<()> {
     let PeerStream { read, write, .. } = stream;
     send(write, IN_PROGRESS, &[]).await?;
@@ -147,6 +151,8 @@ async fn receive(read: &mut PeerReadHalf) -> io::Result<(i32, Vec<u8>)> {
     Ok((status, token))
 }
 
+/// Reads a message and returns its token. A status other than `expected` means that the login was
+/// refused.
 async fn receive_reply(read: &mut PeerReadHalf, expected: i32) -> io::Result<Vec<u8>> {
     match receive(read).await {
         Ok((status, token)) if status == expected => Ok(token),

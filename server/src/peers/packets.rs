@@ -23,6 +23,8 @@ pub(super) fn invalid_data(
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
+/// Reads a length and that many bytes, at most `max`. Returns `None` for the length -1, which encodes
+/// null. `what` names the field in errors.
 async fn read_bytes<R: AsyncRead + Unpin>(
     input: &mut R,
     what: &str,
@@ -143,6 +145,8 @@ impl PacketReader {
         Ok(messages.decoded)
     }
 
+    /// Adds a packet to `messages`. A FRAGMENT is collected instead: its zxid field has the number of
+    /// bytes that still follow. With the last one, the packets that the fragments contain are added.
     fn add<R, D: Decoder>(
         &mut self,
         packet: QuorumPacket,
@@ -183,6 +187,8 @@ impl PacketReader {
 }
 
 impl<R, D: Decoder> Messages<'_, R, D> {
+    /// Decodes a packet and appends its message. A heartbeat is also reported to the monitor, and is no
+    /// message if it has no data.
     fn add(&mut self, packet: QuorumPacket) -> io::Result<()> {
         if packet.kind == PacketType::HEARTBEAT {
             self.monitor.record_heartbeat(&packet);
@@ -194,7 +200,8 @@ impl<R, D: Decoder> Messages<'_, R, D> {
         Ok(())
     }
 
-    /// `add` gets the packets that are part of no batch.
+    /// Decodes a row of whole packets. Batches are appended directly, and every other packet is passed
+    /// to `add`.
     fn add_all(
         &mut self,
         packets: &Bytes,

@@ -10,6 +10,7 @@ pub(super) struct QueueMeter {
     closed_at: Option<Instant>,
 }
 
+/// The sampled packet, while it waits in the queue.
 struct Marker {
     sample: Sample,
     /// Bytes in the queue before the packet.
@@ -23,6 +24,8 @@ impl QueueMeter {
         QueueMeter { learner: learner.to_string(), marker: None, closed_at: None }
     }
 
+    /// Counts a packet that is queued behind `bytes_ahead` bytes. It may become the sampled packet, if
+    /// there is none.
     #[inline]
     pub(super) fn count_packet(&mut self, bytes_ahead: usize) {
         match &mut self.marker {
@@ -35,6 +38,8 @@ impl QueueMeter {
         }
     }
 
+    /// Counts bytes that were sent. Once they reach the sampled packet, records how long it has waited
+    /// and how many packets were queued from it on.
     pub(super) fn count_sent(&mut self, bytes: usize) {
         if let Some(Marker { sample, packets, .. }) =
             self.marker.take_if(|marker| bytes > 0 && marker.bytes_ahead <= bytes)

@@ -317,6 +317,8 @@ impl<W> State<W> {
         Some(self.take_fragment(unsent))
     }
 
+    /// Makes a FRAGMENT of the next bytes of `unsent`, and keeps the rest in `fragmented`. Returns the
+    /// fragment and the length of its data. Its zxid field has the number of bytes that still follow.
     fn take_fragment(&mut self, mut unsent: Box<dyn Buf + Send>) -> (Part, usize) {
         let bytes = unsent.remaining().min(FRAGMENT_BYTES);
         let data = Some(unsent.copy_to_bytes(bytes));

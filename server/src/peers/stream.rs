@@ -87,7 +87,7 @@ impl PeerSecurity {
         ProtectionLevel::of_tls(self.connects_with_tls, self.accepts_plain && self.accepts_tls)
     }
 
-    /// The same for logins.
+    /// How far this member uses logins with others, as `/member` shows it.
     #[must_use]
     pub fn login_level(&self) -> ProtectionLevel {
         self.logins.as_ref().map_or(ProtectionLevel::Off, |logins| logins.level())
@@ -184,7 +184,7 @@ pub(super) async fn within<T>(
 
 type SecureStream = TlsStream<BufReader<TcpStream>>;
 
-/// Without a buffer, rustls makes a system call for every 4 KiB.
+/// Adds a read buffer for TLS. Without a buffer, rustls makes a system call for every 4 KiB.
 fn buffered(stream: TcpStream) -> BufReader<TcpStream> {
     BufReader::with_capacity(64 << 10, stream)
 }

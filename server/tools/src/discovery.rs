@@ -72,6 +72,8 @@ async fn read_config_node(target: &Target) -> Result<String, String> {
 }
 
 impl Discovered {
+    /// Takes the releases and the number of nodes from the answers to `srvr`. Fails if no server
+    /// serves, or if one runs standalone.
     fn add_srvr(
         &mut self,
         answers: Vec<(HostPort, std::io::Result<String>)>,
@@ -111,6 +113,7 @@ impl Discovered {
         Ok(())
     }
 
+    /// Takes the timing settings and the members from a server's answer to `conf`.
     fn add_conf(&mut self, server: &HostPort, answer: &str) {
         for property in properties::parse(answer.as_bytes()) {
             if TIMING_KEYS.contains(&property.key.as_str()) && property.value.parse::<u32>().is_ok()
@@ -123,7 +126,8 @@ impl Discovered {
         }
     }
 
-    /// Adds one member's list. It may name that member itself by `0.0.0.0`.
+    /// Takes the members from `text`, unless a newer list is known. `server` has sent the list, and
+    /// may name itself by `0.0.0.0`; its host replaces that address.
     fn add_members(&mut self, server: Option<&HostPort>, text: &str) {
         let Some(mut listed) = Ensemble::parse(text).ok().filter(|list| !list.members.is_empty())
         else {
@@ -145,7 +149,8 @@ impl Discovered {
     }
 }
 
-/// With the provider for Prometheus, each number has a fraction.
+/// The number on the first line that begins with `key`. It is parsed as a float, because each
+/// number has a fraction if the server uses the provider for Prometheus.
 fn number_after(answer: &str, key: &str) -> Option<u64> {
     let text = answer.lines().find_map(|line| line.strip_prefix(key))?;
     text.trim().parse::<f64>().ok().map(|number| number as u64)

@@ -39,6 +39,7 @@ pub(crate) fn printable_json(json: &str) -> String {
     safe
 }
 
+/// JSON as one line that is safe for a terminal, with its newline.
 pub(crate) fn json_line(json: &Value) -> String {
     printable_json(&json.to_string()) + "\n"
 }
@@ -89,6 +90,7 @@ pub(crate) fn explain(RequestError { code, path }: &RequestError) -> String {
     format!("{}: {reason} ({code})", printable(path))
 }
 
+/// What an error code means, and what to do if that is known.
 pub(crate) fn explain_code(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::NO_NODE => "the node does not exist",

@@ -33,6 +33,8 @@ pub async fn read_nodes(session: &Session, users: &[UserNodes]) -> Result<Znodes
     Ok(nodes.await?.into_iter().flatten().collect())
 }
 
+/// Reads a znode's ACL, stat and data. The data of znodes below [`ROOT`] is not read, and is left
+/// empty.
 async fn read_node(session: &Session, path: &str) -> Result<Znode, RequestError> {
     let (acl, stat) = session.acl(path).await?;
     // Each tenant can store a megabyte in its own znode.
@@ -89,6 +91,7 @@ fn random_token() -> Result<String, EnsembleError> {
     Ok(hexadecimal(&random))
 }
 
+/// Deletes a znode that has neither children nor data. Also succeeds if the znode is missing or stays.
 async fn delete_if_empty(session: &Session, path: &str) -> Result<(), RequestError> {
     let stat = if_exists(session.stat(path).await)?;
     if stat.is_none_or(|stat| stat.num_children > 0 || stat.data_length > 0) {
@@ -115,6 +118,7 @@ pub async fn read_settings(
     Ok(root.and(settings).and_then(|(data, _)| TenantSettings::parse(&data?)))
 }
 
+/// Turns the error `NO_NODE` into `Ok(None)`.
 fn if_exists<T>(reply: Result<T, RequestError>) -> Result<Option<T>, RequestError> {
     match reply {
         Err(error) if error.code == ErrorCode::NO_NODE => Ok(None),

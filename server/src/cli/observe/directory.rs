@@ -20,7 +20,8 @@ const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetr
 pub(super) struct Directory(PathBuf);
 
 impl Directory {
-    /// Fails for a directory with other files, which may be a member's.
+    /// The observer's directory at `dir`, which need not exist yet. Fails for a directory with other
+    /// files, which may be a member's.
     pub(super) fn new(dir: &Path) -> Outcome<Self> {
         let directory = Directory(path::absolute(dir).map_err(ObserveError::io("find", dir))?);
         let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
@@ -92,7 +93,9 @@ impl Directory {
         self.remove_dynamic_files()
     }
 
-    /// Another ensemble's leader would replace the data, which may be the last copy of the first one's.
+    /// Fails if the directory has data, and none of its stored voters has the address of a voter in
+    /// `ensemble`. Another ensemble's leader would replace the data, which may be the last copy of the
+    /// first one's.
     fn check_ensemble(&self, ensemble: &Ensemble) -> Outcome {
         let is_listed = |stored: &Ensemble| {
             stored
@@ -109,6 +112,8 @@ impl Directory {
         }
     }
 
+    /// Adds the keys that concern the observer itself: its role, directory, AdminServer, archive and
+    /// metrics.
     fn add_own_keys(&self, settings: &mut Settings, options: &Observe, record: &ObserverRecord) {
         settings.set("peerType", "observer");
         settings.set("dataDir", self.data_dir().display());
@@ -130,7 +135,8 @@ impl Directory {
         }
     }
 
-    /// The id stays, because Apache's members keep a little memory for each id that they have seen.
+    /// Chooses a random id and writes `myid`, unless that file exists. The id stays the same across
+    /// starts, because Apache's members keep a little memory for each id that they have seen.
     fn write_id(&self, settings: &Settings) -> Outcome {
         let data_dir = self.data_dir();
         if data_dir.join("myid").exists() {
@@ -159,7 +165,8 @@ impl Directory {
         write().map_err(ObserveError::io("write", &file))
     }
 
-    /// The server stores each `reconfig` beside zoo.cfg, which now has the newest list itself.
+    /// Deletes the files in which the server has stored each `reconfig`. The new zoo.cfg has the newest
+    /// list of members itself.
     fn remove_dynamic_files(&self) -> Outcome {
         let entries = fs::read_dir(&self.0).map_err(ObserveError::io("read", &self.0))?;
         for entry in entries.flatten() {

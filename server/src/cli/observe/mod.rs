@@ -144,7 +144,8 @@ impl Observe {
         Run { config, define: Vec::new(), exit_with_stdin: false, logging: self.logging }.execute()
     }
 
-    /// Writes the observer's files. It has them to itself until the returned file is closed.
+    /// Surveys the ensemble and writes the observer's files. The directory stays locked until the
+    /// returned file is closed.
     fn prepare(&self) -> Outcome<(Directory, File)> {
         let directory = Directory::new(&self.data_dir)?;
         let surveyed = match (self.survey(), directory.last_discovered()) {

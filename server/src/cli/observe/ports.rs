@@ -31,6 +31,8 @@ pub(super) fn check(ensemble: &Ensemble) -> Outcome<Vec<String>> {
     }
 }
 
+/// Connects to a voter's election port and quorum port. The error describes the port that can't be
+/// reached.
 async fn check_voter(voter: &Member) -> Result<(), String> {
     let (election, quorum) = (voter.address().election(), voter.address().quorum());
     match join(connect(&election), connect(&quorum)).await {

@@ -43,8 +43,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// What a person has set with `-D` takes precedence over a member's file, and that over what the
-    /// members have told.
+    /// Merges the settings. `define`, the `-D` options, takes precedence over `member_file`, the text
+    /// of a member's zoo.cfg. That takes precedence over `found`, which the members have reported.
     pub(super) fn new(
         found: &Discovered,
         member_file: &[u8],
@@ -84,6 +84,8 @@ impl Settings {
         Ok(settings)
     }
 
+    /// Whether these settings have another address for a voter than `told`, the list that the members
+    /// report.
     fn has_other_addresses_than(&self, told: &Ensemble) -> bool {
         let mut told = told.clone();
         told.replace_local_hosts(&self.ensemble);
@@ -93,6 +95,7 @@ impl Settings {
         })
     }
 
+    /// Fails if no voter is known, or if a voter's host is a wildcard such as 0.0.0.0.
     fn check_members(&self, found: &Discovered) -> Outcome {
         if self.ensemble.voters().next().is_none() {
             let reason = found.session_error.as_ref().map(|error| format!(" ({error})"));
@@ -112,6 +115,7 @@ impl Settings {
         }
     }
 
+    /// Sets the keys that follow from the list of members, unless they are set already.
     fn add_implied_keys(&mut self) {
         let members = || self.ensemble.members.values();
         let implied = [
@@ -156,6 +160,7 @@ fn last_byte(id: ServerId) -> u8 {
     id.0.to_le_bytes()[0]
 }
 
+/// Whether the key belongs to the list of members, with its groups and weights.
 fn is_list_key(key: &str) -> bool {
     ["server.", "group.", "weight."].iter().any(|start| key.starts_with(start))
 }

@@ -85,6 +85,8 @@ impl Adopt {
         }
     }
 
+    /// Handles a StatefulSet that has no ZooKeeperCluster yet. Prints the plan or the manifest.
+    /// With `--approve`, creates the resource and waits for the operator.
     async fn begin(&self, kubectl: Kubectl) -> Result<(), Failure> {
         if self.decision.revert || self.decision.finish {
             let text = format!(
@@ -145,6 +147,7 @@ impl Adopt {
         Ok(Preview { manifest, record, obstacles })
     }
 
+    /// The ZooKeeperCluster that adopts the StatefulSet `set`, without an approval.
     fn manifest(&self, set: &Value) -> Result<Value, Failure> {
         let (metadata, replicas) = (&set["metadata"], &set["spec"]["replicas"]);
         if replicas == 0 {
@@ -167,7 +170,8 @@ impl Adopt {
         self.access_lists.iter().map(|choice| ("accessLists", format!("{choice:?}"))).collect()
     }
 
-    /// The same for a ZooKeeperCluster that exists.
+    /// Handles a ZooKeeperCluster that exists. Stores the decision in `spec.adopt` and waits for
+    /// the operator. Without a decision, prints the plan or the manifest.
     async fn go_on(&self, target: Target) -> Result<(), Failure> {
         let cluster = target.cluster();
         if self.decision.manifest {
@@ -225,6 +229,8 @@ impl Adopt {
         print_decision(&resource, target)
     }
 
+    /// Waits until the adoption has reached `goal`, and prints the next decision. With `--no-wait`,
+    /// only prints how to follow the adoption.
     async fn wait_for(&self, target: &Target, goal: AdoptionGoal) -> Result<(), Failure> {
         if self.no_wait {
             let status = target.command("status", &["--watch"]);
@@ -235,6 +241,7 @@ impl Adopt {
     }
 }
 
+/// Fails unless the id that the person has `given` is one of the `valid` ones.
 fn check_plan_id<const N: usize>(
     given: &String,
     valid: [Option<&String>; N],
@@ -263,6 +270,7 @@ fn check_goal(resource: &ClusterResource, goal: AdoptionGoal) -> Result<(), Fail
     Err(Failure::new(Exit::Failed, problem))
 }
 
+/// Whether the status describes the current generation of the spec.
 fn is_observed(resource: &ClusterResource) -> bool {
     resource.status.observed_generation == resource.metadata.generation
 }
@@ -277,6 +285,8 @@ fn reason_of(resource: &ClusterResource) -> String {
         .unwrap_or_default()
 }
 
+/// How far the adoption is on its way to `goal`. Fails if the operator refuses the adoption, or has
+/// a plan with another id. The phases that end the wait are matched first.
 fn progress(
     resource: ClusterResource,
     goal: AdoptionGoal,
@@ -354,17 +364,19 @@ pub(crate) fn open_decision(
     Some((format!("{:?}: {decision}", adoption.phase), commands))
 }
 
+/// Prints where the adoption stands, and the commands that can follow.
 fn print_decision(resource: &ClusterResource, target: &Target) -> Result<(), Failure> {
     let (decision, commands) = open_decision(resource, target).unwrap_or_default();
     let commands: String = commands.iter().map(|command| format!("  {command}\n")).collect();
     print(&format!("\n{decision}.\n{commands}"))
 }
 
-/// A plan has values that other people wrote.
+/// Prints a plan with each line escaped, because it has values that other people wrote.
 fn print_lines(text: &str) -> Result<(), Failure> {
     print(&text.lines().map(|line| printable(line) + "\n").collect::<String>())
 }
 
+/// Fails if there are obstacles. The error does not list them.
 fn check_obstacles(obstacles: &[String]) -> Result<(), Failure> {
     if obstacles.is_empty() {
         return Ok(());
@@ -383,6 +395,8 @@ async fn find(kubectl: &Kubectl, resource: &str, name: &str) -> Result<Option<Va
     }
 }
 
+/// Reads the objects that belong to the StatefulSet `set`: those that it names, and those that
+/// select its pods. The result includes `set`.
 async fn read_source(
     kubectl: &Kubectl,
     adopter: Adopter<'_>,
@@ -438,6 +452,7 @@ fn manifest_of(cluster: &ClusterResource) -> Result<String, Failure> {
     to_text(&manifest)
 }
 
+/// The manifest as YAML, or as JSON if kubectl could mistake one of its strings for a boolean.
 fn to_text(manifest: &Value) -> Result<String, Failure> {
     let yaml = serde_norway::to_string(manifest)
         .map_err(|error| Failure::new(Exit::Failed, error.to_string()))?;

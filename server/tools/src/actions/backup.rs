@@ -24,6 +24,8 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
+    /// Creates a ZooKeeperBackup. Unless `--no-wait` is given, waits for it and prints how to
+    /// restore it.
     pub(super) async fn run(self) -> Result<(), Failure> {
         let request = self.request;
         let target = request.kubectl.find(request.cluster.as_deref(), KUBECTL_TIMEOUT).await?;
@@ -75,6 +77,8 @@ fn manifest(kind: &str, name: &str, spec: &Value) -> Value {
     json!({"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 
+/// The progress of a backup, from its condition `Ready`. Fails if the backup has failed, or if its
+/// status describes an earlier backup with the same name.
 fn state(backup: BackupResource) -> Result<State<ZooKeeperBackupStatus>, Failure> {
     let Some(ready) = backup.ready() else {
         return Ok(State::Unobserved);
@@ -92,7 +96,8 @@ fn state(backup: BackupResource) -> Result<State<ZooKeeperBackupStatus>, Failure
     }
 }
 
-/// The new cluster has the settings that the data may need, but not the archive and the addresses.
+/// The command line that creates a new cluster from `backup`. That cluster has the settings that
+/// the data may need, but not this cluster's archive and addresses.
 fn restore_command(target: &Target, cluster: &ClusterResource, backup: &str) -> String {
     let mut spec = cluster.json["spec"].as_object().cloned().unwrap_or_default();
     for field in ["adopt", "backup", "compatibility", "overrides", "paused", "services"] {
@@ -108,6 +113,8 @@ fn restore_command(target: &Target, cluster: &ClusterResource, backup: &str) -> 
     )
 }
 
+/// The failure for a cluster without `spec.backup`, with commands that add an archive or export the
+/// nodes.
 fn no_archive(target: &Target, name: &str) -> Failure {
     let destination =
         json!({"url": format!("s3://BUCKET/{name}"), "credentialsSecretRef": {"name": "SECRET"}});

@@ -35,6 +35,8 @@ struct Change {
 }
 
 impl Diff {
+    /// Tries the change in a dry run on the API server, and prints each changed field with its
+    /// effect. Fails with [`Exit::Partial`] if members would restart or be removed.
     pub(super) async fn run(self) -> Result<(), Failure> {
         let target = self.kubectl.find(self.cluster.as_deref(), KUBECTL_TIMEOUT).await?;
         let cluster = target.cluster();
@@ -77,6 +79,7 @@ impl Diff {
     }
 }
 
+/// Reads a file, or standard input for `-`.
 fn read(file: &str) -> Result<String, Failure> {
     let text = if file == "-" { io::read_to_string(io::stdin()) } else { fs::read_to_string(file) };
     text.map_err(|error| Failure::new(Exit::from(&error), format!("can't read {file}: {error}")))

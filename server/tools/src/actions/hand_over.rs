@@ -45,7 +45,8 @@ impl HandOver {
     }
 }
 
-/// Asks the members, because the status may be stale.
+/// Returns the first member that says that it leads, with its report. Asks the members, because the
+/// resource's status may be stale.
 async fn find_leader(target: &Target) -> Result<(MemberAddress, MemberReport), Failure> {
     let ask = |member| async move { (target.member_report(&member).await, member) };
     let mut answers = FuturesUnordered::from_iter(target.members().await?.into_iter().map(ask));

@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 use zabra_api::names::ANNOTATION_RESTART_POD as ANNOTATION;
 use zabra_api::spec::StorageType;
 
+/// Annotates the members' pods for a restart. Unless `--no-wait` is given, waits until the operator
+/// has replaced them all. Refuses a restart that would lose ephemeral storage's data.
 pub(super) async fn run(request: Request) -> Result<(), Failure> {
     let target = request.kubectl.find(request.cluster.as_deref(), KUBECTL_TIMEOUT).await?;
     let (cluster, output) = (target.cluster(), request.printing.output);
@@ -72,6 +74,8 @@ pub(super) async fn run(request: Request) -> Result<(), Failure> {
     print_line(output, &result, &format!("Restarted {members} of {cluster_name}. {leader} leads."))
 }
 
+/// Fails if the operator would restart no member: the cluster is paused or stopped, or its spec is
+/// invalid.
 fn require_managed(target: &Target, cluster: &ClusterResource) -> Result<(), Failure> {
     if cluster.spec.paused == Some(true) {
         let (name, resume) =
@@ -82,6 +86,7 @@ fn require_managed(target: &Target, cluster: &ClusterResource) -> Result<(), Fai
     require_running(target, cluster)
 }
 
+/// Those of `pods` that the cluster's status lists as members.
 fn member_pods(cluster: &ClusterResource, mut pods: Vec<Value>) -> Vec<Value> {
     let members = cluster.members();
     pods.retain(|pod| members.iter().any(|member| member.pod == name(pod)));
@@ -92,7 +97,9 @@ fn is_terminating(pod: &Value) -> bool {
     !pod["metadata"]["deletionTimestamp"].is_null()
 }
 
-/// Only the pods prove a restart: `Ready` may be older than the request. Finishes with the leader.
+/// The progress of a restart, from the `old` pods at the request and the current `pods`. Only new
+/// pods prove a restart, because the condition `Ready` may be older than the request. The finished
+/// state has the leader's name.
 fn state(
     cluster: &ClusterResource,
     old: &[Value],

@@ -11,6 +11,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// An operator reacts within this many seconds, also if it has to take over the Lease first.
 const OPERATOR_TIMEOUT_S: u64 = 60;
 
+/// How far the operator has carried out a request.
 pub(super) enum State<T> {
     /// The status does not reflect the request.
     Unobserved,
@@ -76,6 +77,7 @@ pub(super) async fn wait<T>(
     }
 }
 
+/// The failure for a request to which no operator has reacted.
 fn no_operator(target: &Target) -> Failure {
     let selector = "app.kubernetes.io/name=zabra-operator";
     let check = target.cluster().kubectl.advice(&["get", "deployments", "-A", "-l", selector]);
@@ -85,7 +87,9 @@ fn no_operator(target: &Target) -> Failure {
     Failure::new(Exit::Unavailable, text)
 }
 
-/// From the time that the `done` steps took. `None` before the first one, and once it is exceeded.
+/// Estimates the remaining time. The first `done` of `total` steps `took` this long, and `since`
+/// has passed after the last of them. `None` before the first step is done, and once the estimate
+/// is exceeded.
 fn time_left(took: Duration, since: Duration, done: usize, total: usize) -> Option<Duration> {
     let step = took.checked_div(done.try_into().ok()?)?;
     step.checked_mul(total.checked_sub(done)?.try_into().ok()?)?.checked_sub(since)

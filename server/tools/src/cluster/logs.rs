@@ -51,6 +51,7 @@ pub(crate) struct Logs {
     printing: Printing,
 }
 
+/// Parses the value of `--since` into a time for kubectl's `--since-time`.
 fn time(text: &str) -> Result<String, &'static str> {
     match moment(text) {
         Ok(Moment::Time(time)) => Ok(format_time(time)),
@@ -69,6 +70,8 @@ pub(super) enum Level {
 }
 
 impl Logs {
+    /// Prints the merged logs. Returns [`Exit::Partial`] if some logs are missing, and `None` for
+    /// success. Fails if no log can be read.
     pub(super) async fn execute(self) -> Result<Option<Exit>, Failure> {
         let target = self.selection.resolve().await?;
         let cluster = target.cluster();
@@ -109,6 +112,7 @@ impl Logs {
         }
     }
 
+    /// Whether `--member` names this pod, or is not given.
     fn selects(&self, pod: &str) -> bool {
         self.member.as_ref().is_none_or(|member| member.trim_start_matches("pod/") == pod)
     }
@@ -117,7 +121,8 @@ impl Logs {
         Ok(cluster.pods().await?.into_iter().filter(|pod| self.selects(name(pod))).collect())
     }
 
-    /// Returns whether standard output is still open.
+    /// Prints a line, unless `--level` excludes it. Returns whether to continue: `false` once
+    /// standard output is closed.
     fn print(&self, log: &Log, line: &Line) -> Result<bool, Failure> {
         if self.level.is_some() && line.level() > self.level {
             return Ok(true);
@@ -137,6 +142,7 @@ impl Logs {
         print_part(text + "\n")
     }
 
+    /// Follows all containers, also those of new pods. `ended` has the logs that were read so far.
     /// Prints lines as they arrive, until standard output is closed.
     async fn follow_all(&self, cluster: &Kubernetes, mut ended: Vec<Log>) -> Result<(), Failure> {
         let list_after = async |pause| {
@@ -179,7 +185,8 @@ impl Logs {
         }
     }
 
-    /// Continues after the log's last line. `None` if standard output is closed.
+    /// Prints the lines after the log's last one, until the stream ends. Returns the log, so that
+    /// it can be continued, or `None` if standard output is closed.
     async fn follow_one(&self, kubectl: &Kubectl, mut log: Log) -> Result<Option<Log>, Failure> {
         let (printed, had_failed) = (log.last_time, log.error.is_some());
         if let Some(time) = printed {
@@ -204,7 +211,8 @@ fn warn(message: &str) {
     eprintln!("kubectl zk: {}", printable(message));
 }
 
-/// Visits the lines in the order of their times, while `visit` returns true.
+/// Opens the logs, and visits their lines in the order of their times. Returns `true` after the
+/// last line, or `false` as soon as `visit` returns `false`.
 pub(super) async fn merge(
     logs: &mut [Log],
     kubectl: &Kubectl,
@@ -239,7 +247,8 @@ pub(super) struct Log {
 }
 
 impl Log {
-    /// The logs that exist. `options` are those of `kubectl logs`.
+    /// One unopened log for each container of `pods` that has run. With `previous`, the logs of the
+    /// runs before the last restart. `options` are those of `kubectl logs`.
     pub(super) fn all_of(pods: &[Value], previous: bool, options: &[String]) -> Vec<Log> {
         let all =
             pods.iter().flat_map(|pod| containers(pod).map(move |container| (pod, container)));
@@ -264,6 +273,7 @@ impl Log {
         }))
     }
 
+    /// The pod's name, followed by the container's unless that is the server's container.
     pub(super) fn name(&self) -> String {
         match self.container.as_str() {
             "zookeeper" => self.pod.clone(),
@@ -271,6 +281,7 @@ impl Log {
         }
     }
 
+    /// Why the log could not be read to its end, if there was an error.
     pub(super) fn failure(&self) -> Option<Failure> {
         let error = self.error.as_ref()?;
         let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
@@ -278,6 +289,8 @@ impl Log {
         Some(Failure::new(exit, format!("can't read the log of {}: {error}", self.name())))
     }
 
+    /// Starts `kubectl logs` with the log's options and `more`. An error is kept for
+    /// [`Log::failure`].
     fn open(&mut self, kubectl: &Kubectl, more: &[&str]) {
         let container = format!("--container={}", self.container);
         let mut command = kubectl.command(&["logs", &self.pod, &container, "--timestamps"]);
@@ -287,7 +300,7 @@ impl Log {
         };
     }
 
-    /// `None` at the end, or after an error.
+    /// The next line. `None` at the end, or after an error, which [`Log::failure`] then returns.
     async fn next(&mut self, timeout: Option<Duration>) -> Option<Line> {
         let line = within(timeout.unwrap_or(Duration::MAX), self.read_line()).await;
         let line = line.map_err(|error| self.error = Some(error)).ok()??;
@@ -295,6 +308,8 @@ impl Log {
         Some(line)
     }
 
+    /// Reads a line, and drops its part beyond [`LINE_BYTES_MAX`]. `None` once kubectl has ended
+    /// without an error.
     async fn read_line(&mut self) -> io::Result<Option<Line>> {
         let Some((mut output, child)) = self.process.take() else {
             return Ok(None);
@@ -325,6 +340,7 @@ pub(super) struct Line {
 }
 
 impl Line {
+    /// Parses a line of `kubectl logs --timestamps`. A line without a time gets `default_time`.
     fn parse(line: &str, default_time: Timestamp) -> Self {
         let timed = line.split_once(' ').and_then(|(time, rest)| Some((time.parse().ok()?, rest)));
         let (time, rest) = timed.unwrap_or((default_time, line));
@@ -336,11 +352,14 @@ impl Line {
         self.fields["target"] == "audit"
     }
 
+    /// The line's level. An audit line without one counts as `Info`.
     pub(super) fn level(&self) -> Option<Level> {
         let level = Level::from_str(text(&self.fields["level"]), true);
         level.ok().or(self.is_audit().then_some(Level::Info))
     }
 
+    /// The line as escaped text: time, log name, level, message, and the other fields as
+    /// `key=value`.
     pub(super) fn text(&self, log: &Log) -> String {
         let Line { time, fields } = self;
         let level = if self.is_audit() { "AUDIT" } else { text(&fields["level"]) };

@@ -16,6 +16,7 @@ use zabra_api::reasons::Reason;
 use zabra_api::status::{BlockedBy, MemberStatus, UpdateStatus, Warning};
 use zk_admin_api::member::MemberReport;
 
+/// What `status` has read about one cluster.
 #[derive(Default)]
 pub(super) struct Facts {
     pub(super) resource: ClusterResource,
@@ -32,6 +33,7 @@ pub(super) struct Facts {
     pub(super) now: Timestamp,
 }
 
+/// What `status` shows of one cluster. Also its JSON output.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Overview {
@@ -88,7 +90,8 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// The member's own report takes precedence over `known`, its entry in the status.
+    /// Describes a member from its pod, its own report, and `known`, its entry in the status. The
+    /// member's own report takes precedence over `known`.
     fn new(known: &MemberStatus, facts: &Facts) -> Self {
         let member = known.pod.as_str();
         let pod = facts.pods.iter().flatten().find(|pod| name(pod) == member);
@@ -160,6 +163,7 @@ pub(super) fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
         .flat_map(|key| elements(&pod["status"][key]))
 }
 
+/// The pod's condition of the type `kind`, if its status is `False`.
 fn false_condition<'a>(pod: &'a Value, kind: &str) -> Option<&'a Value> {
     elements(&pod["status"]["conditions"])
         .iter()
@@ -276,6 +280,8 @@ impl Overview {
         }
     }
 
+    /// The cluster's state in a few words: the reason of the worst condition, if any shows a
+    /// problem.
     fn summary(&self) -> &str {
         match self.conditions.first().filter(|condition| condition.severity().is_some()) {
             Some(worst) => &worst.reason,
@@ -319,6 +325,7 @@ impl Overview {
         paragraphs([head, conditions, members, table(&self.details()), advice(&self.next)])
     }
 
+    /// The labels and values below the tables. A label without a value is left out.
     fn details(&self) -> Vec<[String; 2]> {
         let (status, archive, mut rows) =
             (&self.status, self.status.backup.clone().unwrap_or_default(), Vec::new());
@@ -364,6 +371,8 @@ impl Overview {
     }
 }
 
+/// The commands that a person should run next. Those for a stale status or a member's problem come
+/// first.
 fn next_commands(
     facts: &Facts,
     members: &[Member],
@@ -449,6 +458,7 @@ fn advice(commands: &[String]) -> Vec<String> {
     titled(["Next:"], commands.iter().map(|command| [format!("  {command}")]))
 }
 
+/// Joins groups of lines with a blank line between them, and leaves out empty groups.
 fn paragraphs<const N: usize>(all: [Vec<String>; N]) -> String {
     let filled = all.iter().filter(|lines| !lines.is_empty());
     Vec::from_iter(filled.map(|lines| lines.join("\n") + "\n")).join("\n")

@@ -31,6 +31,7 @@ const FILES: &str = "/data/version-2 /data-log/version-2 /conf/zoo.cfg /commands
 /// Shorter values occur in sentences by chance.
 const QUOTED_BYTES_MIN: usize = 5;
 
+/// Whether `key` is one of the space-separated words of `list`.
 fn is_in(list: &str, key: &str) -> bool {
     list.split(' ').any(|listed| listed == key)
 }
@@ -67,7 +68,8 @@ pub(super) fn is_server(pod: &Value, container: &str) -> bool {
         && matches!(text(&spec["terminationMessagePath"]), "" | "/dev/termination-log")
 }
 
-/// An Event about a container quotes the output of its probes and hooks.
+/// Redacts the message of an Event about a container that does not run the server. Such an Event
+/// quotes the output of the container's probes and hooks.
 pub(super) fn redact_foreign_event(event: &mut Value, pods: &[Value]) {
     let object = &event["involvedObject"];
     // "spec.containers{NAME}"
@@ -83,12 +85,15 @@ pub(super) fn redact_foreign_event(event: &mut Value, pods: &[Value]) {
 pub(super) struct Redactor(BTreeSet<(Reverse<usize>, String)>);
 
 impl Redactor {
+    /// Collects the private values in `objects`, so that sentences that quote them can be redacted.
     pub(super) fn new(objects: &Value) -> Self {
         let mut redactor = Self::default();
         redactor.collect("", objects, false);
         redactor
     }
 
+    /// Adds the private values within `value`, which is the field `parent`. `is_secret` says that
+    /// all of `value` is private.
     fn collect(&mut self, parent: &str, value: &Value, is_secret: bool) {
         match value {
             Value::Array(all) => {
@@ -119,6 +124,8 @@ impl Redactor {
         }
     }
 
+    /// Records the forms in which an error may quote `secret`: each line, and each value after a
+    /// `=`, both plain and escaped.
     fn add(&mut self, secret: &str) {
         let assigned = secret.split_whitespace().filter_map(|word| Some(word.split_once('=')?.1));
         for part in secret.lines().chain(assigned).filter(|part| part.len() >= QUOTED_BYTES_MIN) {
@@ -152,6 +159,8 @@ impl Redactor {
         }
     }
 
+    /// Redacts free text: lines of the audit log, private values, the logins and queries of URLs,
+    /// and paths.
     fn sentence(&self, text: &str) -> String {
         // Kubernetes quotes the end of a failed container's log, which includes the audit log.
         let audit = ["\"audit\"", "znode", "\"acl\"", "\"result\"", "operation="];

@@ -43,6 +43,8 @@ pub(crate) struct Report {
 }
 
 impl Report {
+    /// Writes the report. Returns [`Exit::Partial`] if a part could not be read, and otherwise
+    /// `None`.
     pub(super) async fn execute(self) -> Result<Option<Exit>, Failure> {
         let target = self.selection.resolve().await?;
         let report = gather(&target).await?;
@@ -78,15 +80,21 @@ impl Report {
 struct NotRead(BTreeMap<String, String>);
 
 impl NotRead {
+    /// The result's value. After an error, records that `what` was not read, and returns the
+    /// default.
     fn value<T: Default>(&mut self, what: &str, result: Result<T, TargetError>) -> T {
         result.map_err(|error| self.0.insert(what.into(), error.to_string())).unwrap_or_default()
     }
 
+    /// The items of a Kubernetes list. After an error, records that `what` was not read, and
+    /// returns none.
     fn items(&mut self, what: &str, list: Result<Value, TargetError>) -> Vec<Value> {
         elements(&self.value(what, list)["items"]).to_vec()
     }
 }
 
+/// Collects the cluster's status, findings, objects, events and logs as redacted JSON. The field
+/// `notRead` lists the parts that could not be read.
 async fn gather(target: &Target) -> Result<Value, Failure> {
     let (kubectl, resource) = (&target.cluster().kubectl, &target.cluster().resource);
     let selector = format!("--selector={LABEL_CLUSTER}={}", resource.name());
@@ -167,7 +175,8 @@ fn operators(pod: &Value) -> impl Iterator<Item = &Value> {
         .filter(|container| container["command"][0] == "/zabra-operator")
 }
 
-/// The current and previous logs of one program. Other programs may log anything.
+/// The previous and current logs of the containers for which `runs_program` holds, given the pod
+/// and the container's name. Other programs may log anything, so a report leaves them out.
 fn logs_of(pods: &[Value], runs_program: fn(&Value, &str) -> bool) -> Vec<Log> {
     let (options, mut logs) = ([format!("--tail={LINES_MAX}")], Vec::new());
     for pod in pods {

@@ -32,6 +32,7 @@ pub(crate) struct Status {
 }
 
 impl Status {
+    /// Prints the status. Returns the exit code for the worst problem, or `None` if all is well.
     pub(super) async fn execute(self) -> Result<Option<Exit>, Failure> {
         if self.all_namespaces {
             let mut kubectl = self.selection.kubectl.resolve().await;
@@ -47,7 +48,8 @@ impl Status {
         self.show(read(cluster.resource.clone()).await, read_again).await
     }
 
-    /// Contacts no member, so that the number of requests does not grow with the clusters.
+    /// Reads an overview of each cluster in all namespaces. Contacts no member, so that the number
+    /// of requests does not grow with the clusters.
     async fn read_all(&self, kubectl: &Kubectl) -> Result<Vec<Overview>, TargetError> {
         let list = kubectl.get(&[CLUSTERS, "--all-namespaces"]).await?;
         let (mut leases, mut all) = (BTreeMap::<_, Value>::new(), Vec::new());
@@ -76,6 +78,8 @@ impl Status {
         }
     }
 
+    /// Prints `first`, and returns the exit code for its worst problem. With `--watch`, instead
+    /// keeps calling `read` and prints each change, until standard output is closed.
     async fn show(
         &self,
         first: Vec<Overview>,
@@ -115,7 +119,8 @@ impl Status {
     }
 }
 
-/// Reads all that the user may read.
+/// Reads the cluster's pods, the operator's Lease and the members' reports. What can't be read is
+/// recorded in the facts, with the reason.
 pub(super) async fn gather(target: &Target, resource: ClusterResource) -> Facts {
     let (cluster, now) = (target.cluster(), Timestamp::now());
     let pods = resource.expected_members().iter().map(|member| member.pod.as_str());

@@ -39,6 +39,8 @@ struct Example {
 }
 
 impl Example {
+    /// Parses a line of `examples.txt`, and writes its command as a person types it at `prompt`.
+    /// `None` if the line is no example, or if the shell lacks the command.
     fn parse(line: &'static str, prompt: Prompt) -> Option<Self> {
         let (line, purpose) = line.split_once(" # ").unwrap_or((line, ""));
         let (command, arguments) = line.trim_start_matches("* ").split_once(':')?;
@@ -58,6 +60,8 @@ impl Example {
     }
 }
 
+/// Adds the examples to the help of a program and its commands, and the exit codes to the program's
+/// help.
 pub(super) fn with_help(program: Command) -> Command {
     let prompt = match program.get_name() {
         "kubectl-zk" => Prompt::Plugin,
@@ -74,6 +78,8 @@ pub(super) fn with_help(program: Command) -> Command {
     program.after_help(text)
 }
 
+/// Adds examples, a position in the list and the heading "Connection" to the help of `command` and
+/// of its subcommands. `path` has the names that lead to `command`.
 fn describe(command: Command, path: &[&str], examples: &[Example]) -> Command {
     let is_below = |example: &Example| example.path.starts_with(path);
     let shown = examples

@@ -35,10 +35,13 @@ pub(crate) fn parse_words<P: Parser>(program: &Command, words: &[&str]) -> Resul
     parse_sorted(program, &sort(program, with_long_options(words)))
 }
 
+/// clap's message without its prefix `error: `.
 pub(crate) fn usage_message(error: &clap::Error) -> String {
     error.to_string().trim_start_matches("error: ").trim_end().to_owned()
 }
 
+/// Lets clap parse a sorted line, and adds tips to its error. Refuses a line with an option in the
+/// place of DATA.
 fn parse_sorted<P: Parser>(program: &Command, line: &SortedLine<'_>) -> Result<P, clap::Error> {
     if let Some(word) = &line.ambiguous {
         let text = format!(
@@ -61,6 +64,8 @@ fn parse_sorted<P: Parser>(program: &Command, line: &SortedLine<'_>) -> Result<P
     })
 }
 
+/// Tips for a usage error: a missing path, a short option that hides an outer command's, and an
+/// example.
 fn tips(error: &clap::Error, line: &SortedLine<'_>) -> Vec<String> {
     let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     let (mut tips, mut command) = (Vec::new(), line.command);

@@ -10,6 +10,7 @@ const FREE_PERCENT_MIN: u64 = 15;
 pub(super) const PROTECT_ROOT: &str = "Require a login (spec.auth.requireAuthentication, or \
     enforce.auth.enabled). Or remove the permission `a` from /, which has no effect with skipACL.";
 
+/// Reports damage, large nodes and a lack of disk space in a server's data directory.
 pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut DoctorReport) {
     match &facts.tree {
         Ok(nodes) => large_nodes(nodes, report),
@@ -48,6 +49,7 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut DoctorReport) 
     disk_space(&facts.disks, report);
 }
 
+/// Reports the warnings that Zabra has for a zoo.cfg, or why it would not start with that file.
 pub(super) fn config_file(facts: &ConfigFacts, report: &mut DoctorReport) {
     match &facts.warnings {
         Ok(warnings) => {
@@ -65,7 +67,8 @@ pub(super) fn config_file(facts: &ConfigFacts, report: &mut DoctorReport) {
     }
 }
 
-/// Reports the fullest of a server's disks: often they are the same.
+/// Reports the fullest of a server's disks if less than [`FREE_PERCENT_MIN`] percent of it is free.
+/// One finding is enough, because the disks often are the same.
 pub(super) fn disk_space(disks: &[Disk], report: &mut DoctorReport) {
     let free_percent = |disk: &Disk| {
         disk.free_bytes.saturating_mul(100).checked_div(disk.size_bytes).unwrap_or(100)
@@ -88,6 +91,7 @@ pub(super) fn disk_space(disks: &[Disk], report: &mut DoctorReport) {
     }
 }
 
+/// Reports nodes whose data or list of children takes more than half of `jute.maxbuffer`.
 pub(super) fn large_nodes(nodes: &LargestNodes, report: &mut DoctorReport) {
     let limit = format_bytes(nodes.limit_bytes as u64);
     let is_large = |bytes| bytes > nodes.limit_bytes / 2;
@@ -125,6 +129,7 @@ pub(super) fn unprotected_root(name: &str, report: &mut DoctorReport) {
     );
 }
 
+/// Warns about a single voter, and about an even number of voters.
 pub(super) fn size(name: &str, voters: u64, report: &mut DoctorReport) {
     let problem = match voters {
         1 => format!("{name} has one voter. Every restart interrupts service."),

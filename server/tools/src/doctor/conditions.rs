@@ -23,7 +23,7 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
-    /// The worst comes first.
+    /// The cluster's conditions, the most severe first.
     pub(crate) fn all_of(cluster: &ClusterResource) -> Vec<Self> {
         let conditions = cluster.status.conditions.iter().flatten().cloned();
         let mut all = Vec::from_iter(conditions.map(|condition| Self {
@@ -37,7 +37,8 @@ impl Condition {
         all
     }
 
-    /// `None` if all is well.
+    /// How serious the condition is. `None` if all is well. The first matching arm wins: a cluster
+    /// that is stopped, or that waits for its first quorum, gets only a warning.
     pub(crate) fn severity(&self) -> Option<Severity> {
         match (self.name.as_str(), self.status.as_str(), Reason::parse(&self.reason)) {
             ("Degraded" | "Progressing" | "Paused", "False", _) => None,
@@ -79,6 +80,7 @@ pub(crate) fn staleness(
         .then(|| format!("no operator has processed generation {generation} of the spec"))
 }
 
+/// Reports the conditions that show a problem, one for each reason, and a stale status.
 pub(super) fn check(
     cluster: &ClusterResource,
     lease: &Value,

@@ -39,6 +39,7 @@ impl Thresholds {
     pub(super) const DEFAULT: Self = Self { max_fsync_ms: 50, max_backup_age_hours: 48 };
 }
 
+/// Runs all checks of a running ensemble, and adds their findings to `report`.
 pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut DoctorReport) {
     availability(facts, report);
     split_brain(&facts.members, report);
@@ -75,6 +76,8 @@ pub(super) fn check_own_state(member: &MemberFacts, now: Timestamp, report: &mut
     certificates(member, now, report);
 }
 
+/// Reports a missing quorum, and members that do not answer, do not serve, or are not connected to
+/// the leader.
 fn availability(facts: &EnsembleFacts, report: &mut DoctorReport) {
     let statuses = || facts.members.iter().map(|member| &member.status);
     if statuses().any(|status| status.state == MemberState::Looking)
@@ -146,6 +149,7 @@ fn has_unasked_voters(facts: &EnsembleFacts) -> bool {
     })
 }
 
+/// Reports the settings that the data needs, but that a member lacks.
 fn settings(members: &[MemberFacts], report: &mut DoctorReport) {
     for setting in
         BTreeSet::from_iter(members.iter().flat_map(|member| &member.status.settings.missing))
@@ -160,6 +164,7 @@ fn settings(members: &[MemberFacts], report: &mut DoctorReport) {
     }
 }
 
+/// Reports if more than one serving member leads or runs standalone.
 fn split_brain(members: &[MemberFacts], report: &mut DoctorReport) {
     let is_leader = |state| matches!(state, Some(MemberState::Leading | MemberState::Standalone));
     let leaders: Vec<_> = members
@@ -176,6 +181,8 @@ fn split_brain(members: &[MemberFacts], report: &mut DoctorReport) {
     }
 }
 
+/// Reports the signs of damage in a member's metrics: digest mismatches, failed snapshots and
+/// damaged files.
 fn data(member: &MemberFacts, report: &mut DoctorReport) {
     let monitor = report.require(Check::Damage, &member.monitor);
     let count = |metric: &str| monitor?[metric].as_u64().filter(|count| *count > 0);
@@ -221,6 +228,8 @@ fn dns(member: &MemberFacts, report: &mut DoctorReport) {
     }
 }
 
+/// Reports each learner that is more than [`LAG_MS_MAX`] behind `leader`. Finds nothing for a
+/// member without learners.
 fn lag(leader: &MemberFacts, members: &[MemberFacts], report: &mut DoctorReport) {
     let Some(monitor) = report.require(Check::Lag, &leader.monitor) else {
         return;
@@ -260,6 +269,8 @@ fn memory_status(member: &MemberFacts, report: &mut DoctorReport) {
     }
 }
 
+/// Reports what a member says about its disks: refused writes, a forecast that they fill up, logs
+/// deleted for space, and damaged files.
 fn disk_status(member: &MemberFacts, report: &mut DoctorReport) {
     let (name, Some(disk)) = (&member.name, &member.status.disk) else {
         return;
@@ -291,6 +302,7 @@ fn disk_status(member: &MemberFacts, report: &mut DoctorReport) {
     }
 }
 
+/// Warns if the 95th percentile of a member's fsync times exceeds `--max-fsync-ms`.
 fn fsync(member: &MemberFacts, thresholds: &Thresholds, report: &mut DoctorReport) {
     if let Some(monitor) = report.require(Check::Fsync, &member.monitor)
         && let Some(seconds) = monitor["p95_fsync_duration_seconds"].as_f64()
@@ -304,6 +316,7 @@ fn fsync(member: &MemberFacts, thresholds: &Thresholds, report: &mut DoctorRepor
     }
 }
 
+/// Reports a member's certificates that have expired, expire soon, or can't be reloaded.
 fn certificates(member: &MemberFacts, now: Timestamp, report: &mut DoctorReport) {
     let CertificateReports { clients, members } = &member.status.certificates;
     for (peers, certificate) in [("clients", clients), ("members", members)] {
@@ -331,6 +344,8 @@ fn certificates(member: &MemberFacts, now: Timestamp, report: &mut DoctorReport)
     }
 }
 
+/// Reports an unprotected root node, and four-letter words that reveal other teams' paths or
+/// sessions.
 fn access(members: &[MemberFacts], report: &mut DoctorReport) {
     // A member that does not serve may have an empty tree.
     let serving = members.iter().filter(|member| member.status.serving);
@@ -351,6 +366,7 @@ fn access(members: &[MemberFacts], report: &mut DoctorReport) {
     }
 }
 
+/// Warns if a member has granted shorter session timeouts than its clients requested.
 fn timeouts(member: &MemberFacts, report: &mut DoctorReport) {
     if member.status.serving
         && let Some(page) = report.require(Check::Timeouts, &member.diagnostics)
@@ -366,6 +382,7 @@ fn timeouts(member: &MemberFacts, report: &mut DoctorReport) {
     }
 }
 
+/// Warns if a member's watches take more than [`WATCH_PERCENT_MAX`] percent of their memory limit.
 fn watches(member: &MemberFacts, report: &mut DoctorReport) {
     if let Some(monitor) = report.require(Check::Watches, &member.monitor)
         && let Some(used) = monitor["watch_memory_bytes"].as_u64()
@@ -386,7 +403,8 @@ fn watches(member: &MemberFacts, report: &mut DoctorReport) {
     }
 }
 
-/// Reports only a difference that no delay of the requests can explain.
+/// Warns if two members' clocks differ by [`CLOCK_SKEW_MS_MAX`] or more. Reports only a difference
+/// that no delay of the requests can explain.
 fn clocks(members: &[MemberFacts], report: &mut DoctorReport) {
     // Bounds of how far each clock is ahead of this machine's.
     let (mut lower_ms, mut upper_ms) = (Vec::new(), Vec::new());
@@ -409,6 +427,7 @@ fn clocks(members: &[MemberFacts], report: &mut DoctorReport) {
     }
 }
 
+/// Reports clients that exceed a limit, or that cause more than half of a considerable load.
 fn load(members: &[MemberFacts], report: &mut DoctorReport) {
     let pages = members.iter().filter_map(|member| report.require(Check::Load, &member.usage));
     let pages: Vec<_> = pages.collect();
@@ -449,6 +468,7 @@ fn load(members: &[MemberFacts], report: &mut DoctorReport) {
     }
 }
 
+/// Reports voters that share a machine: the same Kubernetes node, or else the same boot id.
 fn placement(members: &[MemberFacts], voters: &[ServerId], report: &mut DoctorReport) {
     let mut by_machine = BTreeMap::<_, Vec<_>>::new();
     for member in members.iter().filter(|member| voters.contains(&member.status.server_id)) {
@@ -478,6 +498,7 @@ fn placement(members: &[MemberFacts], voters: &[ServerId], report: &mut DoctorRe
     }
 }
 
+/// Reports the archive's errors, lag and gaps, and an ensemble in which no member archives.
 pub(super) fn archive(facts: &EnsembleFacts, report: &mut DoctorReport) {
     let mut add =
         |severity, text: String, advice| report.add(severity, Check::Backups, text, advice);
@@ -536,7 +557,9 @@ pub(super) fn archive(facts: &EnsembleFacts, report: &mut DoctorReport) {
     }
 }
 
-/// Members remember downloads only while they run, so this needs an answer from each of them.
+/// Checks the archive, if there is one. Otherwise warns if no backup was downloaded recently.
+/// Members remember downloads only while they run, so that warning needs an answer from each
+/// member.
 fn backups(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut DoctorReport) {
     if facts.members.iter().any(|member| member.status.archive.is_some()) {
         return archive(facts, report);

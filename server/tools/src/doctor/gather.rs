@@ -21,6 +21,7 @@ pub(crate) async fn operator_lease(
     cluster.kubectl.in_namespace(namespace).get(&["lease/zabra-operator"]).await
 }
 
+/// Reads the pages of all members. A member that does not answer becomes a fact, not an error.
 pub(super) async fn ensemble(target: &Target) -> Result<EnsembleFacts, TargetError> {
     let all = target.members().await?;
     let pods = match target.kubernetes() {
@@ -54,6 +55,8 @@ pub(super) async fn ensemble(target: &Target) -> Result<EnsembleFacts, TargetErr
     Ok(EnsembleFacts { members, unreachable, largest_nodes, now: Timestamp::now() })
 }
 
+/// Reads one member's pages. Fails only if `/member` can't be read; for other pages, the facts have
+/// the reason.
 async fn member(
     target: &Target,
     at: &MemberAddress,

@@ -5,8 +5,9 @@ use super::report::{Check, DoctorReport};
 use std::collections::{BTreeMap, BTreeSet};
 use zk_admin_api::kerberos::KerberosReport;
 
-/// `expected` are the principals in the cluster's status. Machines have none, and each of them may
-/// have a principal of its own.
+/// Reports keytabs that are missing, unreadable, outdated or incomplete, and logins without TLS.
+/// `members` has each member's name and keytab. `expected` are the principals in the cluster's
+/// status. Outside Kubernetes that list is empty, and each member may have a principal of its own.
 pub(super) fn check(
     members: &[(&str, Option<&KerberosReport>)],
     expected: &[String],

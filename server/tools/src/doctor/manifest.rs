@@ -85,6 +85,7 @@ pub(super) fn check_status(status: &ZooKeeperClusterStatus, report: &mut DoctorR
     }
 }
 
+/// Warns about risky settings in the spec: ephemeral storage, disabled purging, and a CPU limit.
 pub(super) fn check_settings(cluster: &Value, report: &mut DoctorReport) {
     let (name, spec) = (name(cluster), &cluster["spec"]);
     if spec["storage"]["type"] == "Ephemeral" {

@@ -90,6 +90,8 @@ pub struct Doctor<L: Location, D: DataDirectory> {
 }
 
 impl<L: Location, D: DataDirectory> Doctor<L, D> {
+    /// Examines the subject and prints the report. The most severe finding decides the exit code.
+    /// If the examination fails midway, prints any findings so far and then fails.
     pub(crate) fn execute(mut self) -> Result<ExitCode, Failure> {
         let output = self.printing.output;
         let (skip, mut report) = (std::mem::take(&mut self.skip), DoctorReport::default());
@@ -124,7 +126,8 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
         }
     }
 
-    /// After a failure, the report has what was found until then.
+    /// Checks the manifest or the data directory that the options name, or else the running
+    /// ensemble. After a failure, the report has what was found until then.
     fn examine(self, report: &mut DoctorReport) -> Result<(), Failure> {
         let config = self.directory.read_config();
         if let Some(config) = &config {
@@ -158,6 +161,8 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
     }
 }
 
+/// Checks a running ensemble or an observer, and on Kubernetes also the resource. With `compares`,
+/// also compares an observer's tree with a member's.
 async fn examine_ensemble(
     target: &Target,
     thresholds: &Thresholds,
@@ -202,6 +207,8 @@ async fn examine_ensemble(
     Ok(facts.map(drop)?)
 }
 
+/// The command that helps to investigate or fix a finding, if there is one. Most commands exist
+/// only on Kubernetes, so the order of the arms matters.
 fn next_command(finding: &Finding, target: &Target) -> Option<String> {
     use Check::*;
     Some(match (finding.check, target.kubernetes()) {

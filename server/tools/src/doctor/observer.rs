@@ -43,7 +43,8 @@ pub(super) enum Verdict {
     Blocked,
 }
 
-/// Does nothing unless the only server in `facts` is an unlisted observer.
+/// Adds an observer's findings and its summary to `report`. `release` is that of the members. Does
+/// nothing unless the only server in `facts` is an unlisted observer.
 pub(super) fn check(
     facts: &EnsembleFacts,
     release: Option<String>,
@@ -96,6 +97,8 @@ pub(super) fn check(
     });
 }
 
+/// Reports differences between the observer's tree and the members' trees. Marks the check as
+/// skipped if evidence is missing.
 fn agreement(
     observation: &Observation,
     comparison: Option<&Comparison>,
@@ -132,6 +135,8 @@ fn agreement(
 }
 
 impl ObserverSummary {
+    /// Whether the ensemble could move. `has_obstacles` says whether the check `move` has a
+    /// finding.
     pub(super) fn verdict(&self, has_obstacles: bool) -> Verdict {
         let has_differed = self.observation.first_difference.is_some()
             || self.comparison.as_ref().is_some_and(|comparison| !comparison.different.is_empty());

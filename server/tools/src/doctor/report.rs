@@ -64,6 +64,7 @@ impl Severity {
         if self == Self::Error { Color::Red } else { Color::Yellow }
     }
 
+    /// An error if something fails now, and otherwise a warning.
     pub(super) fn error_if(fails_now: bool) -> Self {
         if fails_now { Self::Error } else { Self::Warning }
     }
@@ -95,7 +96,8 @@ pub(super) struct DoctorReport {
     pub(super) verdict: Option<Verdict>,
 }
 
-/// The names of checks are values, because they do not have the style of keys.
+/// Serializes the skipped checks as a list of objects. As keys, their kebab-case names would clash
+/// with the camelCase of all other keys.
 fn as_list<S: serde::Serializer>(all: &BTreeMap<Check, String>, out: S) -> Result<S::Ok, S::Error> {
     out.collect_seq(
         all.iter().map(|(check, reason)| serde_json::json!({"check": check, "reason": reason})),
@@ -116,6 +118,7 @@ impl DoctorReport {
         self.findings.push(Finding { severity, check, problem, advice, command: None });
     }
 
+    /// Records that `check` could not run completely. Only the first reason is kept.
     pub(super) fn skip(&mut self, check: Check, reason: &str) {
         self.not_checked.entry(check).or_insert(reason.to_owned());
     }
@@ -132,6 +135,8 @@ impl DoctorReport {
         facts.as_ref().ok()
     }
 
+    /// The report as text, wrapped at `columns`. Consecutive findings with the same advice share
+    /// one "to do".
     pub(super) fn text(&self, columns: usize, has_colour: bool) -> String {
         let paragraph = |label: &str, colour, text: &str| {
             let (label, text) = (format!("{label:INDENT$}"), wrap(&printable(text), columns));

@@ -28,6 +28,7 @@ impl FromStr for AclList {
     }
 }
 
+/// Parses `SCHEME:ID:PERMISSIONS`. The id may contain colons.
 pub(super) fn parse_entry(text: &str) -> Result<Acl, InvalidAcl> {
     let invalid = || InvalidAcl(text.to_owned());
     let (scheme, rest) = text.split_once(':').ok_or_else(invalid)?;

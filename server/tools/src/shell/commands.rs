@@ -22,6 +22,7 @@ use zk_protocol::paths;
 use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::server_list::{Ensemble, HostPort};
 
+/// Runs the shell's commands in one session, and prints their results.
 #[derive(Clone, Copy)]
 pub(super) struct Executor<'a> {
     pub(super) session: &'a Session,
@@ -108,6 +109,8 @@ impl Executor<'_> {
         self.out.print(Printout::new(json, lines).with_stat(&stat, read.stat))
     }
 
+    /// Prints a node's stat. With `watch`, a missing node is no error, because the watch waits for
+    /// its creation.
     async fn stat(self, path: &str, watch: bool) -> Outcome {
         match self.session.read(OpCode::EXISTS, path, watch, Stat::read).await {
             Err(error) if watch && error.code == ErrorCode::NO_NODE => {
@@ -125,6 +128,7 @@ impl Executor<'_> {
 
     async fn create(self, create: Create) -> Outcome {
         let (path, acl) = (&create.path, &create.acl.0);
+        // A sequential node's prefix may end with `/`, so validate it with a number appended.
         let number = if create.sequential { "0" } else { "" };
         paths::validate(&format!("{path}{number}"))
             .or_else(|error| refuse_as(Exit::Usage, format!("{path}: {error}")))?;
@@ -151,7 +155,8 @@ impl Executor<'_> {
         self.out.print(Printout::new(json!({"path": path}), [format!("Created {path}")]))
     }
 
-    /// Begins below the deepest existing ancestor, because the user may have no permissions above it.
+    /// Creates the missing ancestors of `path`, without data and with `acl`. Begins below the
+    /// deepest existing ancestor, because the user may have no permissions above it.
     pub(super) async fn create_parents(self, path: &str, acl: &[Acl]) -> Outcome {
         let mut missing = Vec::new();
         for parent in ancestors(path).rev() {
@@ -197,6 +202,7 @@ impl Executor<'_> {
         self.print_stat(path, &stat, set.stat)
     }
 
+    /// Prints the number of all descendants of a node.
     async fn count(self, path: &str) -> Outcome {
         let op = OpCode::GET_ALL_CHILDREN_NUMBER;
         let count = self.session.request_on(op, path, |_| (), |reply| reply.int()).await?;
@@ -250,6 +256,8 @@ impl Executor<'_> {
         self.out.print(Printout::new(json!({"identities": ids}), ids))
     }
 
+    /// Prints the ensemble's configuration. With `for_clients`, prints only its version and the
+    /// connect string.
     async fn config(self, read: ReadOptions, for_clients: bool) -> Outcome {
         // The connect string's root does not apply to this node.
         let mut body = Writer::new();
@@ -278,6 +286,7 @@ impl Executor<'_> {
             joining_servers: change.add,
             leaving_servers: change.remove,
             new_members: change.members,
+            // -1 accepts any version of the configuration.
             current_config_id: change.version.map_or(-1, |version| version.0),
         };
         let (data, stat) = self.session.reconfig(&request).await?;
@@ -291,6 +300,8 @@ fn config_printout(data: &[u8]) -> Printout {
     Printout::new(json!({"config": lines}), lines)
 }
 
+/// The configuration's version, and the members' client addresses. A wildcard address is replaced
+/// by the member's host.
 fn connect_string_printout(ensemble: &Ensemble) -> Printout {
     let addresses = ensemble.members.values().filter_map(|member| {
         let client = member.client.as_ref()?;

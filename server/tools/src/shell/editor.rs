@@ -26,7 +26,8 @@ pub(super) fn new_editor() -> rustyline::Result<Editor> {
     Ok(editor)
 }
 
-/// Saves the line at once, so that it survives a killed shell. A container may have no writable home.
+/// Adds a line to the history, and ignores errors. Saves the line at once, so that it survives a
+/// killed shell. A container may have no writable home.
 pub(super) fn add_to_history(editor: &mut Editor, line: &str) {
     if let (Ok(true), Some(file)) = (editor.add_history_entry(line), history_file()) {
         drop(editor.append_history(&file));
@@ -43,6 +44,8 @@ pub(super) struct Completion {
 }
 
 impl Completion {
+    /// The completions of a partly typed path, which may begin with a quotation mark. `None` if the
+    /// parent's children can't be read.
     fn paths(&self, word: &str) -> Option<Vec<Pair>> {
         let path = word.trim_start_matches(['"', '\'']);
         let (parent, prefix) = path.rsplit_once('/')?;
@@ -63,6 +66,8 @@ impl Completion {
 impl Completer for Completion {
     type Candidate = Pair;
 
+    /// Completes the word before the cursor as a command, an option or a path. Returns where the
+    /// word begins, and the candidates.
     fn complete(
         &self,
         line: &str,

@@ -48,6 +48,7 @@ impl Events {
         });
     }
 
+    /// Prints the events that have arrived, without waiting for more.
     pub(super) async fn print_received(&mut self) -> Outcome {
         while !self.receiver.is_empty() {
             self.print_next().await?;
@@ -55,7 +56,8 @@ impl Events {
         Ok(())
     }
 
-    /// Returns whether the next event was a watch's. A script must not continue in another session.
+    /// Waits for the next event and prints it. Returns whether it printed a watch event. Fails if
+    /// the session has ended, because a script must not continue in another session.
     pub(super) async fn print_next(&mut self) -> Outcome<bool> {
         let event = self.receiver.recv().await;
         if matches!(event, Ok(Event::Expired) | Err(RecvError::Closed)) {
@@ -69,6 +71,8 @@ impl Events {
         Ok(false)
     }
 
+    /// The message for an event. `None` if the channel is closed, or for a watch event while
+    /// `printwatches` is off.
     fn describe(&self, event: Result<Event, RecvError>) -> Option<Message> {
         Some(Message::Notice(match event {
             Ok(Event::Watch { name, path }) => {

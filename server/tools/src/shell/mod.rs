@@ -76,6 +76,7 @@ enum ShellError {
 
 type Outcome<T = ()> = Result<T, ShellError>;
 
+/// Fails with `reason` and the general exit code [`Exit::Failed`].
 fn refuse<T>(reason: impl Into<String>) -> Outcome<T> {
     refuse_as(Exit::Failed, reason)
 }
@@ -150,6 +151,7 @@ impl<L: Location> Shell<L> {
     }
 }
 
+/// The state of a running shell: its session, its line editor and its history.
 struct Interpreter {
     runtime: Handle,
     syntax: clap::Command,
@@ -166,6 +168,7 @@ struct Interpreter {
 }
 
 impl Interpreter {
+    /// Runs the command from the command line. If that sets a watch, waits for the watch's events.
     fn run_one(&mut self, command: Command) -> Outcome {
         let mut awaited = command.awaited_events();
         self.execute(Line::Command(command))?;
@@ -175,7 +178,8 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Stops at the first failure, because later commands may depend on it.
+    /// Runs the lines of standard input. Stops at the first failure, because later commands may
+    /// depend on it.
     fn run_script(&mut self) -> Outcome {
         for (number, line) in (1..).zip(io::stdin().lines()) {
             let result = self.run_line(&line?);
@@ -187,6 +191,7 @@ impl Interpreter {
         Ok(())
     }
 
+    /// Runs a person's input until `quit` or Ctrl-D. A failed command only prints its error.
     fn run_interactive(&mut self) -> Outcome {
         eprintln!("Connected. `help` lists the commands, Tab completes them, and Ctrl-D exits.");
         let prompt = match self.target.kubernetes() {
@@ -207,6 +212,8 @@ impl Interpreter {
         Ok(())
     }
 
+    /// Parses and runs one line, and prints the events that have arrived. Skips blank lines and
+    /// comments. Lines that may contain a password stay out of the history.
     fn run_line(&mut self, text: &str) -> Outcome {
         if self.has_quit || matches!(text.trim_start().chars().next(), None | Some('#')) {
             return Ok(());
@@ -270,7 +277,8 @@ impl Interpreter {
         Ok(())
     }
 
-    /// The editor has the keys that were typed ahead, and it handles Ctrl-C.
+    /// Asks a question, and returns whether the answer is yes. Uses the line editor if there is
+    /// one, because it has the keys that were typed ahead and handles Ctrl-C.
     fn confirm(&mut self, question: &str) -> io::Result<bool> {
         match &mut self.editor {
             Some(editor) => Ok(editor
@@ -287,7 +295,8 @@ impl Interpreter {
         }
     }
 
-    /// In an interactive shell, Ctrl-C ends only `work`.
+    /// Blocks until `work` is done. In an interactive shell, Ctrl-C cancels `work` instead of
+    /// ending the program.
     fn wait<T>(&self, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
         self.runtime.block_on(async {
             tokio::select! {
@@ -298,7 +307,8 @@ impl Interpreter {
         })
     }
 
-    /// Closes the session first: after a failure, commands must not go to the previous servers.
+    /// Opens a new session, at `servers` or else at the same servers. Closes the old session first:
+    /// after a failure, commands must not go to the previous servers.
     fn connect(&mut self, servers: Option<ConnectString>) -> Outcome {
         if let Some(servers) = servers {
             let Some(target) = self.target.with_servers(servers) else {

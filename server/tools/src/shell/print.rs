@@ -21,8 +21,8 @@ impl Printout {
         Printout { json, lines }
     }
 
-    /// JSON always has the stat, text only if `is_shown`. The text has zkCli's names, and JSON the
-    /// protocol's.
+    /// Adds a node's stat. JSON always has the stat, text only if `is_shown`. The text has zkCli's
+    /// names, and JSON the protocol's.
     pub(super) fn with_stat(mut self, stat: &Stat, is_shown: bool) -> Self {
         for (label, key, value) in [
             ("cZxid", "czxid", json!(stat.czxid.to_string())),
@@ -67,7 +67,10 @@ impl Printer {
         Ok(io::stdout().write_all(printout.render(self.format).as_bytes())?)
     }
 
-    /// Prints data unchanged if text goes to a pipe or a file, and otherwise returns its lines.
+    /// Writes `data` unchanged if text goes to a pipe or a file, and returns no lines. Otherwise
+    /// returns the lines for the caller to print: text or a hex dump. `is_last` says that the
+    /// command prints nothing more. A one-shot command then adds no newline, so its output is
+    /// exactly the data.
     pub(super) fn pass_through(self, data: &[u8], is_last: bool) -> Outcome<Vec<String>> {
         let mut out = io::stdout();
         if self.format == Output::Json || out.is_terminal() {
@@ -85,7 +88,8 @@ impl Printer {
     }
 }
 
-/// A node with `data` if its data is text, and otherwise with `dataBase64`.
+/// A node as JSON: with `data` if its data is text, and otherwise with `dataBase64`. `is_binary`
+/// forces `dataBase64`.
 pub(super) fn node_json(path: &str, data: Option<&[u8]>, is_binary: bool) -> Value {
     match data.map(str::from_utf8).transpose() {
         Ok(text) if !is_binary => json!({"path": path, "data": text}),
@@ -93,6 +97,8 @@ pub(super) fn node_json(path: &str, data: Option<&[u8]>, is_binary: bool) -> Val
     }
 }
 
+/// Formats data as lines of 16 bytes, each with the offset, the hexadecimal bytes and their ASCII
+/// text.
 pub(crate) fn hex_dump(data: &[u8]) -> Vec<String> {
     let line = |(index, bytes): (usize, &[u8])| {
         let hex: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();

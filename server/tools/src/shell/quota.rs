@@ -15,7 +15,8 @@ use zk_protocol::quota::{LIMIT_NODE, QUOTA_ROOT, StatsTrack, limit_path, stat_pa
 const LIMIT_KEYS: [&str; 4] = ["count", "bytes", "countHardLimit", "byteHardLimit"];
 const NO_LIMIT: i64 = -1;
 
-/// `limits` with the changes, which are in the order of [`LIMIT_KEYS`].
+/// The data of a limits node: `limits` with `changes` applied. The changes are in the order of
+/// [`LIMIT_KEYS`], and `None` keeps a limit.
 fn changed(mut limits: StatsTrack, changes: [Option<i64>; 4]) -> Vec<u8> {
     for (key, change) in LIMIT_KEYS.into_iter().zip(changes) {
         if let Some(limit) = change {
@@ -26,7 +27,8 @@ fn changed(mut limits: StatsTrack, changes: [Option<i64>; 4]) -> Vec<u8> {
 }
 
 impl Executor<'_> {
-    /// The content and the version of a node with limits or counts.
+    /// The content and the version of a node with limits or counts. `None` if the node does not
+    /// exist.
     async fn read_counts(self, node: &str) -> Outcome<Option<(StatsTrack, i32)>> {
         let Some((data, stat)) = unless(ErrorCode::NO_NODE, self.session.data(node).await)? else {
             return Ok(None);
@@ -35,11 +37,14 @@ impl Executor<'_> {
         Ok(Some((counts.unwrap_or_default(), stat.version)))
     }
 
+    /// The limits of the quota on `path`, and the version of their node. Fails if there is no
+    /// quota.
     async fn read_limits(self, path: &str) -> Outcome<(StatsTrack, i32)> {
         let limits = self.read_counts(&limit_path(path)).await?;
         limits.map_or_else(|| refuse_as(Exit::NotFound, format!("{path} has no quota")), Ok)
     }
 
+    /// Changes the limits of a quota, or creates the quota's nodes. Refuses nested quotas.
     pub(super) async fn set_quota(self, quota: SetQuota) -> Outcome {
         let (path, session) = (&quota.node.path, self.session);
         if path == "/" || is_same_or_below(path, "/zookeeper") {
@@ -105,6 +110,8 @@ impl Executor<'_> {
         self.out.print(Printout::new(json, lines))
     }
 
+    /// Removes the selected limits. If none is selected, deletes the quota's nodes and their empty
+    /// ancestors.
     pub(super) async fn delete_quota(self, quota: DelQuota) -> Outcome {
         let (path, session) = (&quota.node.path, self.session);
         let (node, (limits, version)) = (limit_path(path), self.read_limits(path).await?);

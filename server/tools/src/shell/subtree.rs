@@ -45,6 +45,8 @@ impl Node {
         Printout::new(json!({"path": self.path}), [text]).with_stat(&self.stat, false)
     }
 
+    /// Reads the node's stat, and its data if the walk needs that. Returns the names of its
+    /// children, or none at the walk's deepest level.
     async fn read(
         &mut self,
         session: &Session,
@@ -86,6 +88,7 @@ impl<'a> Walk<'a> {
         Walk { session, options, stack }
     }
 
+    /// The next node, or the error of reading it. `None` at the end of the walk.
     async fn next(&mut self) -> Option<Result<Node, RequestError>> {
         loop {
             let Some(children) = self.stack.last_mut()?.children.take() else {
@@ -112,6 +115,7 @@ impl<'a> Walk<'a> {
         }
     }
 
+    /// Reads the unread ones among the next [`PIPELINE_DEPTH`] nodes concurrently.
     async fn read_ahead(&mut self) {
         let (session, options) = (self.session, self.options);
         let next = self.stack.iter_mut().rev().take(PIPELINE_DEPTH);
@@ -123,7 +127,8 @@ impl<'a> Walk<'a> {
         .await;
     }
 
-    /// Continues after nodes that the user may not read, and then fails.
+    /// Calls `visit` for each node. Reports and skips the subtrees that the user may not read, and
+    /// then fails at the end with [`Exit::Partial`].
     async fn visit(mut self, mut visit: impl FnMut(Node) -> Outcome) -> Outcome {
         let mut result = Ok(());
         while let Some(node) = self.next().await {
@@ -175,6 +180,7 @@ impl Executor<'_> {
         Ok((paths, ephemeral))
     }
 
+    /// The question to ask before `deleteall`, with the number of nodes that it would delete.
     pub(super) async fn deletion_question(self, root: &str) -> Outcome<String> {
         let (paths, ephemeral) = self.plan_deletion(root).await?;
         let mut subject = printable(&self.session.absolute(root));
@@ -199,6 +205,9 @@ impl Executor<'_> {
         Ok(Some(self.target.superuser_command("restore", &[&absolute, "--at", &zxid])))
     }
 
+    /// Deletes a subtree, children first, with `batch` requests at a time. Stops after the first
+    /// batch with an error. On a terminal and in JSON, also prints the command that undoes the
+    /// deletion.
     pub(super) async fn delete_all(self, root: &str, batch: usize) -> Outcome {
         let (paths, ephemeral) = self.plan_deletion(root).await?;
         let is_json = self.out.format == Output::Json;
@@ -208,6 +217,7 @@ impl Executor<'_> {
             // Before the first deletion, so that it is on the screen however the process ends.
             eprintln!("To undo this deletion:\n  {undo}");
         }
+        // The version -1 matches any version.
         let delete = async |path| unless(ErrorCode::NO_NODE, self.session.delete(path, -1).await);
         let (mut deleted, total, mut failure) = (0, paths.len(), None);
         let progress = Progress::new("Deleting", total as u64);
@@ -280,6 +290,8 @@ impl Executor<'_> {
         Walk::new(self.session, &find.root.path, options).visit(print).await
     }
 
+    /// Runs `du`: prints the bytes and nodes of each subtree down to `depth_max`, the largest
+    /// first.
     pub(super) async fn sizes(self, root: &str, depth_max: usize) -> Outcome {
         let mut rows: Vec<(u64, u64, String)> = Vec::new();
         // The rows whose subtrees contain the current node.

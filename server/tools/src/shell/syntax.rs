@@ -168,7 +168,8 @@ pub(super) enum Command {
     Version,
 }
 
-/// With `-h`, data such as `-host` would print the help and succeed without a write.
+/// The option `--help` without `-h`. With `-h`, data such as `-host` would print the help and
+/// succeed without a write.
 fn help_without_short() -> Arg {
     let option = Arg::new("help").long("help").help("Print help");
     option.action(ArgAction::Help)

@@ -108,6 +108,8 @@ impl Content {
     }
 }
 
+/// Parses an export. Each node must be listed once, and after its parent. Without `with_acl`, ACLs
+/// are ignored.
 fn parse_export(bytes: &[u8], with_acl: bool) -> Result<Subtree, InvalidExport> {
     let entries: Vec<Entry> = serde_json::from_slice(bytes)?;
     let mut subtree = Subtree::new();
@@ -130,6 +132,7 @@ fn read_export(file: &Path, with_acl: bool) -> Outcome<Subtree> {
     parse_export(&read_file(file)?, with_acl).map_err(|error| file_error(file, error))
 }
 
+/// The absolute path for a path of an export, in which `/` stands for `root`.
 fn join(root: &str, relative: &str) -> String {
     match relative {
         "/" => root.to_owned(),
@@ -146,6 +149,8 @@ struct Change<'a> {
 }
 
 impl Executor<'_> {
+    /// Reads a node's data and stat, and its ACL if `with_acl`. `None` if the node does not exist.
+    /// Fails if the server hides a password's hash in the ACL.
     async fn read_content(self, path: &str, with_acl: bool) -> Outcome<Option<(Content, Stat)>> {
         let read = async {
             let (data, stat) = self.session.data(path).await?;
@@ -192,6 +197,8 @@ impl Executor<'_> {
         Ok(subtree)
     }
 
+    /// Writes a subtree to standard output or to a new file. Removes the file if the export is
+    /// incomplete.
     pub(super) async fn export(self, export: Export) -> Outcome {
         let Some(name) = &export.file else {
             return match self.write_export(&export, io::stdout()).await {
@@ -207,6 +214,7 @@ impl Executor<'_> {
         self.out.print(Printout::new(json!({"exported": count}), [format!("{count} exported")]))
     }
 
+    /// Writes the subtree's JSON array to `out`, and returns the number of nodes.
     async fn write_export(self, export: &Export, out: impl Write) -> Outcome<usize> {
         let (mut out, mut count) = (BufWriter::new(out), 0);
         let write = |path, content: Content| {
@@ -222,7 +230,8 @@ impl Executor<'_> {
         Ok(count)
     }
 
-    /// Checks the whole file and all existing nodes before the first write.
+    /// Creates the nodes of an export, and with `--overwrite` changes those that differ. Checks the
+    /// whole file and all existing nodes before the first write.
     pub(super) async fn import(self, import: Import) -> Outcome {
         let subtree = Vec::from_iter(read_export(&import.file, !import.no_acl)?);
         let mut changes = Vec::new();
@@ -268,6 +277,8 @@ impl Executor<'_> {
         ))
     }
 
+    /// What an import must do to give `path` this content. `None` if the node has it already. Fails
+    /// if the node is ephemeral.
     async fn plan(self, path: String, content: &Content) -> Outcome<Option<Change<'_>>> {
         let existing = self.read_content(&path, !content.acl.is_empty()).await?;
         if existing.iter().any(|(_, stat)| stat.ephemeral_owner.0 != 0) {
@@ -280,6 +291,8 @@ impl Executor<'_> {
         Ok(is_needed.then_some(Change { path, content, existing }))
     }
 
+    /// Creates the node, or writes its fields that differ. A write fails if another client has
+    /// changed that field since the plan.
     async fn apply(self, change: &Change<'_>) -> Result<(), RequestError> {
         let (path, Content { data, acl }) = (&change.path, change.content);
         let Some((stat, fields)) = &change.existing else {
@@ -302,7 +315,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Prints the same form as `snapshot compare`.
+    /// Prints the nodes that differ, in the same form as `snapshot compare`. Fails if there are
+    /// any.
     pub(super) async fn diff(self, diff: Diff) -> Outcome {
         let right = match diff.file {
             Some(file) => read_export(&file, !diff.no_acl)?,

@@ -15,7 +15,8 @@ fn shell_line(words: Vec<&str>) -> String {
 }
 
 impl Kubectl {
-    /// Names the context even if it is the current one, which may be another when a person pastes.
+    /// The options that select this context and kubeconfig again. They name even the current
+    /// context, because another one may be current when a person pastes the command.
     pub(super) fn selection(&self) -> Vec<String> {
         option_words([
             ("--context", self.context.clone()),
@@ -23,7 +24,7 @@ impl Kubectl {
         ])
     }
 
-    /// Runs kubectl in this context and namespace.
+    /// The command line that runs kubectl with `arguments` in this context and namespace.
     pub(crate) fn advice(&self, arguments: &[&str]) -> String {
         let (mut words, selection) = ([&["kubectl"], arguments].concat(), self.selection());
         words.extend(self.namespace.iter().flat_map(|namespace| ["-n", namespace]));
@@ -33,19 +34,20 @@ impl Kubectl {
 }
 
 impl Kubernetes {
-    /// Uses the resource's full name, because pravega's resource has the same short ones.
+    /// The command line that applies kubectl's `verb` to this ZooKeeperCluster. It uses the
+    /// resource's full name, because pravega's resource has the same short names.
     pub(crate) fn command(&self, verb: &str, options: &[&str]) -> String {
         self.kubectl.advice(&[&[verb, CLUSTERS, self.name()], options].concat())
     }
 
-    /// Changes these fields of the spec, and no others.
+    /// The command line that changes these fields of the spec, and no others.
     pub(crate) fn patch_command(&self, spec: &Value) -> String {
         self.command("patch", &["--type", "merge", "-p", &json!({"spec": spec}).to_string()])
     }
 }
 
 impl Target {
-    /// Runs a tool on this ensemble.
+    /// The command line that runs `tool` on this ensemble, with the same connection options.
     pub(crate) fn command(&self, tool: &str, arguments: &[&str]) -> String {
         let own_name = std::env::args_os().next().unwrap_or_default();
         let own_name = own_name.to_string_lossy();
@@ -61,6 +63,7 @@ impl Target {
         shell_line(words)
     }
 
+    /// Whether the login names the superuser. This does not check the password.
     pub(super) fn is_superuser(&self) -> bool {
         matches!(&self.login, Some(Login::Digest(proof)) if proof.split(':').next() == Some(SUPERUSER))
     }
@@ -73,7 +76,8 @@ impl Target {
         }
     }
 
-    /// As [`Target::command`], for a tool that needs the superuser.
+    /// The command line for a tool that needs the superuser. Unlike [`Target::command`], it selects
+    /// `--user super` where the current options would not log in as the superuser.
     pub(crate) fn superuser_command(&self, tool: &str, arguments: &[&str]) -> String {
         let mut target = self.clone();
         if self.kubernetes().is_none() && self.observer.is_none() && !self.is_superuser() {
@@ -110,7 +114,8 @@ impl Target {
     }
 }
 
-/// After the hyphen, Zabra has its own version, and Apache's has a commit (`Version.java`).
+/// Whether the version line of `srvr` is Zabra's. After the hyphen, Zabra has its own version
+/// number, and Apache's server has a commit (`Version.java`).
 fn has_own_version(line: &str) -> bool {
     line.split(['-', ','])
         .nth(1)

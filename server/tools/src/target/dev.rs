@@ -39,7 +39,8 @@ impl DevEnsemble {
         serde_json::from_str(&io::read_to_string(file).ok()?).ok()
     }
 
-    /// Tools find this ensemble until the returned file is closed.
+    /// Writes and locks the record. Fails if another `dev` holds the lock. Tools find this ensemble
+    /// until the returned file is closed.
     pub fn publish(&self) -> io::Result<File> {
         let file = open_private(&create_state_dir()?.join(FILE))?;
         loop {
@@ -75,6 +76,7 @@ impl DevEnsemble {
     }
 }
 
+/// Whether a running `dev` holds the file's exclusive lock.
 fn is_claimed(file: &File) -> bool {
     let result = file.try_lock_shared().map(|()| file.unlock());
     matches!(result, Err(TryLockError::WouldBlock))

@@ -13,7 +13,8 @@ use zk_client::{RESPONSE_BYTES_MAX, within};
 use zk_protocol::jute::Record;
 
 impl Target {
-    /// Succeeds only if the stream is complete. The timeout applies to each item.
+    /// Requests a stream from a member as the superuser, and passes each item to `visit`. Succeeds
+    /// only if the stream is complete. The timeout applies to each item.
     pub(crate) async fn read_items(
         &self,
         member: &MemberAddress,
@@ -51,6 +52,8 @@ impl Target {
     }
 }
 
+/// Reads one frame: a 4-byte length and an item. `None` for an empty frame, which does not end the
+/// stream.
 async fn read_item(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Item>> {
     let mut bytes = match input.read_u32().await? as usize {
         0 => return Ok(None),

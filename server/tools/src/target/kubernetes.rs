@@ -42,6 +42,7 @@ pub(crate) struct KubectlOptions {
 }
 
 impl KubectlOptions {
+    /// A kubectl with these options. Without `--context`, it keeps the context that is current now.
     pub(crate) async fn resolve(&self) -> Kubectl {
         let KubectlOptions { namespace, context, kubeconfig } = self.clone();
         let mut kubectl = Kubectl { namespace, context, kubeconfig, timeout: None };
@@ -93,6 +94,8 @@ impl Location for ClusterOptions {
 }
 
 impl ClusterOptions {
+    /// Reads the password of `--user`, or else of the superuser, from its Secret. `None` with
+    /// `--anonymous`, or if no user is named and the superuser's password can't be read.
     async fn login(&self, cluster: &Kubernetes) -> Result<Option<Login>, TargetError> {
         if self.anonymous {
             return Ok(None);
@@ -109,6 +112,7 @@ impl ClusterOptions {
     }
 }
 
+/// Parses the argument `CLUSTER`, and refuses a node's path in its place.
 fn cluster_name(text: &str) -> Result<String, &'static str> {
     if text.starts_with('/') {
         return Err("this is a path, but the cluster's name comes first");
@@ -116,6 +120,7 @@ fn cluster_name(text: &str) -> Result<String, &'static str> {
     Ok(text.to_owned())
 }
 
+/// The only ZooKeeperCluster in kubectl's `list`. Fails if there are none or several.
 fn only_cluster(kubectl: &Kubectl, list: &Value) -> Result<Value, TargetError> {
     let (exit, text) = match elements(&list["items"]) {
         [cluster] => return Ok(cluster.clone()),
@@ -131,10 +136,12 @@ fn only_cluster(kubectl: &Kubectl, list: &Value) -> Result<Value, TargetError> {
     Err(TargetError::Kubernetes(exit, text))
 }
 
+/// The elements of a JSON array. Empty for any other value.
 pub(crate) fn elements(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
+/// The content of a JSON string. Empty for any other value.
 pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
@@ -143,6 +150,8 @@ pub(crate) fn name(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
+/// The AdminServers of the members in the status of `cluster`, which may be newer than
+/// `from.resource`. Fails if the cluster is stopped or has no members yet.
 pub(super) fn members(
     from: &Kubernetes,
     cluster: &ClusterResource,
@@ -162,6 +171,7 @@ pub(super) fn members(
 /// Locked while the forwarder starts, so that concurrent requests share it.
 type ForwarderSlot = Arc<tokio::sync::Mutex<Option<Forwarder>>>;
 
+/// A ZooKeeperCluster, and the forwarded ports of its pods.
 pub(crate) struct Kubernetes {
     /// The ZooKeeperCluster at the start of the program.
     pub(crate) resource: ClusterResource,
@@ -179,7 +189,8 @@ impl Kubernetes {
         self.resource.namespace()
     }
 
-    /// `resource` may be newer than `self.resource`.
+    /// Fails if the cluster is scaled to 0, with the command that starts it again. `resource` may
+    /// be newer than `self.resource`.
     pub(crate) fn require_started(&self, resource: &ClusterResource) -> Result<(), TargetError> {
         if resource.spec.replicas != 0 {
             return Ok(());
@@ -192,6 +203,7 @@ impl Kubernetes {
         Err(TargetError::Kubernetes(Exit::Unavailable, text))
     }
 
+    /// Reads the pods that have the cluster's label.
     pub(crate) async fn pods(&self) -> Result<Vec<Value>, TargetError> {
         let selector = format!("--selector={LABEL_CLUSTER}={}", self.name());
         let list = self.kubectl.get(&["pods", &selector]).await?;
@@ -202,6 +214,7 @@ impl Kubernetes {
         members(self, &self.read_again().await?)
     }
 
+    /// Reads the ZooKeeperCluster as it is now. `self.resource` stays unchanged.
     pub(crate) async fn read_again(&self) -> Result<ClusterResource, TargetError> {
         Ok(self.kubectl.get(&[CLUSTERS, self.name()]).await?.into())
     }
@@ -212,6 +225,8 @@ impl Kubernetes {
         Some(self.kubectl.run(&whoami).await.ok()?.trim().to_owned())
     }
 
+    /// Reads a user's password from the Secret that the spec names, or else from the Secret that
+    /// the operator generates.
     async fn password(&self, user: &str) -> Result<String, TargetError> {
         let (cluster, auth) = (self.name(), self.resource.spec.auth.clone().unwrap_or_default());
         let mut users = auth.users.into_iter().flatten();
@@ -257,6 +272,7 @@ impl Kubernetes {
         TcpStream::connect(address).await
     }
 
+    /// Drops the forwarder to a pod's port, so that the next connection starts a new one.
     pub(super) fn stop_forwarding(&self, to: &HostPort) {
         self.forwarders.lock().remove(to);
     }
@@ -269,9 +285,10 @@ struct Forwarder {
     _watchdog: Child,
 }
 
-/// Starts a process group that is killed when the watchdog's input closes: on drop, or when this
-/// program ends in any way. A parent-death signal would miss a kubectl behind a wrapper, such as
-/// snap's. The group also keeps the terminal's Ctrl-C away from kubectl.
+/// Starts a watchdog in a new process group, and returns it with the group's id. The group is
+/// killed when the watchdog's input closes: on drop, or when this program ends in any way. A
+/// parent-death signal would miss a kubectl behind a wrapper, such as snap's. The group also keeps
+/// the terminal's Ctrl-C away from kubectl.
 fn start_watchdog() -> io::Result<(Child, i32)> {
     let watchdog = Command::new("/bin/sh")
         .args(["-c", "trap '' HUP TTIN TTOU; read -r _; kill -s KILL 0"])
@@ -284,6 +301,7 @@ fn start_watchdog() -> io::Result<(Child, i32)> {
     Ok((watchdog, group.cast_signed()))
 }
 
+/// Runs kubectl with a fixed namespace, context and kubeconfig.
 #[derive(Clone)]
 pub(crate) struct Kubectl {
     pub(super) namespace: Option<String>,
@@ -294,7 +312,7 @@ pub(crate) struct Kubectl {
 }
 
 impl Kubectl {
-    /// A cluster that this kubectl has read, without a login.
+    /// The target for a cluster that this kubectl has read, without a login.
     pub(crate) fn into_target(mut self, resource: ClusterResource, timeout: Duration) -> Target {
         self.namespace.get_or_insert_with(|| resource.namespace().to_owned());
         self.timeout = Some(timeout);
@@ -303,6 +321,8 @@ impl Kubectl {
         Target { selection, ..Target::new(Route::Kubernetes(Arc::new(cluster)), None, timeout) }
     }
 
+    /// Prepares a kubectl process with these options and piped output. The process is killed on
+    /// drop.
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
         let Kubectl { namespace, context, kubeconfig, .. } = self;
@@ -313,18 +333,22 @@ impl Kubectl {
         command
     }
 
+    /// Runs kubectl, and returns its standard output.
     pub(crate) async fn run(&self, arguments: &[&str]) -> Result<String, TargetError> {
         let output = self.run_with_input(arguments, "").await?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Fails if the object exists. A later `kubectl apply` removes the fields that it lacks.
+    /// Creates an object, and fails if it exists. The configuration is saved, so that a later
+    /// `kubectl apply` removes the fields that the applied manifest lacks.
     pub(crate) async fn create(&self, object: &Value) -> Result<(), TargetError> {
         self.run_with_input(&["create", "--save-config", "--filename=-"], &object.to_string())
             .await
             .map(drop)
     }
 
+    /// Runs kubectl with `input` on its standard input. Fails if kubectl fails or exceeds the
+    /// timeout.
     pub(crate) async fn run_with_input(
         &self,
         arguments: &[&str],
@@ -348,6 +372,7 @@ impl Kubectl {
         }
     }
 
+    /// Runs `kubectl get` with the arguments `what`, and parses the JSON.
     pub(crate) async fn get(&self, what: &[&str]) -> Result<Value, TargetError> {
         let text = self.run(&[&["get"], what, &["--output=json"]].concat()).await?;
         Self::parse(text.as_bytes())
@@ -364,6 +389,8 @@ impl Kubectl {
         Kubectl { namespace: Some(namespace.to_owned()), ..self.clone() }
     }
 
+    /// Starts `kubectl port-forward` to a pod's port, and waits until kubectl prints the local
+    /// address.
     async fn forward(&self, to: &HostPort) -> io::Result<Forwarder> {
         let (pod, port) = (format!("pod/{}", to.host), format!(":{}", to.port));
         let mut command = self.command(&["port-forward", &pod, &port, "--address=127.0.0.1"]);
@@ -384,6 +411,7 @@ impl Kubectl {
     }
 }
 
+/// Reads and drops `output` in the background.
 fn discard(mut output: impl AsyncRead + Send + Unpin + 'static) {
     tokio::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
 }
@@ -415,7 +443,8 @@ pub(crate) fn failure(output: &std::process::Output) -> io::Error {
     io::Error::other(text)
 }
 
-/// kubectl exits with 1 for every error, so only its text tells the kind.
+/// Chooses the exit code for kubectl's error `text`. kubectl exits with 1 for every error, so only
+/// the text shows the kind. The first kind that matches wins.
 fn kubectl_error(text: String) -> TargetError {
     let kinds: [(Exit, &[&str]); 4] = [
         (
@@ -433,7 +462,8 @@ fn kubectl_error(text: String) -> TargetError {
     TargetError::Kubernetes(kind.map_or(Exit::Failed, |kind| kind.0), text)
 }
 
-/// klog begins a line with its level and date, such as `E1229`.
+/// Whether the line is from kubectl's own log. klog begins a line with its level and date, such as
+/// `E1229`.
 fn is_log_line(line: &str) -> bool {
     let date = line.strip_prefix(['I', 'W', 'E']).and_then(|rest| rest.get(..4));
     date.is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()))

@@ -24,6 +24,7 @@ pub trait FindMember {
     fn find() -> Option<LocalMember>;
 }
 
+/// Servers on this machine whose superuser's password this user can read.
 #[derive(Clone)]
 pub(super) enum Local {
     Dev(DevEnsemble),
@@ -56,7 +57,8 @@ impl Local {
     }
 }
 
-/// Source: Linux's `proc_net_tcp.rst`. Listening sockets come first, and have the state `0A`.
+/// The Unix users whose sockets listen on the TCP `port`. Empty if `/proc` can't be read. Source:
+/// Linux's `proc_net_tcp.rst`. Listening sockets come first, and have the state `0A`.
 pub(super) fn listening_users(port: u16) -> Vec<u32> {
     let (suffix, mut users) = (format!(":{port:04X}"), Vec::new());
     for table in ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().flat_map(File::open) {

@@ -152,7 +152,7 @@ impl MemberAddress {
     }
 }
 
-/// The superuser always logs in with the scheme `digest`.
+/// A login by SASL, or with the scheme `digest` if `is_digest`. The superuser always uses `digest`.
 fn login_with(credentials: Credentials, is_digest: bool) -> Login {
     if is_digest || credentials.name == SUPERUSER {
         Login::Digest(format!("{}:{}", credentials.name, credentials.password))
@@ -167,6 +167,7 @@ fn option_words<const N: usize>(options: [(&str, Option<String>); N]) -> Vec<Str
     pairs.flatten().collect()
 }
 
+/// How the members are reached: by their addresses, or through kubectl.
 #[derive(Clone)]
 enum Route {
     Direct {
@@ -232,11 +233,13 @@ impl Target {
         }
     }
 
-    /// For the commands that only the plugin has.
+    /// The target's ZooKeeperCluster, for the commands that only the plugin has. Panics for a
+    /// target that is not on Kubernetes.
     pub(crate) fn cluster(&self) -> &Kubernetes {
         self.kubernetes().expect("the plugin's targets are on Kubernetes")
     }
 
+    /// Whether the connect string ends with a path.
     pub(crate) fn has_chroot(&self) -> bool {
         matches!(&self.route, Route::Direct { servers, .. } if !servers.root.is_empty())
     }
@@ -330,7 +333,8 @@ impl Target {
         }
     }
 
-    /// A member trusts a forwarded port only if the request names no other host.
+    /// The HTTP header `Host` for a request to `member`. A member trusts a forwarded port only if
+    /// the request names no other host.
     fn host_header(&self, member: &MemberAddress) -> String {
         match self.route {
             Route::Kubernetes(_) => "localhost".to_owned(),
@@ -338,6 +342,8 @@ impl Target {
         }
     }
 
+    /// The `user:password` to send to a member's AdminServer. `None` without a `digest` login, or
+    /// if TLS is configured but this AdminServer has none.
     fn proof_for(&self, member: &MemberAddress) -> Option<String> {
         if let Some(observer) = &self.observer {
             return Some(format!("{SUPERUSER}:{}", observer.password));
@@ -358,6 +364,8 @@ impl Target {
         }
     }
 
+    /// Sends an HTTP request to a member's AdminServer, and parses the JSON page. `proof` is the
+    /// `user:password` to send. A page with an `error` fails even if its status is 200.
     async fn request<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -410,6 +418,8 @@ impl Target {
         result
     }
 
+    /// Opens a connection, with TLS if the endpoint uses it. For a server on this machine, first
+    /// checks who owns the port.
     async fn open_stream(&self, to: &Endpoint) -> io::Result<Stream> {
         let HostPort { host, port } = &to.address;
         let stream = match self.kubernetes() {
@@ -433,9 +443,9 @@ impl Target {
     }
 }
 
-/// The members on the page `/member` of `first`. `None` if members share a host, because their
-/// AdminServers then have ports that no configuration lists. `None` for an unlisted observer too: its
-/// members do not know its password.
+/// The AdminServers of all members in the `report` of `first`, assuming that all use the port of
+/// `first`. `None` if members share a host, because their AdminServers then have ports that no
+/// configuration lists. `None` for an unlisted observer too: the members do not know its password.
 fn configured_members(first: &MemberAddress, report: &MemberReport) -> Option<Vec<MemberAddress>> {
     if report.server_id.is_unlisted() {
         return None;

@@ -111,6 +111,7 @@ impl<T: ClientTls + 'static, M: FindMember> Location for AddressOptions<T, M> {
 }
 
 impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
+    /// The given options as words of a command line, for the commands that a tool suggests.
     fn selection(&self) -> Vec<String> {
         let admins = self.admin.iter().map(|MemberAddress { name, endpoint, .. }| {
             format!("{}{name}", if endpoint.uses_tls { "https://" } else { "" })
@@ -124,7 +125,8 @@ impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
         words
     }
 
-    /// Takes the addresses of `dev` or the installed member, unless an option describes other servers.
+    /// Sets `--server` and `--admin` to the addresses of `dev` or the installed member, and returns
+    /// which one it found. `None` if there is neither, or if an option describes other servers.
     fn default_to_local(&mut self) -> Option<Local> {
         let has_tls = self.client.tls || self.client.cacert.is_some() || self.client.cert.is_some();
         if self.server.is_some() || !self.admin.is_empty() || has_tls {
@@ -179,6 +181,8 @@ impl<T: ClientTls + 'static> ClientOptions<T> {
         words
     }
 
+    /// Loads the TLS stores, and fills in missing addresses. Without `servers`, uses the hosts of
+    /// `admins`, or else localhost. Without `admins`, uses the hosts of `servers`.
     fn route(
         &self,
         mut servers: ConnectString,
@@ -208,6 +212,8 @@ impl<T: ClientTls + 'static> ClientOptions<T> {
         Ok(Route::Direct { servers, uses_tls, admins, tls })
     }
 
+    /// The login of `--user`, with the password from its file or from the environment. `None`
+    /// without `--user`.
     fn login(&self) -> Result<Option<Login>, TargetError> {
         let Some(name) = self.user.clone() else {
             return Ok(None);
@@ -252,6 +258,7 @@ impl ConnectString {
         ConnectString { root: String::new(), ..self }
     }
 
+    /// The servers' client ports. A host without a port gets 2181, or 2281 with TLS.
     pub(super) fn endpoints(&self, uses_tls: bool) -> Vec<Endpoint> {
         let default = if uses_tls { SECURE_CLIENT_PORT } else { CLIENT_PORT };
         let hosts = self.hosts.iter();
@@ -260,6 +267,7 @@ impl ConnectString {
     }
 }
 
+/// Parses a value of `--admin`: `HOST[:PORT]`, which may begin with `http://` or `https://`.
 fn admin_server(text: &str) -> Result<MemberAddress, String> {
     let secure = text.strip_prefix("https://");
     let address = secure.or(text.strip_prefix("http://")).unwrap_or(text);
@@ -267,6 +275,7 @@ fn admin_server(text: &str) -> Result<MemberAddress, String> {
     Ok(MemberAddress::at(&host, port.unwrap_or(ADMIN_PORT), secure.is_some()))
 }
 
+/// Parses `HOST` or `HOST:PORT`. An IPv6 address must be in brackets, which the result lacks.
 fn host_and_port(text: &str) -> Result<(String, Option<u16>), String> {
     let invalid = || format!("`{text}` must be HOST, HOST:PORT or [IPV6]:PORT");
     let (host, port) = match text.rsplit_once(':') {

@@ -6,8 +6,9 @@ use zk_auth::member_proof::{Challenge, Prover};
 use zk_auth::password_hash::PasswordHash;
 
 impl Target {
-    /// Call this before the password is sent. An address that the user has named needs no proof, and
-    /// neither does one with TLS.
+    /// Makes the program at a guessed address prove that it knows the password's digest. Call this
+    /// before the password is sent. An address that the user has named needs no proof, and neither
+    /// does one with TLS.
     pub(super) async fn check_member(&self, member: &MemberAddress) -> Result<(), TargetError> {
         let (Some(id), Some(credentials)) = (member.guessed_for, self.proof_for(member)) else {
             return Ok(());
@@ -28,6 +29,7 @@ impl Target {
                 Ok(Proof { proof, .. }) if challenge.accepts(Prover::Member, &digest, &proof) => {
                     return Ok(());
                 }
+                // The member has refused this digest, so try the next algorithm.
                 Err(TargetError::Page { status: 403, .. }) => {}
                 Ok(_) | Err(TargetError::Page { .. }) => break,
                 Err(error) => return Err(error),

@@ -36,7 +36,9 @@ where
     }
 }
 
-/// Skips a field with a value of a later release, so that an outdated plugin still helps in an outage.
+/// Parses the `metadata`, `spec` or `status` of an object. Warns about a field that can't be
+/// parsed, such as one with a value of a later release, and skips it. So an outdated plugin still
+/// helps in an outage.
 fn parse_part<T: Default + DeserializeOwned + Serialize>(object: &Value, part: &str) -> T {
     if let Ok(parsed) = T::deserialize(&object[part]) {
         return parsed;
@@ -67,7 +69,8 @@ impl<Spec, Status> Resource<Spec, Status> {
         self.metadata.namespace.as_deref().unwrap_or_default()
     }
 
-    /// `None` if the condition is missing, or describes an earlier generation.
+    /// The condition of this type. `None` if the condition is missing, or describes an earlier
+    /// generation.
     fn current<'a>(
         &self,
         conditions: Option<&'a [Condition]>,
@@ -79,6 +82,7 @@ impl<Spec, Status> Resource<Spec, Status> {
 }
 
 impl ClusterResource {
+    /// The condition of this type. `None` if it is missing, or describes an earlier generation.
     pub(crate) fn condition(&self, type_: &str) -> Option<&Condition> {
         self.current(self.status.conditions.as_deref(), type_)
     }
@@ -101,6 +105,7 @@ impl ClusterResource {
 }
 
 impl BackupResource {
+    /// The condition `Ready`. `None` if it is missing, or describes an earlier generation.
     pub(crate) fn ready(&self) -> Option<&Condition> {
         self.current(self.status.conditions.as_deref(), "Ready")
     }

@@ -7,7 +7,8 @@ use std::io::ErrorKind;
 use zk_client::{Connector, Handshake, Session, SessionOptions};
 
 impl Target {
-    /// The target adds its login, person, root and timeouts to `options`.
+    /// Opens a client session at any server. Fails if the superuser's password is wrong. The target
+    /// adds its login, person, root and timeouts to `options`.
     pub(crate) async fn open_session(
         &self,
         mut options: SessionOptions,
@@ -37,6 +38,7 @@ impl Target {
         Ok(session)
     }
 
+    /// The client ports to try: those of the connect string, or those of the members' pods.
     async fn client_endpoints(&self) -> Result<Vec<Endpoint>, TargetError> {
         if let Route::Direct { servers, uses_tls, .. } = &self.route {
             return Ok(servers.endpoints(*uses_tls));
@@ -50,7 +52,7 @@ impl Target {
     }
 }
 
-/// `None` for root, which names no person.
+/// The Unix user who runs this program, also behind sudo. `None` for root, which names no person.
 fn unix_user() -> Option<String> {
     env::var("SUDO_USER").or_else(|_| env::var("USER")).ok().filter(|name| name != "root")
 }
@@ -65,7 +67,7 @@ impl Connector for RoundRobin {
     type Stream = Stream;
     type Error = TargetError;
 
-    /// Tries each server once.
+    /// Tries each server once, and returns the first connection whose handshake succeeds.
     async fn connect(&mut self, handshake: &mut Handshake) -> Result<Stream, TargetError> {
         let servers = self.target.client_endpoints().await?;
         let (mut reasons, mut denials) = (Vec::new(), 0);

@@ -39,7 +39,8 @@ impl Advice {
     }
 }
 
-/// `live` has the settings that the members have applied.
+/// How to limit a client or user that floods the ensemble, and how to lift each limit that `top`
+/// proposed earlier. `live` has the settings that the members have applied.
 pub(super) fn advice(target: &Target, view: &View, live: &Settings) -> Vec<Advice> {
     let flood = MEASURES.into_iter().find_map(|measure| flood(target, view, live, measure));
     let limits = live.iter().filter_map(|(key, user)| {
@@ -55,6 +56,9 @@ pub(super) fn advice(target: &Target, view: &View, live: &Settings) -> Vec<Advic
     flood.into_iter().chain(limits).collect()
 }
 
+/// Advice about the client, or else the user, that causes more than half of `measure` and more than
+/// `rate_min` per second. `None` if there is none. The advice has no steps if a limit exists
+/// already, or if no safe limit can be written.
 fn flood(
     target: &Target,
     view: &View,
@@ -115,7 +119,7 @@ fn flood(
     Some(Advice { finding, steps: vec![Step { purpose, command }, lift(target, &limit, &keys)] })
 }
 
-/// `limit.NAME` that neither the members nor the spec have.
+/// A name `limit.top-USER-N` for a new limit, which neither the members nor the spec use.
 fn unused_name(target: &Target, live: &Settings, user: &str) -> Option<String> {
     let spec = target.kubernetes().and_then(|cluster| cluster.resource.spec.config.as_ref());
     let keys = || live.keys().chain(spec.into_iter().flat_map(|config| config.keys()));
@@ -124,10 +128,12 @@ fn unused_name(target: &Target, live: &Settings, user: &str) -> Option<String> {
     names.find(|limit| !keys().any(|key| belongs_to(key, limit)))
 }
 
+/// Whether `key` is a field of `limit`, as `limit.a.user` is of `limit.a`.
 fn belongs_to(key: &str, limit: &str) -> bool {
     key.rsplit_once('.').is_some_and(|(name, _)| name == limit)
 }
 
+/// The step that removes all keys of `limit` that `settings` has.
 fn lift(target: &Target, limit: &str, settings: &Settings) -> Step {
     let keys = settings.iter().filter(|(key, _)| belongs_to(key, limit));
     let (purpose, command) = if let Some(cluster) = target.kubernetes() {

@@ -20,7 +20,8 @@ use zk_admin_api::usage::{Measure, Window};
 
 const KEYS: &str = "q quit   s sort by the next column   w minute or hour";
 
-/// Returns the last view.
+/// Redraws the view and handles keys until the person quits or a signal arrives. Returns the last
+/// view.
 pub(super) async fn run(target: &Target, mut options: Options) -> Result<View, TopError> {
     let mut poller = Poller::new(target).await?;
     let mut terminated = signal(SignalKind::terminate())?;
@@ -75,6 +76,7 @@ impl Screen {
         Ok(screen)
     }
 
+    /// Draws the view with as many rows in each list as fit on the terminal.
     fn draw(&self, view: &View, sort: Measure) -> io::Result<()> {
         // A container's terminal may have no size at first.
         let size = terminal::size().ok().filter(|(_, height)| *height > 0);

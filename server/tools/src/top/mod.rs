@@ -97,6 +97,8 @@ fn print_advice(view: &View) -> io::Result<()> {
     view.advice.iter().try_for_each(|advice| io::stdout().write_all(advice.text().as_bytes()))
 }
 
+/// Prints a view after each interval, for ever. With `once`, ends after the first view, with
+/// [`Exit::Partial`] if a member has a problem.
 async fn print(
     target: &Target,
     options: Options,

@@ -3,7 +3,8 @@
 use crate::target::{Kubernetes, elements, name};
 use std::net::IpAddr;
 
-/// `namespace/name`. Searches only the cluster's namespace if the person may not list all pods.
+/// The running pod with this IP address, as `namespace/name`. Searches only the cluster's namespace
+/// if the person may not list all pods.
 pub(super) async fn pod_at(cluster: &Kubernetes, address: IpAddr) -> Option<String> {
     // A pod that has ended still shows its former address.
     let selector = format!("--field-selector=status.podIP={address},status.phase=Running");

@@ -18,12 +18,14 @@ const POD_ROWS: usize = 3;
 const POD_LOOKUPS_MAX: usize = 32;
 const POD_AGE_MAX: Duration = Duration::from_secs(60);
 
+/// The result of one of the poller's requests.
 enum Answer {
     Pod(IpAddr, Option<String>),
     Members(Result<Vec<MemberAddress>, TargetError>),
     Reading(MemberAddress, Result<Box<Reading>, TargetError>),
 }
 
+/// The members' latest readings, and the requests that are under way.
 pub(super) struct Poller<'a> {
     target: &'a Target,
     members: BTreeMap<MemberAddress, MemberReadings>,
@@ -46,6 +48,7 @@ impl<'a> Poller<'a> {
         Ok(poller)
     }
 
+    /// Replaces the list of members, and keeps the readings of those that remain.
     fn set_members(&mut self, members: Vec<MemberAddress>) {
         self.members.retain(|member, _| members.contains(member));
         for member in members {
@@ -84,7 +87,8 @@ impl<'a> Poller<'a> {
         }
     }
 
-    /// Waits for the next answer; false if no request is pending. Safe to cancel.
+    /// Waits for the next answer and stores it. Returns `false` at once if no request is pending.
+    /// Safe to cancel.
     pub(super) async fn receive(&mut self) -> bool {
         match self.pending.next().await {
             None => return false,
@@ -116,6 +120,7 @@ impl<'a> Poller<'a> {
         true
     }
 
+    /// Reads each member once, looks up the pods of the busiest clients, and waits for all answers.
     pub(super) async fn read_all(&mut self, options: Options) {
         self.request(options.window);
         while self.receive().await {}
@@ -123,6 +128,7 @@ impl<'a> Poller<'a> {
         while self.receive().await {}
     }
 
+    /// Fails if the last request to every member has failed.
     pub(super) fn require_an_answer(&self) -> Result<(), TopError> {
         let errors: Option<Vec<_>> =
             self.members.values().map(|member| member.error.as_ref()).collect();
@@ -135,6 +141,7 @@ impl<'a> Poller<'a> {
         ))
     }
 
+    /// Derives the view from the latest readings, with the known pods and the advice.
     pub(super) fn view(&self, options: Options) -> View {
         let members: Vec<_> = self
             .members

@@ -11,7 +11,8 @@ const MEMBER_HEADINGS: [&str; 7] =
     ["LAG", "REQ/S", "READ MS", "WRITE MS", "FSYNC MS", "CONNS", "DISK FREE"];
 const LOAD_HEADINGS: [&str; 6] = ["SHARE", "REQ/S", "BYTES/S", "WATCH/S", "MS/S", "LIMITED/S"];
 
-/// With at most `rows` rows in each list of load. Names are cut to fit `width`.
+/// The title, the table of members, and the lists of load with at most `rows` rows each. Names are
+/// cut to fit `width`.
 pub(super) fn lines(view: &View, sort: Measure, rows: usize, width: usize) -> Vec<Line> {
     let title =
         format!("Load of the last {}, by {sort}: {}", view.window, printable(&view.ensemble));
@@ -97,6 +98,7 @@ fn member_cells(member: &MemberRow) -> [String; 7] {
     cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
 }
 
+/// Formats a rate or a time: with one decimal below 10, and as `<0.1` if it is tiny but not zero.
 fn number(value: f64) -> String {
     match value {
         0.0 | 10.0.. => format!("{value:.0}"),
@@ -105,6 +107,8 @@ fn number(value: f64) -> String {
     }
 }
 
+/// Formats rows as aligned columns, and cuts the labels to fit `width`. A blank line precedes each
+/// heading.
 fn align<const N: usize>(rows: &[Row<N>], width: usize) -> Vec<Line> {
     /// Holds a member's address and role.
     const LABEL_WIDTH_MIN: usize = 28;

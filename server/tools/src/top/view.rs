@@ -81,6 +81,8 @@ impl Rates {
         self.0[measure as usize]
     }
 
+    /// Adds the rates of `counts`, which were measured over `seconds`. Converts time from
+    /// nanoseconds to milliseconds.
     fn add(&mut self, counts: Counts, seconds: u64) {
         for (rate, measure) in self.0.iter_mut().zip(Measure::ALL) {
             let unit = if measure == Measure::Time { 1e6 } else { 1.0 };
@@ -142,6 +144,8 @@ impl View {
     }
 }
 
+/// Sums one list of the members' reports by key. The row with the highest rate of `sort` comes
+/// first.
 fn merge<K: Ord + Clone>(
     reports: &[&UsageReport],
     sort: Measure,
@@ -168,10 +172,12 @@ fn without_repeats(mut rows: Vec<LoadRow<String>>) -> Vec<LoadRow<String>> {
 }
 
 impl MemberReadings {
+    /// For how many seconds the request has been pending, once that is at least [`STALE_S`].
     fn stale_seconds(&self, now: Instant) -> Option<u64> {
         Some((now - self.pending_since?).as_secs()).filter(|seconds| *seconds >= STALE_S)
     }
 
+    /// The latest reading, unless the member has stopped answering.
     fn current(&self, now: Instant) -> Option<&Reading> {
         if self.stale_seconds(now).is_some() {
             return None;
@@ -179,6 +185,7 @@ impl MemberReadings {
         self.latest.as_ref()
     }
 
+    /// The member's row in the table. Its lag comes from the metrics of `leader`.
     fn row(&self, name: &str, leader: Option<&Reading>, now: Instant) -> MemberRow {
         let name = name.to_owned();
         let Some(Reading { status, monitor, at, usage, .. }) = self.current(now) else {

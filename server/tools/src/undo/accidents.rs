@@ -53,11 +53,14 @@ impl Change {
         })
     }
 
+    /// The session that made the change. `None` if the change is in a gap.
     pub(super) fn author(&self) -> Option<Author> {
         self.session.map(|session| Author { session, at: self.at })
     }
 
-    /// The node whose state is lost, unless that is routine.
+    /// The node's earlier state, if the change destroyed it. `None` for a create, for a write of
+    /// the same content, and for routine changes, such as a session's deletion of its own ephemeral
+    /// node.
     fn victim(&self) -> Option<&Node> {
         let node = self.before.as_ref()?;
         let is_routine = match (self.session, node.kind) {
@@ -108,6 +111,7 @@ impl Series {
     }
 }
 
+/// Collects the series of destructive changes, from which `history` chooses what to offer for undo.
 #[derive(Default)]
 pub(super) struct Accidents {
     /// The last series by session and `is_deletion`.
@@ -118,7 +122,8 @@ pub(super) struct Accidents {
 }
 
 impl Accidents {
-    /// Returns the series that the change begins or continues, or `None` if it destroys nothing.
+    /// Records a change. Returns the series that the change begins or continues, or `None` if the
+    /// change destroys nothing. `is_listed` says whether the change is in the requested period.
     pub(super) fn add(&mut self, change: &Change, is_listed: bool) -> Option<&Series> {
         let Change { session, at, .. } = *change;
         if change.before.is_none()
@@ -195,7 +200,9 @@ impl Accidents {
         all
     }
 
-    /// What people did last, the two unusual deletions, and other sessions' last deletions, in this order.
+    /// The series that were most likely mistakes, at most [`OFFERS_MAX`]. People's last series come
+    /// first, then the deletion of the oldest node and the largest deletion, and then the last
+    /// deletion of each other session.
     pub(super) fn likely(&self, is_person: impl Fn(Author) -> bool) -> Vec<&Series> {
         let (mut by_people, others): (Vec<_>, Vec<_>) =
             self.candidates().into_iter().partition(|series| series.author.is_some_and(&is_person));

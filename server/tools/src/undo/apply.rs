@@ -31,7 +31,8 @@ const LISTS_AT_ONCE: usize = 64;
 /// Stands for a request that is not sent, because the server would close the connection.
 const TOO_LARGE: ErrorCode = ErrorCode(i32::MIN);
 
-/// Returns the paths that were skipped, with the reasons. `lists` are the nodes whose ACL version is raised.
+/// Sends the writes of `plan`, and then raises the ACL versions of the nodes in `lists`. Returns
+/// the paths that were skipped, with the reasons.
 pub(super) async fn apply<'a>(
     writer: &mut OnceWriter<'_>,
     plan: &Plan<'a>,
@@ -101,11 +102,14 @@ pub(super) async fn apply<'a>(
     Ok(batch.skipped)
 }
 
-/// No client may see a new parent without its counter, which the next step sets.
+/// Whether a multi may end between the steps `before` and a step for the path `next`. It may not
+/// end between a node's step and another step for that node or its child. No client may see a new
+/// parent without its counter, which the next step sets.
 fn can_split(before: &[PathStep<'_>], next: &str) -> bool {
     before.last().is_none_or(|(last, _)| ![next, parent(next)].contains(last))
 }
 
+/// The steps of the next multi, and what has failed so far.
 struct Batch<'w, 't, 'a> {
     writer: &'w mut OnceWriter<'t>,
     steps: Vec<PathStep<'a>>,
@@ -118,6 +122,8 @@ struct Batch<'w, 't, 'a> {
 }
 
 impl<'a> Batch<'_, '_, 'a> {
+    /// Sends the collected steps. If the server refuses a multi, removes the step that failed and
+    /// sends the others again. Records the nodes that it skips.
     async fn send(&mut self) -> Result<(), RequestError> {
         let mut refusals = 0;
         while !self.steps.is_empty() {
@@ -160,7 +166,8 @@ impl<'a> Batch<'_, '_, 'a> {
         Ok(())
     }
 
-    /// A multi can't set a list, so this follows the creates. It sets each list to its current entries.
+    /// Raises the ACL versions of `nodes` to the wanted ones, by setting each ACL to its current
+    /// entries. A multi can't contain a setACL, so this runs after the creates.
     async fn raise_list_versions(
         &mut self,
         nodes: &[(&'a str, &Node)],
@@ -192,7 +199,8 @@ impl<'a> Batch<'_, '_, 'a> {
         Ok(())
     }
 
-    /// Fails only if no other node could be written either.
+    /// Records that `path` is skipped because of `code`. Fails instead if no other node could be
+    /// written either: the server is read-only or does not answer.
     fn skip_or_fail(&mut self, path: &'a str, code: ErrorCode) -> Result<(), RequestError> {
         let reason = match code {
             ErrorCode::BAD_VERSION
@@ -220,7 +228,8 @@ fn request_error(path: &str, code: ErrorCode) -> RequestError {
     RequestError { code, path: cut(path) }
 }
 
-/// A multi can contain neither a setACL nor an operation that nearly fills a request.
+/// Sends one step outside a batch, because a multi can contain neither a setACL nor an operation
+/// that nearly fills a request. A large create becomes a create without data and a setData.
 async fn send_separately(
     writer: &mut OnceWriter<'_>,
     path: &str,
@@ -268,6 +277,8 @@ async fn send_separately(
     writer.write(op, path, body).await.map(drop)
 }
 
+/// The body of a setACL that sets the ACL and the ACL version of `then`, if the node is as
+/// `expected`.
 fn encode_set_acl(path: &str, then: &Node, expected: Expected) -> Vec<u8> {
     let mut body = Writer::new();
     body.string(path);
@@ -280,7 +291,8 @@ fn encode_set_acl(path: &str, then: &Node, expected: Expected) -> Vec<u8> {
     body.into_vec()
 }
 
-/// Returns the index and the error of the step that failed. No step was applied then.
+/// Sends `steps` as one multi. Returns `None` if all were applied. Otherwise none was applied, and
+/// the result has the index and the error of the step that failed.
 async fn send_multi(
     writer: &mut OnceWriter<'_>,
     steps: &[PathStep<'_>],
@@ -297,6 +309,7 @@ async fn send_multi(
     }))
 }
 
+/// The body of a multi with the operations of `steps`, followed by their restore options.
 fn encode(steps: &[PathStep<'_>]) -> Vec<u8> {
     let (ops, options): (_, Vec<_>) = steps.iter().flat_map(operations).unzip();
     let mut body = Writer::new();
@@ -305,6 +318,8 @@ fn encode(steps: &[PathStep<'_>]) -> Vec<u8> {
     body.into_vec()
 }
 
+/// The condition that a node still has the creation zxid and the versions of `now`. Any sequence
+/// counter is accepted.
 fn unchanged(now: &Node) -> Expected {
     Expected {
         czxid: now.czxid,
@@ -314,10 +329,13 @@ fn unchanged(now: &Node) -> Expected {
     }
 }
 
+/// Options that only make an operation conditional, and raise no number.
 fn expect(expected: Expected) -> RestoreOptions {
     RestoreOptions { expected: Some(expected), parent_counter: 0, version: 0 }
 }
 
+/// The operations of a multi that carry out one step. Empty for a setACL, which [`send_separately`]
+/// sends.
 fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
     let delete = |path, version| WriteOp::Delete(PathVersion { path, version });
     let path = path.to_owned();
@@ -358,6 +376,8 @@ fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
     }
 }
 
+/// A setData that writes the data and the version of `then`. Without `expected`, the node must be
+/// new, with version 0.
 fn set_data(path: String, then: &Node, expected: Option<Expected>) -> (WriteOp, RestoreOptions) {
     let version = expected.map_or(0, |expected| expected.version);
     let request = SetDataRequest { path, data: then.data.clone(), version };
@@ -367,6 +387,8 @@ fn set_data(path: String, then: &Node, expected: Option<Expected>) -> (WriteOp, 
     )
 }
 
+/// A create of `node` with its kind, data and ACL, which also raises the parent's sequence counter
+/// to `parent_counter`.
 fn create(path: String, node: &Node, parent_counter: i32) -> (WriteOp, RestoreOptions) {
     let request = |mode: CreateMode| CreateRequest {
         path,

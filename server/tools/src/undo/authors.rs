@@ -22,6 +22,7 @@ pub(super) struct Author {
     pub(super) at: Position,
 }
 
+/// The entries of the session journals that name the clients behind some sessions.
 pub(super) struct Authors {
     /// By session and zxid.
     entries: BTreeMap<(String, Zxid), JournalEntry>,
@@ -30,7 +31,9 @@ pub(super) struct Authors {
 }
 
 impl Authors {
-    /// Asks all members, because a session may have been connected to any of them.
+    /// Reads the journal entries for the `wanted` sessions. Asks all members, because a session may
+    /// have been connected to any of them. Asks the archive only for sessions that are still
+    /// unknown.
     pub(super) async fn read(sources: &Sources, wanted: &[Author]) -> Outcome<Self> {
         let mut authors = Authors { entries: BTreeMap::new(), errors: sources.errors.clone() };
         let wanted = wanted.iter().filter(|author| author.session != ENSEMBLE);
@@ -62,17 +65,21 @@ impl Authors {
         Ok(authors)
     }
 
+    /// The session's last journal entry before the transaction.
     fn of(&self, Author { session, at }: Author) -> Option<&JournalEntry> {
         let session = session.to_string();
         let (_, entry) = self.entries.range(..(session.clone(), at.zxid)).next_back()?;
         (entry.session == session).then_some(entry)
     }
 
-    /// Applications neither name a person nor log in as the superuser.
+    /// Whether a person probably used the session. Applications neither name a person nor log in as
+    /// the superuser.
     pub(super) fn is_person(&self, author: Author) -> bool {
         self.of(author).is_some_and(|entry| entry.person.is_some() || is_superuser(entry))
     }
 
+    /// The client as escaped text, such as `LOGIN@ADDRESS` or `PERSON as LOGIN`. Without a journal
+    /// entry, names the session.
     pub(super) fn name(&self, author: Author) -> String {
         let entry = match self.of(author) {
             Some(entry) => entry,
@@ -112,7 +119,8 @@ fn is_superuser(entry: &JournalEntry) -> bool {
     entry.identities.iter().any(|identity| identity == "super")
 }
 
-/// Anybody can choose a `digest` name. It must not look like a column, an identity or an address.
+/// Escapes whitespace, `,` and `@` in a `digest` identity. Anybody can choose such a name, so it
+/// must not look like another column, identity or address.
 fn escape_identity(identity: &str) -> String {
     let escape = |c: char| {
         if identity.starts_with("digest:") && (c.is_whitespace() || ",@".contains(c)) {

@@ -44,7 +44,8 @@ enum Reading {
     MoreChildren(Vec<String>),
 }
 
-/// Reads every node from a member.
+/// Compares each node of the observer's tree with the same node on a member. `target` must name an
+/// observer.
 pub(crate) async fn compare(target: &Target) -> Result<Comparison, Failure> {
     let before = read_tree(target).await?;
     let session = target.open_session(SessionOptions::default()).await?;
@@ -73,11 +74,14 @@ fn whole_tree() -> Selection {
     Selection { path: "/".to_owned(), recursive: true, context: false, brief: false }
 }
 
+/// Reads all current nodes of the observer.
 async fn read_tree(target: &Target) -> Result<Current, Failure> {
     Ok(Sources::find(target.clone()).await?.read_current(&whole_tree()).await?)
 }
 
-/// Also returns the paths of the nodes that the member shows differently.
+/// Reads each node of the observer's `tree` from a member. Returns the comparison so far, and the
+/// paths of the nodes that the member shows differently. The caller checks whether a client has
+/// changed those meanwhile.
 async fn read_all<'a>(
     session: &Session,
     tree: &'a Current,
@@ -115,7 +119,8 @@ async fn read_all<'a>(
     Ok((comparison, suspects))
 }
 
-/// `children` is the number of the node's children in `tree`.
+/// Reads one node from the member, and compares it with the observer's `node`. `children` is the
+/// number of the node's children in `tree`.
 async fn read_node(
     session: &Session,
     tree: &Current,
@@ -151,6 +156,7 @@ async fn read_node(
     Ok(if missed.is_empty() { Reading::Equal } else { Reading::MoreChildren(missed) })
 }
 
+/// Whether a member's `stat` has the owner, the creation zxid and the versions of `node`.
 fn has_stat(node: &Node, stat: &Stat) -> bool {
     let has_owner = match node.kind {
         EphemeralKind::Session(session) => stat.ephemeral_owner == session,
@@ -161,6 +167,7 @@ fn has_stat(node: &Node, stat: &Stat) -> bool {
         && (stat.czxid, stat.version, stat.aversion) == (node.czxid, node.version, node.aversion)
 }
 
+/// Whether the ACL that a member has `shown` is that of `node`.
 fn has_acl(node: &Node, shown: &[Acl]) -> bool {
     // Without the permission `a`, a client sees `x` in place of a password's hash.
     let is_same = |own: &Acl, shown: &Acl| {
@@ -175,6 +182,8 @@ fn has_acl(node: &Node, shown: &[Acl]) -> bool {
         && node.acl.iter().zip(shown).all(|(own, shown)| is_same(own, shown))
 }
 
+/// Whether the node at `path` has the same creation zxid and versions in both trees, or is in
+/// neither.
 fn is_unchanged(path: &str, before: &Nodes, after: &Nodes) -> bool {
     let numbers =
         |nodes: &Nodes| nodes.get(path).map(|node| (node.czxid, node.version, node.aversion));

@@ -36,6 +36,8 @@ impl<L: Location> GetCommand<L> {
         run(self.run())
     }
 
+    /// Prints the node at the moment. As text, a pipe or a file gets the exact bytes, and a
+    /// terminal gets escaped text or a hex dump.
     async fn run(self) -> Result<(), Failure> {
         let (path, sources) = (self.path, &Sources::find(self.target.resolve().await?).await?);
         let selection = Selection { path: path.clone(), ..Selection::default() };

@@ -33,6 +33,8 @@ impl Goal {
         Goal { owners: owners(&nodes), nodes, ..Goal::default() }
     }
 
+    /// Completes the goal with the current nodes `now`. Chooses each node's versions, and forgets
+    /// the lost ephemeral nodes that their sessions have created again.
     pub(super) fn finish(&mut self, now: &Nodes) {
         self.observe(now);
         for (path, used) in self.used.drain() {
@@ -53,13 +55,15 @@ impl Goal {
         });
     }
 
+    /// Records versions that clients may have seen at `path`, if the goal has that node.
     fn mark_used(&mut self, path: &str, versions: UsedVersions) {
         if !versions.is_empty() && self.nodes.contains_key(path) {
             self.used.entry(path.to_owned()).or_default().add(versions);
         }
     }
 
-    /// Learns from a later state what the transactions before it would have shown.
+    /// Takes the sequence counters and the used versions from a later state of the nodes. This
+    /// covers transactions that were not visited, such as those in a gap.
     fn observe(&mut self, later: &Nodes) {
         for (path, node) in later {
             raise_counter(&mut self.nodes, path, node.counter);
@@ -99,6 +103,8 @@ impl Visitor for Goal {
         }
     }
 
+    /// Records the gap. An ephemeral node that vanished in the gap counts as lost, because it is
+    /// unknown who deleted it.
     fn skip(&mut self, Gap { from, to, .. }: Gap) {
         self.gaps.push(Range { from, to: to.position });
         self.observe(&to.nodes);
@@ -110,6 +116,7 @@ impl Visitor for Goal {
     }
 }
 
+/// The session of each ephemeral node, by path.
 fn owners(nodes: &Nodes) -> HashMap<String, SessionId> {
     let owned = nodes.iter().filter_map(|(path, node)| match node.kind {
         EphemeralKind::Session(owner) => Some((path.clone(), owner)),
@@ -125,8 +132,9 @@ fn versioned(node: &Node) -> VersionedNode {
     }
 }
 
-/// The raised versions of a node. Where it has its old content `now`, and the highest version so far, it
-/// keeps that version: it needs no write.
+/// The data version and the ACL version that the restored node `then` gets, given the versions
+/// `used` since. If the current node `now` has the old content and the highest version so far, it
+/// keeps that version and needs no write.
 fn choose_versions(then: &Node, used: UsedVersions, now: Option<&Node>) -> Versions {
     let mut chosen = used.raise(versioned(then).versions);
     let Some(now) = now else {

@@ -51,6 +51,7 @@ struct HistoryArguments {
     printing: Printing,
 }
 
+/// What `history` collects while it replays the transactions.
 struct Changes<'a> {
     options: &'a HistoryArguments,
     start: Position,
@@ -75,7 +76,8 @@ impl Visitor for Changes<'_> {
         }
     }
 
-    /// The states before and after a gap show the result of its changes.
+    /// Lists the differences between the states before and after a gap, in place of the gap's
+    /// unknown changes.
     fn skip(&mut self, Gap { from, to, reasons }: Gap) {
         let old = std::mem::take(&mut self.nodes);
         if self.is_listed(to.position) {
@@ -120,6 +122,8 @@ impl Changes<'_> {
         !self.options.since.is_some_and(|since| since.includes(position))
     }
 
+    /// Records a change in the subtree, or the deletion of an ancestor. `is_listed` says whether
+    /// the change is later than `--since`. An earlier change only counts towards a series.
     fn add(&mut self, change: Change, is_listed: bool) {
         if !is_same_or_below(&change.path, &self.options.path) {
             let is_highest =
@@ -137,6 +141,7 @@ impl Changes<'_> {
         if is_listed {
             self.newest.push_back(change);
             self.total += 1;
+            // Keeps only the newest `limit` changes. A limit of 0 keeps all.
             if (1..self.total).contains(&self.options.limit) {
                 self.newest.pop_front();
             }
@@ -148,6 +153,7 @@ impl Changes<'_> {
         self.total == 0 && !self.nodes.contains_key(&self.options.path)
     }
 
+    /// The listed period as a phrase: "since …" or "between … and …".
     fn period(&self) -> String {
         let since = self.options.since.filter(|since| since.includes(self.start));
         let since = since.unwrap_or(Moment::Time(self.start.time));
@@ -157,7 +163,8 @@ impl Changes<'_> {
         }
     }
 
-    /// Fails unless the list covers the whole period.
+    /// Fails if the list does not cover the whole period, or if the path never existed in that
+    /// period.
     fn check(&self, sources: &Sources) -> Outcome {
         let describe = |(gap, reasons): &(Range, Vec<_>)| {
             format!(
@@ -202,6 +209,7 @@ impl<L: Location> HistoryCommand<L> {
 }
 
 impl HistoryArguments {
+    /// Reads and prints the changes. If the list is incomplete, prints it and then fails.
     async fn run(&self, sources: &Sources) -> Result<(), Failure> {
         let mut changes = self.read(sources, self.since).await?;
         // An archive can have months of transactions. Without --since, it is the last resort.
@@ -232,6 +240,8 @@ impl HistoryArguments {
         Ok(changes.check(sources)?)
     }
 
+    /// Replays the history from the snapshot that [`Timeline::start`] chooses for `since` up to
+    /// `--until`, and collects the changes.
     async fn read(&self, sources: &Sources, since: Option<Moment>) -> Outcome<Changes<'_>> {
         let (path, recursive) = (self.path.clone(), !self.node_only);
         let timeline = Timeline {
@@ -255,6 +265,7 @@ impl HistoryArguments {
     }
 }
 
+/// The changes with their clients and the likely accidents, ready to print.
 struct Listing<'a> {
     changes: &'a Changes<'a>,
     accidents: Vec<&'a Series>,
@@ -263,6 +274,7 @@ struct Listing<'a> {
 }
 
 impl Listing<'_> {
+    /// The `restore` command that undoes the series.
     fn undo(&self, series: &Series) -> String {
         self.target.command("restore", &[&series.root, "--at", &series.undo_zxid().to_string()])
     }
@@ -285,6 +297,8 @@ impl Listing<'_> {
         if rows.len() > 1 { print(&(table(&rows).join("\n") + "\n")) } else { Ok(()) }
     }
 
+    /// Prints the number of changes and the advice on standard error. `archive_start` is set if the
+    /// archive has older changes that were not read.
     fn print_summary(&self, archive_start: Option<Position>) {
         let Changes { newest, total, options, .. } = self.changes;
         let period = self.changes.period();
@@ -313,6 +327,7 @@ impl Listing<'_> {
         self.print_deleted_ancestor();
     }
 
+    /// Prints each likely accident on standard error, with the command that undoes it.
     fn print_accidents(&self) {
         if !self.accidents.is_empty() {
             eprintln!("\nLikely accidents, and how to undo each:");
@@ -344,6 +359,7 @@ impl Listing<'_> {
         }
     }
 
+    /// If an ancestor of the path was deleted, prints the command that lists that larger deletion.
     fn print_deleted_ancestor(&self) {
         if let Some(ancestor) = &self.changes.deleted_ancestor {
             let since =

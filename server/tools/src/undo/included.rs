@@ -33,7 +33,8 @@ enum Kind {
 }
 
 impl IncludedChange {
-    /// Returns `None` if the transaction destroyed nothing, or if the history begins only after it.
+    /// Finds a deletion or an overwrite in the subtree by the transaction at `moment`. Returns
+    /// `None` if that transaction destroyed nothing, or if the history has no state before it.
     pub(super) async fn find(timeline: &Timeline<'_>, moment: Position) -> Outcome<Option<Self>> {
         if !may_be_destructive(timeline, moment).await? {
             return Ok(None);
@@ -83,7 +84,8 @@ impl IncludedChange {
     }
 }
 
-/// Reads only the moment's transaction, so that most restores need no second snapshot.
+/// Whether the moment's transaction may have deleted or overwritten a selected node. Reads only
+/// that transaction, so that most restores need no second snapshot.
 async fn may_be_destructive(timeline: &Timeline<'_>, moment: Position) -> Outcome<bool> {
     // At the start of an epoch, the log has no transaction with the preceding zxid to read from.
     if moment.zxid.counter() <= 1 {
@@ -114,6 +116,7 @@ struct Search<'a> {
 }
 
 impl Visitor for Search<'_> {
+    /// Records the destructive change at the moment, and notices if its series continues later.
     fn visit(&mut self, item: Item) {
         let Some(change) = Change::replay(&mut self.nodes, item) else { return };
         if !is_same_or_below(&change.path, self.root) {

@@ -113,6 +113,7 @@ fn indent(lines: &[String]) -> String {
     lines.iter().flat_map(|line| ["\n  ", line]).collect()
 }
 
+/// Parses the path of a node, and refuses `/zookeeper` and the nodes below it.
 fn parse_path(text: &str) -> Result<String, String> {
     paths::validate(text).map_err(|error| error.to_string())?;
     if paths::is_same_or_below(text, "/zookeeper") {

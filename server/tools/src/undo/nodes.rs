@@ -16,7 +16,7 @@ const PREVIEW_CHARS: usize = 48;
 /// By path.
 pub(super) type Nodes = BTreeMap<String, Node>;
 
-/// Depth first.
+/// The paths that are in `first` or in `second`, each once, in depth-first order.
 pub(super) fn paths_of_both<'a>(first: &'a Nodes, second: &'a Nodes) -> Vec<&'a str> {
     let added = second.keys().filter(|path| !first.contains_key(*path));
     let mut paths: Vec<&str> = first.keys().chain(added).map(String::as_str).collect();
@@ -24,12 +24,14 @@ pub(super) fn paths_of_both<'a>(first: &'a Nodes, second: &'a Nodes) -> Vec<&'a 
     paths
 }
 
+/// Raises the sequence counter of the node at `path` to at least `counter`, if the node exists.
 pub(super) fn raise_counter(nodes: &mut Nodes, path: &str, counter: i32) {
     if let Some(node) = nodes.get_mut(path) {
         node.counter = node.counter.max(counter);
     }
 }
 
+/// Applies an item of a snapshot or a log to `nodes`. Ignores items that describe no node.
 pub(super) fn replay(nodes: &mut Nodes, item: Item) {
     match item {
         Item::Node(path, node) => drop(nodes.insert(path, node)),
@@ -39,7 +41,8 @@ pub(super) fn replay(nodes: &mut Nodes, item: Item) {
     }
 }
 
-/// After a fuzzy snapshot, a change may be applied already, or its node may be missing.
+/// Applies a transaction to `nodes`. After a fuzzy snapshot, a change may be applied already, or
+/// its node may be missing.
 fn apply(nodes: &mut Nodes, TxnEntry { header, txn, .. }: TxnEntry) {
     let kind = match txn {
         Txn::Create { ephemeral: true, .. } => EphemeralKind::Session(header.client_id),
@@ -87,7 +90,7 @@ fn kind_name(node: &Node) -> &'static str {
     }
 }
 
-/// The access control list has no password hashes.
+/// A node's kind, ACL, version and data as JSON. The ACL has no password hashes.
 pub(super) fn node_json(node: &Node) -> Value {
     let mut json =
         json!({"kind": kind_name(node), "acl": acl_texts(&node.acl), "version": node.version});
@@ -98,6 +101,7 @@ pub(super) fn node_json(node: &Node) -> Value {
     json
 }
 
+/// The node's data. Null data counts as empty.
 pub(super) fn data(node: &Node) -> &[u8] {
     node.data.as_deref().unwrap_or_default()
 }
@@ -118,7 +122,8 @@ fn preview(data: &[u8], focus: usize) -> String {
     }
 }
 
-/// How a node changes. The caller escapes the text.
+/// Describes how a node changes, such as `'a' -> 'b'`. If only one state exists, describes that
+/// state. The caller escapes the text.
 pub(super) fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
     let mut parts = Vec::new();
     if let (Some(from), Some(to)) = (from, to) {

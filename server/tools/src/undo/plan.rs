@@ -20,6 +20,7 @@ pub(super) enum Action {
     Keep,
 }
 
+/// A node that differs between the wanted state (`then`) and the current state (`now`).
 pub(super) struct Difference<'a> {
     pub(super) path: &'a str,
     pub(super) action: Action,
@@ -63,19 +64,23 @@ pub(super) struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    /// `deletions` has parents before their children.
+    /// A stage that deletes, children first, and then writes. `deletions` must have parents before
+    /// their children.
     fn new(deletions: Vec<PathStep<'a>>, writes: Vec<PathStep<'a>>, is_replacement: bool) -> Self {
         let steps = deletions.into_iter().rev().chain(writes).collect();
         Stage { steps, is_replacement }
     }
 }
 
+/// The nodes that differ, and the stages of writes that restore them, in order.
 pub(super) struct Plan<'a> {
     pub(super) differences: Vec<Difference<'a>>,
     pub(super) stages: Vec<Stage<'a>>,
 }
 
-/// `then` and `now` also have the ancestors of `root`. `then` has the wanted counters and versions.
+/// Derives the writes that turn the subtree `root` from the state `now` into the state `then`.
+/// Ephemeral nodes are neither created nor deleted. `then` and `now` also have the ancestors of
+/// `root`. `then` has the wanted counters and versions.
 pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> {
     // Depth first, so that a parent and its first child are created together.
     let paths = paths_of_both(then, now);
@@ -117,6 +122,7 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
                 (then.counter > 0).then_some((path, Step::RaiseCounter { counter: then.counter })),
             );
         };
+        // The order matters: the first arms protect ephemeral nodes and their ancestors.
         let action = match (then, now) {
             (Some(_), _) if is_blocked => Action::Keep,
             (None, Some(_)) if pinned.contains(path) => Action::Keep,
@@ -165,7 +171,7 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
 }
 
 impl<'a> Plan<'a> {
-    /// The nodes whose list has the right entries after the stages, but too low a version.
+    /// The nodes whose ACL has the right entries after the stages, but too low a version.
     pub(super) fn low_list_versions(&self) -> impl Iterator<Item = (&'a str, &'a Node)> {
         self.differences.iter().filter_map(|difference| {
             let then = difference.then?;
@@ -195,6 +201,7 @@ impl<'a> Plan<'a> {
     }
 }
 
+/// The paths that have an ephemeral node below them, so that a restore can't delete them.
 fn ancestors_of_ephemerals(nodes: &Nodes) -> HashSet<&str> {
     let mut ancestors = HashSet::new();
     for (path, _) in nodes.iter().filter(|(_, node)| node.kind.is_session()) {
@@ -206,6 +213,8 @@ fn ancestors_of_ephemerals(nodes: &Nodes) -> HashSet<&str> {
     ancestors
 }
 
+/// The steps that give an existing node its old data and ACL, in a safe order. Each step expects
+/// the version that the step before it leaves.
 fn updates<'a>(then: &'a Node, now: &'a Node) -> Vec<Step<'a>> {
     // Private data must never be stored under a public list.
     let is_public = |acl: &Acl| acl.id.scheme == "world" && acl.perms.allows(Perms::READ);

@@ -71,6 +71,7 @@ struct RestoreArguments {
     printing: Printing,
 }
 
+/// Parses the value of `--resume`: `ZXID:PATH`.
 fn parse_origin(text: &str) -> Result<(Zxid, String), String> {
     let (start, path) = text.split_once(':').ok_or("expected a value such as 0x100000002:/app")?;
     Ok((zxid(start)?, parse_path(path)?))
@@ -81,6 +82,8 @@ impl<L: Location> RestoreCommand<L> {
         run(self.run())
     }
 
+    /// Derives the wanted state from the history, compares it with the current nodes, and runs the
+    /// resulting plan.
     async fn run(self) -> Result<(), Failure> {
         let (options, sources) =
             (&self.options, &Sources::find(self.target.resolve().await?).await?);
@@ -151,6 +154,7 @@ impl Number {
     }
 }
 
+/// A planned restore, with all that is needed to show it and to carry it out.
 struct Restore<'a> {
     options: &'a RestoreArguments,
     sources: &'a Sources,
@@ -162,6 +166,8 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
+    /// Prints the plan. Unless this is a dry run, asks for consent and writes. Fails if the result
+    /// is incomplete, or if a version or a counter stays too low.
     async fn run(&self) -> Result<(), Failure> {
         self.print_actions()?;
         let mut problems = Vec::from_iter(self.print_lost_ephemerals().await?);
@@ -203,10 +209,13 @@ impl Restore<'_> {
         }
     }
 
+    /// The differences that the restore writes: all except the kept nodes.
     fn written(&self) -> impl Iterator<Item = &Difference<'_>> {
         self.plan.differences.iter().filter(|difference| difference.action != Action::Keep)
     }
 
+    /// Fails unless the user consents, by `--yes` or by an answer on the terminal. Shows `problems`
+    /// before the question.
     fn ask(&self, problems: &[String]) -> Result<(), UndoError> {
         if self.options.yes {
             return Ok(());
@@ -232,6 +241,7 @@ impl Restore<'_> {
         }
     }
 
+    /// The command that continues this restore after an interruption.
     fn resume_command(&self) -> String {
         let ((start, root), at) = (self.origin(), self.moment.zxid.to_string());
         self.sources.target.command(
@@ -240,7 +250,9 @@ impl Restore<'_> {
         )
     }
 
-    /// Adds what is incomplete to `problems`. Returns a version or a counter that has stayed too low.
+    /// Opens a session, sends the plan's writes and prints the result. Adds what is incomplete to
+    /// `problems`. Returns a phrase about a version or a counter that has stayed too low, if there
+    /// is one.
     async fn write(&self, problems: &mut Vec<String>) -> Result<Option<String>, Failure> {
         let (target, (start, root), again) =
             (&self.sources.target, self.origin(), self.resume_command());
@@ -292,8 +304,9 @@ impl Restore<'_> {
         Ok(low_numbers)
     }
 
-    /// Apache's leader ignores the wanted numbers without an error. For each kind of number, the node that
-    /// needs the largest step shows that.
+    /// Checks whether the written nodes got their wanted versions and counters, because Apache's
+    /// leader ignores those without an error. For each kind of number, reads only the node that
+    /// needed the largest increase. Returns a phrase about the first number that is too low.
     async fn find_low_number(
         &self,
         session: &Session,
@@ -338,7 +351,9 @@ impl Restore<'_> {
         print_line(self.options.printing.output, json, text)
     }
 
-    /// Each line has a path, and its details as JSON and as text.
+    /// Prints one line for each node, with the label `action`. Each element of `lines` has a path,
+    /// and its details as JSON and as text. Text ends after [`LINES_MAX`] lines, except in a dry
+    /// run.
     fn print_list<'p>(
         &self,
         action: &str,
@@ -366,6 +381,7 @@ impl Restore<'_> {
         self.plan.differences.iter().filter(move |difference| difference.action == action)
     }
 
+    /// Prints the planned differences, grouped by action.
     fn print_actions(&self) -> Result<(), Failure> {
         for (action, name, colour) in ACTIONS {
             let lines = self.with_action(action).map(|&Difference { path, then, now, .. }| {
@@ -382,8 +398,9 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Returns which clients to restart. A restore must not create their nodes: another client may
-    /// have taken over a lock meanwhile.
+    /// Lists the ephemeral nodes that were deleted without their session. Returns a message that
+    /// names the clients to restart, or `None` if there are no such nodes. A restore must not
+    /// create these nodes: another client may have taken over a lock meanwhile.
     async fn print_lost_ephemerals(&self) -> Result<Option<String>, Failure> {
         let at = Position { zxid: self.current.zxid.next(), time: self.moment.time };
         let lost = self.goal.lost_ephemerals.iter();
@@ -417,6 +434,7 @@ impl Restore<'_> {
         )))
     }
 
+    /// Prints how many nodes each action affects, and the notes.
     fn print_summary(&self) -> Result<(), Failure> {
         let (notes, mut parts) = (self.notes(), Vec::new());
         let mut json = json!({"at": self.moment, "notes": notes});

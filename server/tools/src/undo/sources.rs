@@ -29,6 +29,7 @@ pub(super) struct Current {
     pub(super) request_bytes_max: usize,
 }
 
+/// The disks and the archive from which an ensemble's history can be read.
 pub(super) struct Sources {
     pub(super) target: Target,
     /// The disks, and then the archive.
@@ -41,6 +42,8 @@ pub(super) struct Sources {
 }
 
 impl Sources {
+    /// Asks each member for its report, and lists the usable sources. While any member serves,
+    /// members that do not serve are left out.
     pub(super) async fn find(target: Target) -> Outcome<Self> {
         if target.has_chroot() {
             return Err(UndoError::Chroot);
@@ -124,12 +127,14 @@ impl Sources {
         zxid.counter() == 0 && self.reports.iter().any(has_reached)
     }
 
+    /// The earliest moment that the archive can restore, if a member reports one.
     pub(super) fn archive_start(&self) -> Option<Position> {
         self.reports.iter().find_map(|report| Some(report.archive.as_ref()?.restorable?.from))
     }
 
-    /// Reads a stream of items, and shows its progress. If only this source is at fault, adds the
-    /// reason to `errors` and returns false.
+    /// Runs an AdminServer command on `source`, passes each item to `visit`, and shows the
+    /// progress. Returns `true` if the stream was complete. If only this source is at fault, adds
+    /// the reason to `errors` and returns `false`, so that the caller can try another source.
     pub(super) async fn read(
         &self,
         source: &Source,
@@ -157,6 +162,7 @@ impl Sources {
         )
     }
 
+    /// Reads the selected nodes as they are now, from the first member that can provide them.
     pub(super) async fn read_current(&self, selection: &Selection) -> Outcome<Current> {
         let (query, mut errors) = (self.query(selection, "tree"), self.errors.clone());
         for source in self.disks() {
@@ -177,7 +183,8 @@ impl Sources {
     }
 }
 
-/// Fails if the error is the user's, so that all members would repeat it.
+/// Adds a source's error to `errors`, unless it is there already. Fails instead for a refused login
+/// or a wrong option, because all members would repeat that error.
 fn keep_reason(error: TargetError, prefix: &str, errors: &mut Vec<String>) -> Outcome {
     if let Exit::Denied | Exit::Usage = error.exit() {
         return Err(error.into());
@@ -189,6 +196,8 @@ fn keep_reason(error: TargetError, prefix: &str, errors: &mut Vec<String>) -> Ou
     Ok(())
 }
 
+/// Shows that `done` thousandths of the step `label` are complete. `stage` has the current progress
+/// bar, its label and its value. Another label or a lower value starts a new bar.
 fn show_progress(stage: &mut Option<(Progress, String, i32)>, label: String, done: i32) {
     stage.take_if(|(_, current, shown)| *current != label || *shown > done);
     let (progress, _, shown) = stage.get_or_insert_with(|| (Progress::new(&label, 1000), label, 0));

@@ -31,8 +31,10 @@ pub(super) trait Visitor {
     fn skip(&mut self, gap: Gap);
 }
 
+/// A snapshot's position, and the source that has the snapshot.
 type Snapshot<'a> = (Position, &'a Source);
 
+/// The history of the selected nodes, joined from all sources.
 pub(super) struct Timeline<'a> {
     pub(super) sources: &'a Sources,
     pub(super) selection: Selection,
@@ -89,8 +91,9 @@ impl<'a> Timeline<'a> {
         })
     }
 
-    /// The newest snapshot up to `since`, or else the oldest. Without `since`, the oldest on a disk.
-    /// Also returns the errors that may hide an older one.
+    /// Loads the state at which a replay begins: the newest snapshot up to `since`, or else the
+    /// oldest snapshot. Without `since`, prefers the oldest snapshot on a disk. The returned errors
+    /// are those of sources that may have an older snapshot than the loaded one.
     pub(super) async fn start(&self, since: Option<Moment>) -> Outcome<(State, Vec<String>)> {
         let (mut errors, mut all) = (Vec::new(), Vec::new());
         for is_archive in [false, true] {
@@ -138,7 +141,9 @@ impl<'a> Timeline<'a> {
         Ok(())
     }
 
-    /// Visits the transactions after `last` up to `until`, and advances `last`.
+    /// Visits the transactions after `last` up to `until`, and advances `last`. Where one source's
+    /// log ends, continues with another source. Fails with [`UndoError::Gap`] if no source has the
+    /// next transaction.
     pub(super) async fn follow(
         &self,
         last: &mut Position,
@@ -166,6 +171,7 @@ impl<'a> Timeline<'a> {
             if read.await? && (has_next || !source.is_archive) {
                 return Ok(());
             }
+            // Without progress, try the next source. After progress, try all other sources again.
             if last.zxid == start {
                 index += 1;
             } else {
@@ -193,7 +199,8 @@ impl<'a> Timeline<'a> {
         Ok(snapshots)
     }
 
-    /// The snapshots up to a moment, the best first.
+    /// The snapshots from which a replay can reach `moment`, the best first. `snapshots` must be
+    /// sorted oldest first.
     async fn bases(
         &self,
         mut snapshots: Vec<Snapshot<'a>>,
@@ -220,6 +227,8 @@ impl<'a> Timeline<'a> {
         Ok(snapshots)
     }
 
+    /// Loads the first of `snapshots` that can be read. `None` if none can; `errors` gets the
+    /// reasons.
     async fn load_first(
         &self,
         snapshots: Vec<Snapshot<'_>>,
@@ -233,7 +242,8 @@ impl<'a> Timeline<'a> {
         Ok(None)
     }
 
-    /// Also returns the last transaction of which the snapshot may have parts.
+    /// Reads the selected nodes of a snapshot. Returns them with the last transaction of which the
+    /// snapshot may have parts. `None` if the source fails; `errors` gets the reason.
     async fn load(
         &self,
         (position, source): Snapshot<'_>,

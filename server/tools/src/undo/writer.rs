@@ -29,6 +29,8 @@ pub(super) fn is_unanswered(code: ErrorCode) -> bool {
     )
 }
 
+/// A session that is replaced after a lost reply, and that repeats a write only if it was not
+/// applied.
 pub(super) struct OnceWriter<'a> {
     target: &'a Target,
     pub(super) session: Session,
@@ -41,7 +43,9 @@ impl<'a> OnceWriter<'a> {
         OnceWriter { target, session, start }
     }
 
-    /// For a refused multi, returns the index and the error of the operation that failed.
+    /// Sends a write so that it is applied at most once. Returns `None` if it was applied. For a
+    /// refused multi, returns the index and the error of the operation that failed. `path` is only
+    /// for errors.
     pub(super) async fn write(
         &mut self,
         op: OpCode,
@@ -70,7 +74,9 @@ impl<'a> OnceWriter<'a> {
         }
     }
 
-    /// For requests that may be sent twice. If they write, [`OnceWriter::write`] must not follow.
+    /// Calls `send` again in a new session whenever its reply is lost. The requests must be safe to
+    /// send twice. If they write, [`OnceWriter::write`] must not follow: it could mistake them for
+    /// its own write in the log.
     pub(super) async fn repeat<T>(
         &mut self,
         send: impl AsyncFn(&Session) -> Result<T, RequestError>,
@@ -85,6 +91,8 @@ impl<'a> OnceWriter<'a> {
     }
 
     /// Replaces the session after a lost reply. Returns whether an unanswered write was applied.
+    /// Fails with `error` if that is not a lost reply, if the attempts are used up, or after
+    /// [`RECOVERY_MAX`].
     async fn recover(
         &mut self,
         error: RequestError,
@@ -107,9 +115,9 @@ impl<'a> OnceWriter<'a> {
         timeout(RECOVERY_MAX, recovery).await.or(Err(error))
     }
 
-    /// Closes the session, and returns whether the write whose reply was lost has been applied. The nodes
-    /// can't tell, because other clients may have changed them since. The log can, once it has the end of
-    /// the session: after `start`, the session has sent no other write.
+    /// Closes the session, and returns whether the write whose reply was lost has been applied. The
+    /// nodes can't show that, because other clients may have changed them since. So this reads the
+    /// log up to the end of the session. After `start`, the session has sent no other write.
     async fn close_and_find_write(&mut self) -> bool {
         let (id, mut has_written, mut is_closed) = (self.session.first_id, false, false);
         while !is_closed {
