@@ -20,7 +20,8 @@ use zk_tree::{Database, FrozenDatabase, NodeRef};
 
 /// Deletions that a slow commit has delayed by up to this time are made up for.
 const DELAY_MAX: Duration = Duration::from_secs(1);
-/// The search's thread sends no event when it ends.
+/// The search's thread sends no event when it ends, so it is polled: this often, or at each check if
+/// checks are more frequent.
 const SEARCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// When to search for unused nodes, and which nodes the last search has found.
@@ -62,7 +63,7 @@ impl Containers {
         if applied < self.last_proposed {
             None
         } else if self.candidates.is_empty() && self.search.is_some() {
-            Some(Instant::now() + SEARCH_POLL_INTERVAL)
+            Some(Instant::now() + SEARCH_POLL_INTERVAL.min(self.check_interval))
         } else if self.candidates.is_empty() {
             self.next_check
         } else {
@@ -270,6 +271,16 @@ mod tests {
     fn delete(path: &str) -> (OpCode, Txn<'static>) {
         let path = path.to_owned().into();
         (OpCode::DELETE, Txn::Delete { path })
+    }
+
+    #[test]
+    fn a_running_search_is_polled_as_often_as_checks_are_due() {
+        let config = ContainerConfig { check_interval_ms: 1, ..config() };
+        let mut containers = Containers::new(&config, Instant::now());
+        containers.start_search(database_with(Vec::new()).freeze(), WallMs(0));
+
+        let deadline = containers.next_deadline(Zxid::ZERO).unwrap();
+        assert!(deadline <= Instant::now() + Duration::from_millis(1));
     }
 
     fn search(config: &ContainerConfig, database: &Database, now: i64) -> Vec<String> {
