@@ -265,7 +265,7 @@ impl MemoryLimit {
             let state = connection.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
                 bytes = state.stalled_bytes(), connectionMemoryMaxBytes = self.bytes_max(),
-                "closing a client's connection: connectionMemoryMaxBytes is nearly used up, and this client holds memory while it reads slowly, sends slowly or is delayed by a rate limit");
+                "closing a client's connection: connectionMemoryMaxBytes or a namespace's share of it is nearly used up, and this client holds memory while it reads slowly, sends slowly or is delayed by a rate limit");
             self.close_for_memory(connection, state, CloseReason::SlowReader);
         }
     }
@@ -296,7 +296,7 @@ impl MemoryLimit {
             let state = connection.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session.id,
                 bytes, connectionMemoryMaxBytes = self.bytes_max(),
-                "closing a client's connection: requests that wait for memory have nearly used up connectionMemoryMaxBytes themselves, so none of them could continue");
+                "closing a client's connection: requests that wait for memory have themselves nearly used up connectionMemoryMaxBytes or their namespace's share of it, so none of them could continue");
             self.close_for_memory(connection, state, CloseReason::Overloaded);
         }
     }
