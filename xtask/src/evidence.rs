@@ -12,6 +12,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
 use fs_err as fs;
+use local_cluster::command::git;
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 use local_cluster::{command, sha256};
@@ -188,10 +189,6 @@ fn make(project: &Project, progress: &Progress, run: Run) -> Result<Record> {
         size: run.size(&String::from_utf8_lossy(&output)).map(str::to_owned),
         has_passed: outcome.is_ok(),
     })
-}
-
-fn git(root: &Path, arguments: &[&str]) -> Result<String> {
-    command::output(Command::new("git").args(arguments).current_dir(root))
 }
 
 /// A checksum of the names and contents of the files that a run covers, with their uncommitted changes.

@@ -59,6 +59,11 @@ pub fn output(command: &mut Command) -> Result<String> {
         .with_context(|| format!("read the output of {}", display(command)))
 }
 
+/// Runs Git in a repository, and returns its standard output.
+pub fn git(repository: &Path, arguments: &[&str]) -> Result<String> {
+    output(Command::new("git").args(arguments).current_dir(repository))
+}
+
 /// Returns whether the program starts and succeeds.
 pub fn succeeds(command: &mut Command) -> bool {
     command

@@ -42,9 +42,8 @@ fn copy_source(from: &Path, to: &Path) -> Result<()> {
     if to.exists() {
         fs::remove_dir_all(to)?;
     }
-    let mut list = Command::new("git");
-    list.args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
-    let names = command::output(list.current_dir(from))?;
+    let list = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
+    let names = command::git(from, &list)?;
 
     // The list also has files that were deleted since the last commit.
     for name in names.split('\0').filter(|name| from.join(name).is_file()) {

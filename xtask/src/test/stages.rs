@@ -517,9 +517,7 @@ impl Session<'_> {
 
     /// Copies a revision of this repository into the build directory.
     fn check_out(&self, revision: &str) -> Result<Project> {
-        let git = |arguments: &[&str]| {
-            command::output(Command::new("git").args(arguments).current_dir(&self.project.root))
-        };
+        let git = |arguments: &[&str]| command::git(&self.project.root, arguments);
         let commit = git(&["rev-parse", "--verify", revision])?;
         let root = self.project.target.join("previous").join(commit.trim());
         fs::create_dir_all(&root)?;
