@@ -245,7 +245,7 @@ impl Frontend {
     }
 
     /// Refuses a client that has given a wrong session password, and counts a failed login. The
-    /// client is told that its session has expired.
+    /// client gets the reply for an expired session.
     fn refuse_password(&self, connection: &Connection, session: SessionId) {
         self.stats.count_wrong_password();
         self.logins.limit.charge(connection.peer.ip());

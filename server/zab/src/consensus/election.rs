@@ -175,7 +175,7 @@ impl Election {
         self.notify(core, now, core.configs.election_peers(), out);
     }
 
-    /// Sends our vote to `peers`. They must include all members that we hear from, because this
+    /// Sends our vote to `peers`. They must include all reachable members, because this
     /// restarts the timer that repeats our [`Reach`] to those members.
     fn notify(
         &mut self,

@@ -157,8 +157,8 @@ impl Reachability {
         }
     }
 
-    /// Whether this member hears from `member`, does not avoid it, and has no newer history. False
-    /// on an uninitialised disk.
+    /// Whether this member gets messages from `member`, does not avoid it, and has no newer history.
+    /// False on an uninitialised disk.
     pub(super) fn can_follow(&self, core: &Core, now: NowMs, member: ServerId) -> bool {
         let has_vote = core.history.last_logged().is_some();
         let is_up_to_date = |reach: &Reach| reach.history >= own_history(core);
