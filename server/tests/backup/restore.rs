@@ -168,10 +168,9 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
         let at = moment(index);
         let output =
             run(old.dir(), &format!("restore {target} --timeout 60 {ROOT} --at {at} --yes"));
-        // A random moment may lie between two deletions.
-        let splits_series = String::from_utf8_lossy(&output.stderr)
-            .contains("in the middle of a series of deletions");
-        assert_eq!(output.status.code(), Some(if splits_series { 3 } else { 0 }), "{output:?}");
+        // A random zxid may be that of a deletion, which the tool takes for the user's mistake.
+        let is_deletion = String::from_utf8_lossy(&output.stderr).contains("series of deletions");
+        assert_eq!(output.status.code(), Some(if is_deletion { 3 } else { 0 }), "{output:?}");
         assert_eq!(
             content(read_tree(member, 0)),
             content(workload.restored(index)),

@@ -203,24 +203,74 @@ fn a_restore_into_the_middle_of_a_deleteall_fails_and_names_the_zxid_that_undoes
         assert!(undo.as_str().unwrap().ends_with(&right), "{undo} lacks {right}");
     }
 
-    let advice = format!("use {right}\n");
+    let advice = format!("/a {right}\n");
     assert_has(&exit_with(4, &mut restore(last)), &advice);
     for zxid in [second, first] {
         let output = exit_with(3, &mut restore(zxid));
-        assert_has(&output, &format!("{zxid} is in the middle of a series of deletions"));
+        assert_has(&output, "in the middle of a series of deletions in /a,");
         assert_has(&output, &advice);
     }
     let deleted_second = changes[1]["path"].as_str().unwrap();
     assert_eq!(script(&ensemble, "ls -R /a"), format!("/a\n{deleted_second}\n"));
 
     let output = succeed(&mut restore(&preceding(first)));
-    assert!(!output.contains("use --at"), "{output}");
+    assert!(!output.contains("a mistake too"), "{output}");
     assert_eq!(script(&ensemble, "export /a"), before);
 
     // The last good transaction often is an overwrite, so that is only a note.
     let output = succeed(&mut restore(&overwrite));
     assert_has(&output, &format!("note: transaction {overwrite} itself changed /a/2"));
-    assert_has(&output, &format!("use --at {}\n", preceding(&overwrite)));
+    assert_has(&output, "see where the mistake began");
+}
+
+/// Deletes a node in the client's session. Returns the zxid of the deletion.
+fn delete(client: &mut Client, path: &str) -> String {
+    let mut body = Encoder::default();
+    body.string(path).int(-1);
+    let reply = client.ask(op::DELETE, &body.0).unwrap();
+    assert_eq!(reply.error, code::OK);
+    format!("{:#x}", reply.zxid)
+}
+
+#[test]
+fn a_split_series_is_noticed_across_a_snapshot_and_between_other_transactions() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a; create /a/1; create /a/2; create /a/3");
+    let before = script(&ensemble, "export /a");
+    let mut client = connect(&ensemble.members[0]);
+    delete(&mut client, "/a/1");
+    take_snapshot(&ensemble.members[0]);
+    script(&ensemble, "create /other");
+    let between = last_change(&ensemble);
+    delete(&mut client, "/a/2");
+    let last = delete(&mut client, "/a/3");
+
+    // The last row of `history` is the easiest one to copy, and it undoes nothing.
+    let output = exit_with(3, &mut command(&ensemble, &format!("restore --yes /a --at {last}")));
+    assert_has(&output, "at the end of a series of deletions in /a,");
+
+    let output = zk(&ensemble, &format!("restore --yes /a --at {between}"));
+    assert_has(&output, "note: that moment is in the middle of a series of deletions in /a,");
+    succeed(&mut advised(&output, "undo the whole series"));
+    assert_eq!(script(&ensemble, "export /a"), before);
+}
+
+#[test]
+fn a_suggested_restore_succeeds_while_a_consumer_deletes_and_its_advice_keeps_to_the_queue() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/queue/1; create /a/queue/2; create /a/queue/3");
+    script(&ensemble, "create /a/config");
+    let [mut consumer, mut person] = [(); 2].map(|()| connect(&ensemble.members[0]));
+    delete(&mut consumer, "/a/queue/1");
+    script(&ensemble, "create /a/order");
+    let consumed = delete(&mut consumer, "/a/queue/2");
+    let accident = delete(&mut person, "/a/config");
+    delete(&mut consumer, "/a/queue/3");
+    assert_eq!(preceding(&accident), consumed);
+
+    let output = zk(&ensemble, &format!("restore --yes /a --at {consumed}"));
+    succeed(&mut advised(&output, "undo the whole series"));
+    assert_eq!(script(&ensemble, "ls /a; ls /a/queue"), "[config, order, queue]\n[1, 2, 3]\n");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use zk_admin_api::history::{Item, Node};
 use zk_protocol::client::describe::operation_name;
 use zk_protocol::ephemeral::EphemeralKind;
-use zk_protocol::ids::{SessionId, WallMs, Zxid};
+use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::moment::Position;
 use zk_protocol::paths::{is_same_or_below, parent};
 
@@ -83,6 +83,8 @@ pub(super) struct Series {
     pub(super) author: Option<Author>,
     /// Its first change.
     pub(super) start: Position,
+    /// Its latest change.
+    pub(super) last: Position,
     pub(super) is_deletion: bool,
     /// The smallest subtree that has all of its nodes.
     pub(super) root: String,
@@ -95,7 +97,6 @@ pub(super) struct Series {
     first_create: Option<Zxid>,
     /// Whether a create follows its last change.
     is_interrupted: bool,
-    last_time: WallMs,
     /// Whether any of its changes is in the requested period.
     is_listed: bool,
 }
@@ -141,7 +142,7 @@ impl Accidents {
         let continued = recent.pop_if(|series| match session {
             // A session that keeps creating and deleting nodes does not form one long series.
             Some(_) => {
-                at.time.0.saturating_sub(series.last_time.0) < PAUSE_MS
+                at.time.0.saturating_sub(series.last.time.0) < PAUSE_MS
                     && (!series.is_interrupted || Some(victim.czxid) < series.first_create)
             }
             // In a gap, only the nodes of one subtree are known to belong together.
@@ -150,6 +151,7 @@ impl Accidents {
         let mut series = continued.unwrap_or_else(|| Series {
             author: change.author(),
             start: at,
+            last: at,
             is_deletion,
             root: change.path.clone(),
             count: 0,
@@ -157,11 +159,10 @@ impl Accidents {
             oldest: victim.czxid,
             first_create: None,
             is_interrupted: false,
-            last_time: at.time,
             is_listed,
         });
 
-        series.last_time = at.time;
+        series.last = at;
         series.count += 1;
         series.is_interrupted = false;
         if !victim.kind.is_session() {

@@ -1,146 +1,194 @@
 //! Notices when a restore's moment includes what the user probably wants to undo.
 //!
 //! `--at ZXID` is the state *after* that transaction, but `history` lists each deletion with its
-//! own zxid. A restore to such a zxid does not bring that node back.
+//! own zxid. A restore to such a zxid does not bring that node back. And a time can fall into the
+//! middle of a `deleteall`.
 
-use super::accidents::{Accidents, Change, PAUSE_MS, preceding};
+use super::Outcome;
+use super::accidents::{Accidents, Change, PAUSE_MS, Series, preceding};
 use super::nodes::Nodes;
-use super::timeline::{Gap, Timeline, Visitor};
-use super::{Outcome, UndoError};
+use super::timeline::{Gap, State, Timeline, Visitor};
+use crate::target::Target;
+use crate::text::printable;
 use zk_admin_api::history::Item;
 use zk_protocol::client::describe::cut;
 use zk_protocol::ids::{WallMs, Zxid};
-use zk_protocol::moment::{Moment, Position};
+use zk_protocol::moment::{Moment, Position, format_time};
 use zk_protocol::paths::is_same_or_below;
-use zk_protocol::txn::Txn;
 
-/// A deletion or an overwrite in the subtree by the moment's own transaction.
+/// The most snapshots that the search for a series' beginning reads. The series of a queue's
+/// consumer may reach back through all of them.
+const SNAPSHOTS_MAX: usize = 3;
+
+/// Changes in the subtree that a restore keeps, although they may belong to the accident.
 pub(super) struct IncludedChange {
-    zxid: Zxid,
-    path: String,
     kind: Kind,
-    /// The moment that undoes the overwrite, or the deletion's whole series.
-    earlier: Zxid,
+    /// Whether the user has probably copied the zxid from a deletion's row in `history`.
+    is_zxid_of_deletion: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    Overwrite,
-    /// The last deletion of its series, or the only one.
-    LastDeletion,
-    /// The series continues after the moment.
-    DeletionWithinSeries,
+    /// The moment's own transaction overwrote the node.
+    Overwrite { zxid: Zxid, path: String },
+    /// The moment's own transaction is the last deletion of its series, or the only one.
+    EndOfSeries(Series),
+    /// The series has deletions on both sides of the moment.
+    MiddleOfSeries(Series),
 }
 
 impl IncludedChange {
-    /// Finds a deletion or an overwrite in the subtree by the transaction at `moment`. Returns
-    /// `None` if that transaction destroyed nothing, or if the history has no state before it.
-    pub(super) async fn find(timeline: &Timeline<'_>, moment: Position) -> Outcome<Option<Self>> {
-        if !may_be_destructive(timeline, moment).await? {
-            return Ok(None);
-        }
-        let (start, _) = timeline.start(Some(Moment::Zxid(preceding(moment.zxid)))).await?;
-        if start.position.zxid >= moment.zxid {
-            return Ok(None);
-        }
+    /// Examines the changes around `moment`, which is the last transaction that `asked` includes.
+    /// Returns `None` if none is suspicious, or if the history has no state before the moment.
+    pub(super) async fn find(
+        timeline: &Timeline<'_>,
+        asked: Moment,
+        moment: Position,
+    ) -> Outcome<Option<Self>> {
+        let mut found = None;
+        let mut searched_from = moment.zxid;
+        for _ in 0..SNAPSHOTS_MAX {
+            let before = Moment::Zxid(preceding(searched_from));
+            let (State { nodes, position: snapshot }, _) = timeline.start(Some(before)).await?;
+            if snapshot.zxid >= searched_from {
+                break;
+            }
 
-        let mut search = Search {
-            root: &timeline.selection.path,
-            moment: moment.zxid,
-            nodes: start.nodes,
-            accidents: Accidents::default(),
-            found: None,
+            let mut search = Search::new(&timeline.selection.path, asked, moment.zxid, nodes);
+            // A snapshot has its file's time, which could end the walk before it begins.
+            let from = Position { zxid: snapshot.zxid, time: moment.time };
+            let until = Moment::Time(WallMs(moment.time.0.saturating_add(PAUSE_MS)));
+            timeline.walk(from, until, &mut search).await?;
+
+            let needs_older_snapshot = search.may_have_missed_beginning(snapshot);
+            found = search.finish();
+            if !needs_older_snapshot {
+                break;
+            }
+            searched_from = snapshot.zxid;
+        }
+        Ok(found)
+    }
+
+    /// Whether the restore must not look successful: its zxid is a deletion's, and it brings back
+    /// only the later nodes of that series, or does nothing at all.
+    pub(super) fn is_problem(&self, has_writes: bool) -> bool {
+        let is_split = matches!(self.kind, Kind::MiddleOfSeries(_));
+        self.is_zxid_of_deletion && (is_split || !has_writes)
+    }
+
+    /// What the restore does not undo, and a command for the case that it should. Only the user
+    /// knows: the changes may be an application's ordinary work.
+    pub(super) fn explain(&self, target: &Target) -> String {
+        let (place, series) = match &self.kind {
+            Kind::Overwrite { zxid, path } => {
+                return format!(
+                    "transaction {zxid} itself changed {}, and this restore keeps that change. \
+                     If it was a mistake too, see where the mistake began:\n  {}",
+                    printable(&cut(path)),
+                    target.command("history", &[path])
+                );
+            }
+            Kind::EndOfSeries(series) => ("at the end", series),
+            Kind::MiddleOfSeries(series) => ("in the middle", series),
         };
-        // A snapshot has its file's time, which could end the walk before it begins.
-        let from = Position { zxid: start.position.zxid, time: moment.time };
-        let until = Moment::Time(WallMs(moment.time.0.saturating_add(PAUSE_MS)));
-        timeline.walk(from, until, &mut search).await?;
-        Ok(search.found)
-    }
-
-    /// Whether the restore brings back only some nodes of a series, such as a `deleteall`.
-    pub(super) fn splits_series(&self) -> bool {
-        self.kind == Kind::DeletionWithinSeries
-    }
-
-    /// What the restore does not undo, and what to pass instead. The path is not escaped.
-    pub(super) fn explain(&self) -> String {
-        let (zxid, earlier, path) = (self.zxid, self.earlier, cut(&self.path));
-        match self.kind {
-            Kind::Overwrite => format!(
-                "transaction {zxid} itself changed {path}, and this restore keeps that change. \
-                 To undo that change too, use --at {earlier}"
-            ),
-            Kind::LastDeletion => format!(
-                "transaction {zxid} itself deleted {path}, so this restore does not bring that \
-                 node back. To undo that deletion and the rest of its series too, use --at {earlier}"
-            ),
-            Kind::DeletionWithinSeries => format!(
-                "transaction {zxid} is in the middle of a series of deletions. It deleted {path}, \
-                 so this restore brings back only the nodes that were deleted later. \
-                 To undo the whole series, use --at {earlier}"
-            ),
-        }
+        format!(
+            "that moment is {place} of a series of deletions in {}, which one client began at {}. \
+             This restore does not bring back what the series had deleted by then. \
+             If those deletions were a mistake too, undo the whole series:\n  {}",
+            printable(&cut(&series.root)),
+            format_time(series.start.time),
+            target.command("restore", &[&series.root, "--at", &series.undo_zxid().to_string()])
+        )
     }
 }
 
-/// Whether the moment's transaction may have deleted or overwritten a selected node. Reads only
-/// that transaction, so that most restores need no second snapshot.
-async fn may_be_destructive(timeline: &Timeline<'_>, moment: Position) -> Outcome<bool> {
-    // At the start of an epoch, the log has no transaction with the preceding zxid to read from.
-    if moment.zxid.counter() <= 1 {
-        return Ok(moment.zxid.counter() == 1);
-    }
-    let mut is_destructive = false;
-    let check = |item: Item| {
-        if let Item::Change(entry) = item {
-            is_destructive |=
-                matches!(entry.txn, Txn::Delete { .. } | Txn::SetData { .. } | Txn::SetAcl { .. });
-        }
-    };
-    let mut last = Position { zxid: preceding(moment.zxid), time: moment.time };
-    let read = timeline.follow(&mut last, Moment::Zxid(moment.zxid), check).await;
-    match read {
-        Ok(()) | Err(UndoError::Gap(..)) => Ok(is_destructive),
-        Err(error) => Err(error),
-    }
-}
-
-/// Groups the changes around the moment into the same series as `history` does.
+/// Groups the changes around the moment into the same series as `history` does. No I/O.
 struct Search<'a> {
     root: &'a str,
+    asked: Moment,
     moment: Zxid,
     nodes: Nodes,
     accidents: Accidents,
-    found: Option<IncludedChange>,
+    /// A node that the moment's own transaction overwrote.
+    overwritten: Option<String>,
+    /// The series to which the moment's own transaction added a deletion.
+    own_series: Option<Series>,
+    /// Of the series with deletions on both sides of the moment, the one that began last. An older
+    /// one is more likely an application's work.
+    split_series: Option<Series>,
+    /// The earliest start of a series that has a deletion at the moment or after it.
+    earliest_start: Option<WallMs>,
+    /// Whether `history` would suggest the asked zxid, because a series begins right after it.
+    is_suggested: bool,
+}
+
+impl<'a> Search<'a> {
+    fn new(root: &'a str, asked: Moment, moment: Zxid, nodes: Nodes) -> Self {
+        Search {
+            root,
+            asked,
+            moment,
+            nodes,
+            accidents: Accidents::default(),
+            overwritten: None,
+            own_series: None,
+            split_series: None,
+            earliest_start: None,
+            is_suggested: false,
+        }
+    }
+
+    /// Whether a series that matters may have deletions before the snapshot.
+    fn may_have_missed_beginning(&self, snapshot: Position) -> bool {
+        let is_close = |start: WallMs| start.0.saturating_sub(snapshot.time.0) < PAUSE_MS;
+        snapshot.zxid > Zxid::ZERO && self.earliest_start.is_some_and(is_close)
+    }
+
+    fn finish(self) -> Option<IncludedChange> {
+        let is_zxid_of_deletion = self.own_series.is_some()
+            && self.asked == Moment::Zxid(self.moment)
+            && !self.is_suggested;
+        let kind = match (self.own_series, self.split_series, self.overwritten) {
+            (Some(own), ..) if own.last.zxid > self.moment => Kind::MiddleOfSeries(own),
+            (Some(own), ..) => Kind::EndOfSeries(own),
+            (None, Some(split), _) => Kind::MiddleOfSeries(split),
+            (None, None, Some(path)) => Kind::Overwrite { zxid: self.moment, path },
+            (None, None, None) => return None,
+        };
+        Some(IncludedChange { kind, is_zxid_of_deletion })
+    }
 }
 
 impl Visitor for Search<'_> {
-    /// Records the destructive change at the moment, and notices if its series continues later.
     fn visit(&mut self, item: Item) {
         let Some(change) = Change::replay(&mut self.nodes, item) else { return };
         if !is_same_or_below(&change.path, self.root) {
             return;
         }
         let Some(series) = self.accidents.add(&change, false) else { return };
-
         let zxid = change.at.zxid;
-        if zxid == self.moment {
-            let (kind, earlier) = if series.is_deletion {
-                (Kind::LastDeletion, series.undo_zxid())
-            } else {
-                (Kind::Overwrite, preceding(zxid))
-            };
-            // Of a multi's changes, a deletion matters most.
-            if self.found.as_ref().is_none_or(|found| found.kind == Kind::Overwrite) {
-                self.found = Some(IncludedChange { zxid, path: change.path, kind, earlier });
+        if zxid < self.moment {
+            return;
+        }
+
+        self.is_suggested |= self.asked == Moment::Zxid(series.undo_zxid());
+        if !series.is_deletion {
+            if zxid == self.moment {
+                self.overwritten.get_or_insert(change.path);
             }
-        } else if let Some(found) = &mut self.found
-            && found.kind == Kind::LastDeletion
-            && series.is_deletion
-            && series.undo_zxid() == found.earlier
+            return;
+        }
+
+        let start = series.start;
+        self.earliest_start =
+            Some(self.earliest_start.map_or(start.time, |time| time.min(start.time)));
+        let is_own = self.own_series.as_ref().is_some_and(|own| own.start == start);
+        if zxid == self.moment || is_own {
+            self.own_series = Some(series.clone());
+        } else if start.zxid <= self.moment
+            && self.split_series.as_ref().is_none_or(|split| split.start.zxid <= start.zxid)
         {
-            found.kind = Kind::DeletionWithinSeries;
+            self.split_series = Some(series.clone());
         }
     }
 

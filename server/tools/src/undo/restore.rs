@@ -92,7 +92,7 @@ impl<L: Location> RestoreCommand<L> {
             Selection { path: path.clone(), recursive: true, context: true, brief: false };
         let mut timeline = Timeline { sources, selection };
         let State { nodes, position: moment } = timeline.state(options.at).await?;
-        let included = IncludedChange::find(&timeline, moment).await?;
+        let included = IncludedChange::find(&timeline, options.at, moment).await?;
 
         let mut goal = Goal::new(nodes);
         timeline.selection.brief = true;
@@ -106,7 +106,7 @@ impl<L: Location> RestoreCommand<L> {
                 "exists neither now nor at {moment}; check the path, or see when the node existed:\n  {history}"
             );
             if let Some(included) = &included {
-                phrase += &format!("\nnote: {}", printable(&included.explain()));
+                phrase += &format!("\nnote: {}", included.explain(&sources.target));
             }
             return Err(UndoError::NoNode(path.clone(), phrase).into());
         }
@@ -172,9 +172,9 @@ impl Restore<'_> {
         self.print_actions()?;
         let mut problems = Vec::from_iter(self.print_lost_ephemerals().await?);
         if let Some(included) = &self.included
-            && included.splits_series()
+            && included.is_problem(self.has_writes())
         {
-            problems.push(printable(&included.explain()));
+            problems.push(included.explain(&self.sources.target));
         }
         for gap in &self.goal.gaps {
             problems.push(format!(
@@ -188,9 +188,8 @@ impl Restore<'_> {
         }
         self.print_summary()?;
 
-        let has_writes = !self.plan.stages.is_empty() || self.written().next().is_some();
         let mut low_numbers = None;
-        if has_writes && !self.options.dry_run {
+        if self.has_writes() && !self.options.dry_run {
             self.ask(&problems)?;
             low_numbers = self.write(&mut problems).await?;
         }
@@ -207,6 +206,10 @@ impl Restore<'_> {
                 Err(UndoError::Partial(problems.join("\n")).into())
             }
         }
+    }
+
+    fn has_writes(&self) -> bool {
+        !self.plan.stages.is_empty() || self.written().next().is_some()
     }
 
     /// The differences that the restore writes: all except the kept nodes.
@@ -436,7 +439,14 @@ impl Restore<'_> {
 
     /// Prints how many nodes each action affects, and the notes.
     fn print_summary(&self) -> Result<(), Failure> {
-        let (notes, mut parts) = (self.notes(), Vec::new());
+        let mut notes = Vec::from_iter(self.notes().iter().map(|note| printable(note)));
+        if let Some(included) = &self.included
+            && !included.is_problem(self.has_writes())
+        {
+            notes.push(included.explain(&self.sources.target));
+        }
+
+        let mut parts = Vec::new();
         let mut json = json!({"at": self.moment, "notes": notes});
         for (action, name, _) in ACTIONS {
             let nodes = self.with_action(action).count();
@@ -449,7 +459,7 @@ impl Restore<'_> {
                 format!("To return to {}, the restore will {}.", self.moment, parts.join(", "))
             }
         };
-        text.extend(notes.iter().map(|note| format!("\nnote: {}", printable(note))));
+        text.extend(notes.iter().map(|note| format!("\nnote: {note}")));
         self.print(&json!({"summary": json}), &text)
     }
 
@@ -511,11 +521,6 @@ impl Restore<'_> {
             &mut ended.map(|(path, _)| path.as_str()),
             "ephemeral, and not restored. Its session has deleted it or has ended",
         );
-        if let Some(included) = &self.included
-            && !included.splits_series()
-        {
-            notes.push(included.explain());
-        }
         notes
     }
 }
