@@ -59,33 +59,42 @@ impl Command {
     fn parse(method: &Method, name: &str, arguments: &Arguments) -> Result<Self, CommandError> {
         let not_allowed = |text: &str| Err(CommandError::new(StatusCode::METHOD_NOT_ALLOWED, text));
         let is_post = method == Method::POST;
-        Ok(match (is_post, name) {
-            (false, "diagnostics") => Command::Diagnostics,
-            (false, "log_level") if arguments.is_empty() => Command::ShowLogLevel,
-            (false, "log_level") => return not_allowed("use POST to change the log level"),
-            (false, "usage") => Command::Usage,
-            (false, "largest_nodes") => Command::LargestNodes,
-            (false, "history") => Command::History,
-            (false, "session_journal") => Command::SessionJournal,
-            (false, "has_session") => Command::HasSession,
-            (false, "snapshot") => Command::Snapshot,
-            (false, "restore") => return not_allowed("use POST to restore a snapshot"),
-            (true, "restore") => Command::Restore,
-            (true, "log_level") => Command::SetLogLevel,
-            (true, "archive") => Command::Archive,
-            (true, "backup") => Command::Backup,
-            (true, "hand_over") => Command::HandOver,
-            _ => match commands::full_name(name) {
-                Some(name) if is_post => return not_allowed(&format!("use GET for {name}")),
-                Some(name) => Command::Page(name),
-                None => {
-                    return Err(CommandError::new(
-                        StatusCode::OK,
-                        format!("Unknown command: {name}"),
-                    ));
-                }
-            },
-        })
+        let command = match name {
+            "diagnostics" => Command::Diagnostics,
+            "log_level" if is_post => Command::SetLogLevel,
+            "log_level" if arguments.is_empty() => Command::ShowLogLevel,
+            "log_level" => return not_allowed("use POST to change the log level"),
+            "usage" => Command::Usage,
+            "largest_nodes" => Command::LargestNodes,
+            "history" => Command::History,
+            "session_journal" => Command::SessionJournal,
+            "has_session" => Command::HasSession,
+            "snapshot" => Command::Snapshot,
+            "restore" => Command::Restore,
+            "archive" => Command::Archive,
+            "backup" => Command::Backup,
+            "hand_over" => Command::HandOver,
+            _ => Command::Page(commands::full_name(name).ok_or_else(|| {
+                CommandError::new(StatusCode::OK, format!("Unknown command: {name}"))
+            })?),
+        };
+        match (command.needs_post(), is_post) {
+            (true, false) => not_allowed(&format!("use POST for {name}")),
+            (false, true) => not_allowed(&format!("use GET for {name}")),
+            _ => Ok(command),
+        }
+    }
+
+    /// Whether the command changes something.
+    fn needs_post(self) -> bool {
+        matches!(
+            self,
+            Command::SetLogLevel
+                | Command::Restore
+                | Command::Archive
+                | Command::Backup
+                | Command::HandOver
+        )
     }
 
     fn access(self) -> Access {
@@ -297,6 +306,20 @@ mod tests {
         }
         for (uri, expected) in [("/usage?window=hour", 200), ("/usage?window=day", 400)] {
             assert_eq!(status(&dispatcher, "GET", uri, "digest super:secret").await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_command_with_the_wrong_method_does_not_look_successful() {
+        let dispatcher = dispatcher();
+        for (method, names) in [
+            ("GET", ["restore", "archive", "backup", "hand_over"]),
+            ("POST", ["monitor", "diagnostics", "usage", "history"]),
+        ] {
+            for uri in names.map(|name| format!("/{name}")) {
+                let status = status(&dispatcher, method, &uri, "digest super:secret").await;
+                assert_eq!(status, 405, "{method} {uri}");
+            }
         }
     }
 
