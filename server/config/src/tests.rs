@@ -202,7 +202,7 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
         ),
         (
             "server.x=a:1:2",
-            "DIR/zoo.cfg:2: server.x: `x` in `server.x` is not a server id; an id is a number from 1 to 255",
+            "DIR/zoo.cfg:2: server.x: `x` in `server.x` is not a server id; an id is a whole number, such as 1",
         ),
         (
             "server.1=a:1",
@@ -265,7 +265,7 @@ fn a_missing_or_invalid_myid_is_reported_with_its_path() {
     dir.write("myid", "one");
     assert_eq!(
         dir.read_error(ENSEMBLE),
-        "DIR/myid: `one` is not a server id; an id is a number from 1 to 255"
+        "DIR/myid: `one` is not a server id; an id is a whole number, such as 1"
     );
     let text = ENSEMBLE.replace("DIR", "/nowhere");
     let cfg = dir.write("zoo.cfg", &text);

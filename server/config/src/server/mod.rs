@@ -320,7 +320,7 @@ fn read_server_id(settings: &RawSettings, config: &ServerConfig) -> Result<Optio
         Ok(id) if id >= 0 => Ok(Some(ServerId(id))),
         _ => Err(ConfigError::Whole {
             place: path.display().to_string(),
-            problem: format!("`{first}` is not a server id; an id is a number from 1 to 255"),
+            problem: format!("`{first}` is not a server id; an id is a whole number, such as 1"),
         }),
     }
 }

@@ -10,7 +10,7 @@ use crate::ids::ServerId;
 pub enum ServerListError {
     #[error("`{0}` is not a setting of the members")]
     UnknownKey(String),
-    #[error("`{text}` in `{whole}` is not a server id; an id is a number from 1 to 255")]
+    #[error("`{text}` in `{whole}` is not a server id; an id is a whole number, such as 1")]
     InvalidId { whole: String, text: String },
     #[error("`{0}` must have the form host:2888:3888[:participant|observer][;[host:]2181]")]
     InvalidForm(String),
