@@ -144,10 +144,12 @@ pub(crate) fn evidence(
         }
         let mut records = read(&project.root)?;
         records.insert(run, record);
-        fs::write(project.root.join(RECORDS), serde_json::to_string_pretty(&records)? + "\n")?;
-        fs::write(project.root.join(PAGE), page(&records))?;
+        write(&project.root, &records)?;
     }
-    fs::write(project.root.join(PAGE), page(&read(&project.root)?))?;
+    if options.runs.is_empty() {
+        // The page's template may have changed.
+        write(&project.root, &read(&project.root)?)?;
+    }
     print!("{}", summary(&project.root)?);
     ensure!(failed.is_empty(), "these runs failed: {}", failed.join(", "));
     Ok(())
@@ -203,6 +205,12 @@ fn checksum(root: &Path, run: Run) -> Result<String> {
 
 fn read(root: &Path) -> Result<Records> {
     serde_json::from_slice(&fs::read(root.join(RECORDS))?).context(RECORDS)
+}
+
+/// Writes the records, and the page that shows them.
+fn write(root: &Path, records: &Records) -> Result<()> {
+    fs::write(root.join(RECORDS), serde_json::to_string_pretty(records)? + "\n")?;
+    Ok(fs::write(root.join(PAGE), page(records))?)
 }
 
 /// A table in Markdown that says for each run whether it has tested the code in `root`.

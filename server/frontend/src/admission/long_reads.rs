@@ -8,7 +8,7 @@
 use super::wait_state::{Permits, WaitState};
 use crate::connection::{Connection, Share, Wait};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Long reads that run at a time, each on its own thread.
 const PERMITS: usize = 4;
@@ -142,18 +142,27 @@ impl<'a> ReadBudget<'a> {
 
     /// Takes a permit of the connection's namespace, if it has one, and then a permit of this member.
     fn try_acquire(&self, share: Option<&Arc<Share>>) -> Option<Permits> {
-        let acquire = |usual: &Arc<Semaphore>, urgent: &Arc<Semaphore>| match Arc::clone(usual)
-            .try_acquire_owned()
-        {
+        let namespace = match share.map(|share| &share.namespace) {
+            Some(namespace) => {
+                Some(self.try_acquire_one(&namespace.long_read, &namespace.urgent_long_read)?)
+            }
+            None => None,
+        };
+        let member =
+            self.try_acquire_one(&self.long_reads.permits, &self.long_reads.urgent_permits)?;
+        Some(Permits { member, namespace })
+    }
+
+    /// Takes a usual permit. Only an urgent read may take an urgent one instead.
+    fn try_acquire_one(
+        &self,
+        usual: &Arc<Semaphore>,
+        urgent: &Arc<Semaphore>,
+    ) -> Option<OwnedSemaphorePermit> {
+        match Arc::clone(usual).try_acquire_owned() {
             Ok(permit) => Some(permit),
             Err(_) if self.is_urgent => Arc::clone(urgent).try_acquire_owned().ok(),
             Err(_) => None,
-        };
-        let namespace = match share.map(|share| &share.namespace) {
-            Some(namespace) => Some(acquire(&namespace.long_read, &namespace.urgent_long_read)?),
-            None => None,
-        };
-        let member = acquire(&self.long_reads.permits, &self.long_reads.urgent_permits)?;
-        Some(Permits { member, namespace })
+        }
     }
 }
