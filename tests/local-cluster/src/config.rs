@@ -42,6 +42,8 @@ pub(crate) fn apiserver(addresses: Addresses, pki: &Pki) -> Vec<String> {
     vec![
         "--etcd-servers=http://127.0.0.1:2379".into(),
         format!("--advertise-address={}", addresses.control()),
+        // Tests count the Events of a whole run, which can take longer than the default of an hour.
+        "--event-ttl=24h".to_owned(),
         "--secure-port=6443".into(),
         format!("--service-cluster-ip-range={}", addresses.services()),
         format!("--tls-cert-file={}", pki.file("apiserver.crt")),
