@@ -60,7 +60,8 @@ fn config(s3: &S3) -> String {
     format!("{SUPER_DIGEST}{}{}\narchive.standby=true", tree::CONFIG, s3.config("demo"))
 }
 
-fn status(member: &Server) -> Outcome<Value> {
+/// The `archive` of the member's report.
+pub(crate) fn status(member: &Server) -> Outcome<Value> {
     let body = member.admin_request("GET", "/member").fetch()?;
     let mut report: Value = serde_json::from_str(&body).context("/member")?;
     Ok(report["archive"].take())

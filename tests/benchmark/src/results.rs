@@ -44,13 +44,22 @@ impl Conditions {
         let model = cpu_info.lines().find_map(|line| line.strip_prefix("model name\t: "));
         Conditions {
             date: jiff::Timestamp::now().strftime("%F").to_string(),
-            commit: first_line("git", &["describe", "--always", "--dirty"]),
+            commit: commit(),
             cpus: std::thread::available_parallelism().map_or(1, usize::from),
             processor: model.unwrap_or(std::env::consts::ARCH).to_owned(),
             java: first_line("java", &["--version"]),
             seconds: length.as_secs(),
         }
     }
+}
+
+/// The current commit, with `-dirty` if the code has changes. Runs write their results to the
+/// documents, so those do not count.
+fn commit() -> String {
+    let commit = first_line("git", &["describe", "--always"]);
+    let diff = ["diff", "--quiet", "HEAD", "--", ":!docs", ":!README.md"];
+    let is_clean = Command::new("git").args(diff).status().is_ok_and(|status| status.success());
+    if is_clean { commit } else { format!("{commit}-dirty") }
 }
 
 fn first_line(program: &str, arguments: &[&str]) -> String {

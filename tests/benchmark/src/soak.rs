@@ -27,42 +27,78 @@ const SAMPLES_PER_QUARTER: u32 = 30;
 const CONCLUSIVE_LENGTH: Duration = Duration::from_secs(3600);
 /// The most that a plateau grows. At the run's rate of requests, this is less than a byte for each.
 const PLATEAU_MB_PER_HOUR: f64 = 2.0;
+/// Two for each quarter of the run.
+const SNAPSHOTS_MIN: i64 = 8;
 /// The archive uploads every five seconds.
 const ARCHIVE_LAG_MAX: Duration = Duration::from_secs(60);
 
 /// Runs the load and prints the members' memory.
 ///
 /// # Errors
-/// A request has failed, the archive has fallen behind, or a member's memory keeps growing.
+/// A request or a snapshot has failed, the archive has fallen behind or has a gap, or a member's
+/// memory keeps growing.
 pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
-    let length = options.length();
     let s3 = S3::start()?;
     let ensemble = start(programs, &s3)?;
-    let archiver = &ensemble.members[0];
-    backup::start_archiving(archiver)?;
+    backup::start_archiving(archiver(&ensemble))?;
 
+    // The logs are deleted with the ensemble.
+    run_load(&ensemble, options.length()).map_err(|error| {
+        let logs = Vec::from_iter(ensemble.members.iter().map(|member| member.log_tail(40)));
+        format!("{}\n{error}", logs.join("\n"))
+    })
+}
+
+fn archiver(ensemble: &Ensemble) -> &Server {
+    &ensemble.members[0]
+}
+
+fn run_load(ensemble: &Ensemble, length: Duration) -> Outcome {
     let load = Load::default();
     let quarters = thread::scope(|scope| {
         let mut clients = Vec::new();
         for member in &ensemble.members {
             for tenant in TENANTS {
                 let (load, address) = (&load, member.client);
-                clients.push(scope.spawn(move || load.run_client(address, tenant)));
+                clients.push((member, scope.spawn(move || load.run_client(address, tenant))));
             }
         }
-        let quarters = measure(&ensemble, &load, length);
+        let quarters = measure(ensemble, &load, length);
         load.has_ended.store(true, Relaxed);
-        for client in clients {
-            client.join().map_err(|_| "a client panicked")?.context("a client's request")?;
+        for (member, client) in clients {
+            let outcome = client.join().map_err(|_| "a client panicked")?;
+            outcome.context(format!("a request to {member}"))?;
         }
         quarters
     })?;
 
+    report(&load, &quarters, length)?;
+    ensemble.members.iter().try_for_each(|member| check_snapshots(member, length))
+}
+
+/// Fails if the archive is behind, has a gap, or has failed its verification.
+fn check_archive(archiver: &Server) -> Outcome {
     let lag = backup::restorable_until(archiver)?.duration_until(jiff::Timestamp::now());
     if lag.unsigned_abs() > ARCHIVE_LAG_MAX {
         return Err(format!("the archive is {} s behind", lag.as_secs()));
     }
-    report(&load, &quarters, length)
+    let status = backup::status(archiver)?;
+    let is_complete = status["gaps"].as_array().is_some_and(Vec::is_empty);
+    if !is_complete || !status["verification"]["error"].is_null() {
+        return Err(format!("the archive is incomplete or damaged: {status}"));
+    }
+    Ok(())
+}
+
+/// Fails if one of the member's snapshots has failed, or if a long run has had too few to show a leak.
+fn check_snapshots(member: &Server, length: Duration) -> Outcome {
+    let written = member.metric("zk_cnt_snapshottime")?;
+    let failed = member.metric("zk_snapshot_error_count")?;
+    println!("{member} has written {written} snapshots");
+    if failed > 0 || (length >= CONCLUSIVE_LENGTH && written < SNAPSHOTS_MIN) {
+        return Err(format!("{member} has written {written} snapshots, and {failed} have failed"));
+    }
+    Ok(())
 }
 
 /// Starts a shared ensemble with the operator's settings, and an archive.
@@ -219,15 +255,16 @@ fn expect(path: &str, error: i32, expected: i32) -> io::Result<()> {
 struct Quarters([f64; 4]);
 
 impl Quarters {
-    /// The growth from the third quarter to the last. Medians hide the peaks of snapshots.
+    /// The growth from the second quarter to the last. A leaking hash table grows only when it has
+    /// doubled, and it does so between these two. Medians hide the peaks of snapshots.
     fn growth_mb_per_hour(&self, length: Duration) -> f64 {
-        let [_, _, third, last] = self.0;
-        let quarter_hours = length.as_secs_f64() / 4.0 / 3600.0;
-        (last - third) / quarter_hours
+        let [_, second, _, last] = self.0;
+        let hours_between = length.as_secs_f64() / 2.0 / 3600.0;
+        (last - second) / hours_between
     }
 }
 
-/// Measures the memory of each member until the run's end.
+/// Measures the memory of each member, and checks the archive, until the run's end.
 fn measure(ensemble: &Ensemble, load: &Load, length: Duration) -> Outcome<Vec<Quarters>> {
     let sample_count = 4 * SAMPLES_PER_QUARTER;
     let started = Instant::now();
@@ -238,6 +275,8 @@ fn measure(ensemble: &Ensemble, load: &Load, length: Duration) -> Outcome<Vec<Qu
         if load.has_ended.load(Relaxed) {
             return Err("the load has ended early".to_owned());
         }
+
+        check_archive(archiver(ensemble))?;
 
         let mut line = format!("[{} min left]", (length - due).as_secs().div_ceil(60));
         for (member, samples) in ensemble.members.iter().zip(&mut samples) {
@@ -302,6 +341,12 @@ mod tests {
     #[test]
     fn a_tenth_of_a_megabyte_each_minute_is_a_leak() {
         assert!(judge(|minute| 20.0 + 0.1 * minute).is_err());
+    }
+
+    #[test]
+    fn a_table_that_has_doubled_for_the_last_time_after_an_hour_is_a_leak() {
+        let capacity = |minute: f64| f64::from((minute as u32).next_power_of_two());
+        assert!(judge(|minute| 20.0 + 0.1 * capacity(minute)).is_err());
     }
 
     #[test]
