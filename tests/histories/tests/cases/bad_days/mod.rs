@@ -235,21 +235,23 @@ impl BadDay {
         Ok((day.end()?, day))
     }
 
+    /// Whether a run with Zabra has kept the promises of all days, and that of this day.
+    fn keeps_promises(&self, seen: &Observed) -> bool {
+        let is_lock_in_time =
+            seen.lock_free_after.is_none_or(|after| (TIMEOUT..=LOCK_MAX).contains(&after));
+        self.holds.is_none_or(|holds| holds(seen)) && seen.lost_sessions == 0 && is_lock_in_time
+    }
+
     pub(crate) fn test(&self, environment: &Environment) -> Outcome<String> {
         let (seen, day) = self.observe(environment, "S")?;
         let report = format!("{HEADINGS}: {}", describe(&[seen]));
-        let is_lock_in_time =
-            seen.lock_free_after.is_none_or(|after| (TIMEOUT..=LOCK_MAX).contains(&after));
-        if self.holds.is_some_and(|holds| holds(&seen))
-            && seen.lost_sessions == 0
-            && is_lock_in_time
-        {
+        if self.keeps_promises(&seen) {
             return Ok(report);
         }
         Err(format!("{report}\n{}", day.ensemble.explain(self.name)))
     }
 
-    /// Runs the day several times with each server, in turn.
+    /// Runs the day several times with each server, in turn. Fails if Zabra breaks a promise.
     pub(crate) fn measure(&self, environment: &Environment) -> Outcome<String> {
         let mut servers = vec![("Zabra", "S", Vec::new())];
         if environment.programs.classpath.is_some() {
@@ -263,7 +265,14 @@ impl BadDay {
         let rows = servers
             .iter()
             .map(|(name, _, seen)| format!("\n| {} | {name} | {} |", self.name, describe(seen)));
-        Ok(format!("{HEADINGS}{}\n", rows.collect::<String>()))
+        let table = format!("{HEADINGS}{}\n", rows.collect::<String>());
+
+        let (_, _, with_zabra) = &servers[0];
+        if with_zabra.iter().all(|seen| self.keeps_promises(seen)) {
+            Ok(table)
+        } else {
+            Err(format!("Zabra has broken a promise: {table}"))
+        }
     }
 }
 
