@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::env;
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
@@ -27,6 +28,20 @@ const PAGE: &str = "docs/inside/evidence.md";
 const SERVER: &[&str] = &["Cargo.toml", "Cargo.lock", "server", ":!server/tests", ":!server/fuzz"];
 /// What a release has besides the server.
 const OPERATOR: &[&str] = &["api", "src", "crds", "charts", "deploy"];
+
+/// The beginnings of the variables that shorten tests, or select other ones. A recorded run has none from the user.
+const TEST_VARIABLES: &[&str] = &[
+    "BACKUP_",
+    "CONFORMANCE_",
+    "E2E_",
+    "HISTORIES_",
+    "MERGE_",
+    "NEXTEST_",
+    "PROPTEST_",
+    "SIMULATION_",
+    "ZABRA_DISK_",
+    "ZOOKEEPER_CLASSPATH",
+];
 
 /// The options of `evidence`.
 #[derive(Debug, Clone, Args)]
@@ -84,6 +99,11 @@ impl Run {
     /// Adds the run's task to a command of xtask.
     fn configure(self, xtask: &mut Command) {
         let histories = ["test", "long", "--only=histories"];
+        for (name, _) in env::vars_os() {
+            if TEST_VARIABLES.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+                xtask.env_remove(name);
+            }
+        }
         // With this variable, a stage that can't run fails instead of being skipped.
         xtask.env("CI", "true");
         match self {
@@ -100,16 +120,43 @@ impl Run {
         };
     }
 
-    /// The line in which the run's output says how much it has done.
-    fn size(self, output: &str) -> Option<&str> {
+    fn is_stage_of_histories(self) -> bool {
+        matches!(self, Run::Histories | Run::MixedHistories | Run::BadDays)
+    }
+
+    /// How much the run has done, by its output.
+    fn size(self, output: &str) -> Option<String> {
         let mark = match self {
-            Run::Full | Run::Histories | Run::MixedHistories | Run::BadDays => "tests passed; ",
+            Run::Histories | Run::MixedHistories => return size_of_histories(output),
+            Run::BadDays => {
+                let days = output.lines().filter(|line| line.contains(" | Zabra | ")).count();
+                return (days > 0).then(|| format!("{days} days, three times with each server"));
+            }
+            Run::Full => "tests passed; ",
             Run::Simulation => " simulated hours and ",
             Run::Benchmark => " measurements in ",
             Run::Soak => " requests in ",
         };
-        output.lines().rfind(|line| line.contains(mark))
+        output.lines().rfind(|line| line.contains(mark)).map(str::to_owned)
     }
+}
+
+/// Adds up the reports of the random histories that have passed, such as
+/// `NAME: seed 7; 12989 operations, …; 7 faults {…}; …`.
+fn size_of_histories(output: &str) -> Option<String> {
+    let number_before = |report: &str, unit: &str| {
+        let (before, _) = report.split_once(unit)?;
+        before.rsplit(' ').next()?.parse::<u64>().ok()
+    };
+    let (mut histories, mut operations, mut faults) = (0, 0, 0);
+    for report in output.lines().filter(|line| line.contains(": seed ")) {
+        histories += 1;
+        operations += number_before(report, " operations")?;
+        faults += number_before(report, " faults {")?;
+    }
+    Some(format!(
+        "{histories} of 3 random histories passed, with {operations} operations and {faults} faults"
+    ))
 }
 
 /// What is known about the last run of a kind.
@@ -136,9 +183,11 @@ pub(crate) fn evidence(
     progress: &Progress,
     options: &EvidenceOptions,
 ) -> Result<()> {
+    // Once Cargo has replaced this program's file, Linux no longer tells its path.
+    let xtask = env::current_exe().context("find this program")?;
     let mut failed = Vec::new();
     for &run in &options.runs {
-        let record = make(project, progress, run)?;
+        let record = make(project, progress, &xtask, run)?;
         if !record.has_passed {
             failed.push(run.name());
         }
@@ -155,7 +204,7 @@ pub(crate) fn evidence(
     Ok(())
 }
 
-fn make(project: &Project, progress: &Progress, run: Run) -> Result<Record> {
+fn make(project: &Project, progress: &Progress, xtask: &Path, run: Run) -> Result<Record> {
     let root = &project.root;
     // Runs write their results to these files.
     let changes = git(root, &["status", "--porcelain", "--", ":!docs", ":!README.md"])?;
@@ -168,7 +217,7 @@ fn make(project: &Project, progress: &Progress, run: Run) -> Result<Record> {
     if log.exists() {
         fs::remove_file(&log)?;
     }
-    let mut xtask = Command::new(env::current_exe().context("find this program")?);
+    let mut xtask = Command::new(xtask);
     run.configure(&mut xtask);
     let started = Instant::now();
     let outcome = progress.step(&run.name(), |step| {
@@ -182,13 +231,18 @@ fn make(project: &Project, progress: &Progress, run: Run) -> Result<Record> {
         checksum(root, run)? == code,
         "the code has changed during the run: it is not recorded"
     );
+    let histories_log = project.logs().join("histories.log");
+    if run.is_stage_of_histories() && histories_log.exists() {
+        // It has the figures, and the next run of that stage deletes it.
+        command::open_log(&log)?.write_all(&fs::read(histories_log)?)?;
+    }
     let output = fs::read(&log)?;
     Ok(Record {
         commit,
         code,
         date,
         minutes: started.elapsed().as_secs().div_ceil(60),
-        size: run.size(&String::from_utf8_lossy(&output)).map(str::to_owned),
+        size: run.size(&String::from_utf8_lossy(&output)),
         has_passed: outcome.is_ok(),
     })
 }
@@ -221,11 +275,11 @@ pub(crate) fn summary(root: &Path) -> Result<String> {
         let (result, code) = match records.get(run) {
             None => ("**never run**", String::new()),
             Some(record) if record.code == checksum(root, *run)? => {
-                (record.result(), "is unchanged since".to_owned())
+                (record.result(*run), "is unchanged since".to_owned())
             }
             Some(record) => {
                 let Record { commit, date, .. } = record;
-                (record.result(), format!("**has changed** since `{commit}`, {date}"))
+                (record.result(*run), format!("**has changed** since `{commit}`, {date}"))
             }
         };
         table += &format!("| {} | {result} | {code} |\n", run.name());
@@ -234,8 +288,13 @@ pub(crate) fn summary(root: &Path) -> Result<String> {
 }
 
 impl Record {
-    fn result(&self) -> &'static str {
-        if self.has_passed { "passed" } else { "**failed**" }
+    fn result(&self, run: Run) -> &'static str {
+        match (self.has_passed, run) {
+            (false, _) => "**failed**",
+            // No figure makes it fail.
+            (true, Run::Benchmark) => "measured",
+            (true, _) => "passed",
+        }
     }
 }
 
@@ -246,7 +305,7 @@ fn page(records: &Records) -> String {
             Some(record) => {
                 let Record { commit, date, minutes, .. } = record;
                 let size = record.size.as_deref().unwrap_or_default();
-                format!("`{commit}` | {date} | {minutes} | {size} | {}", record.result())
+                format!("`{commit}` | {date} | {minutes} | {size} | {}", record.result(*run))
             }
         };
         format!("| `{}`: {} | {cells} |", run.name(), run.link())
@@ -264,6 +323,18 @@ mod tests {
         let root = Path::new("..");
         let committed = fs::read_to_string(root.join(PAGE)).unwrap();
         assert_eq!(committed, page(&read(root).unwrap()), "run `cargo xtask evidence`");
+    }
+
+    #[test]
+    fn the_size_of_histories_is_the_sum_of_their_reports() {
+        let output = "\
+            three: seed 1; 100 operations, 60 successful writes; 7 faults {KillLeader: 7}; 9s\n\
+            cut_off: 5 operations, 2 successful writes\n\
+            five: seed 2; 200 operations, 90 successful writes; 4 faults {SlowDisk: 4}; 9s\n";
+        assert_eq!(
+            Run::Histories.size(output).unwrap(),
+            "2 of 3 random histories passed, with 300 operations and 11 faults"
+        );
     }
 
     #[test]
