@@ -43,8 +43,10 @@ public class Suite {
         spec.getDeclaredMethod("getRandomPort").setBody("return org.apache.curator.test.Suite.nextPort();");
         spec.writeFile(directory);
         makeInjectedExpiryAtomic(directory);
+        keepNextSessionConnected(directory);
         countLeaseBeforeWakingTest(directory);
         waitForQueuedCallbacks(directory);
+        startLatchOnceConnected(directory);
         notifyOnlyEarlierListeners(directory);
         noticeRecreatedNodes(directory);
         if (System.getProperty("suite.server") != null) {
@@ -93,6 +95,27 @@ public class Suite {
     }
 
     /**
+     * When a session has expired, Curator opens the next one, and then notes that it is disconnected. If the next
+     * session connects in between, Curator keeps that note, and each request waits for the whole connection timeout.
+     * That is a race with any server. Curator has made the same note before it opened the session, so this omits it.
+     */
+    private static void keepNextSessionConnected(String directory) throws Exception {
+        var pool = ClassPool.getDefault();
+        pool.importPackage("org.apache.zookeeper");
+
+        var state = pool.get("org.apache.curator.ConnectionState");
+        state.getDeclaredMethod("process").instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (call.getClassName().endsWith(".AtomicBoolean") && call.getMethodName().equals("set")) {
+                    call.replace("if (event.getState() != Watcher$Event$KeeperState.Expired) $proceed($$);");
+                }
+            }
+        });
+        state.writeFile(directory);
+    }
+
+    /**
      * In testKilledServerWithEnsembleProvider, the holder of a lease wakes the test, and then increments the counter
      * that the test checks. That is a race with any server, so this swaps the two calls.
      */
@@ -124,6 +147,25 @@ public class Suite {
                 if (call.getMethodName().equals("await")) {
                     // Javassist has no lambdas, and a plain Thread is a task that does nothing.
                     call.replace("{ $proceed(); exec.submit((Runnable) new Thread()).get(); }");
+                }
+            }
+        });
+        test.writeFile(directory);
+    }
+
+    /**
+     * In testErrorPolicies, one thread reports the connection and another one the leadership, and the test expects
+     * them in that order. That is a race with any server, so this starts the latch after the first report.
+     */
+    private static void startLatchOnceConnected(String directory) throws Exception {
+        var test = ClassPool.getDefault().get("org.apache.curator.framework.recipes.leader.TestLeaderLatch");
+        // An earlier patch has written this class.
+        test.defrost();
+        test.getDeclaredMethod("testErrorPolicies").instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (call.getClassName().endsWith(".LeaderLatch") && call.getMethodName().equals("start")) {
+                    call.replace("{ while (states.isEmpty()) Thread.sleep(1L); $proceed(); }");
                 }
             }
         });
