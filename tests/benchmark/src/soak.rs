@@ -101,7 +101,7 @@ fn check_snapshots(member: &Server, length: Duration) -> Outcome {
     Ok(())
 }
 
-/// Starts a shared ensemble with the operator's settings, and an archive.
+/// Starts a shared ensemble with the operator's settings, an archive, and `mntr` for the metrics.
 fn start(programs: &Programs, s3: &S3) -> Outcome<Ensemble> {
     let mut ensemble = ensemble::configure(programs, "SSS", "admin.enableServer=true")?;
     operator::configure(&mut ensemble)?;
@@ -115,6 +115,7 @@ fn start(programs: &Programs, s3: &S3) -> Outcome<Ensemble> {
             format!(
                 "{config}java.security.auth.login.config={}\n\
                  authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
+                 4lw.commands.whitelist=*\n\
                  archive.standby=true\n{}\n",
                 jaas.display(),
                 s3.config("soak")
