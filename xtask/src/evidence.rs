@@ -219,6 +219,12 @@ fn make(project: &Project, progress: &Progress, xtask: &Path, run: Run) -> Resul
     }
     let mut xtask = Command::new(xtask);
     run.configure(&mut xtask);
+    // A seed does not repeat the timing of a history, so a failure can only be explained from its files.
+    let failed_histories = project.logs().join(format!("evidence-{}", run.name()));
+    if failed_histories.exists() {
+        fs::remove_dir_all(&failed_histories)?;
+    }
+    xtask.env("HISTORIES_KEEP", failed_histories);
     let started = Instant::now();
     let outcome = progress.step(&run.name(), |step| {
         command::run_observed(&mut xtask, &log, |line| step.detail(line.trim()))
