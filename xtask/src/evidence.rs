@@ -110,7 +110,7 @@ impl Run {
             Run::Full => xtask.args(["test", "full"]),
             Run::Simulation => {
                 let first = format!("--first={}", simulate::first_new_seed());
-                xtask.args(["simulate", "--seconds=3600", &first])
+                xtask.args(["simulate", "--seconds=3600", "--keep-going", &first])
             }
             Run::Histories => xtask.args(histories),
             Run::MixedHistories => xtask.args(histories).env("HISTORIES_MIXED", "1"),

@@ -2,7 +2,7 @@
 
 use super::clients::{Lock, Records, Write};
 use super::coverage::{self, Feature};
-use super::ensemble::Ensemble;
+use super::ensemble::{ELECTION_PORT, Ensemble};
 use super::nemesis::{Fault, Injection, MinorityRound, Nemesis};
 use super::plan::Plan;
 use super::promises;
@@ -136,8 +136,7 @@ pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) ->
             selected.filter(|write| write.ended_at > round.start).copied().collect()
         };
         // A leader that still reaches a quorum stays, and the other member's clients must move.
-        let leader_misses_member = !round.spares_leader
-            && faults.iter().any(|injection| injection.fault == Fault::CutLink);
+        let leader_misses_member = !round.spares_leader && cuts_off_single_follower(&faults);
         let of_healthy = select(&|member| !round.minority.contains(&member));
         for member in 0..checked {
             let own = select(&|other| other == member);
@@ -162,6 +161,16 @@ pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) ->
         }
     }
     violations
+}
+
+/// Whether these faults can keep one follower away from its leader, while the others stay connected.
+///
+/// A member joins only a leader that answers on its election port. So while that port is blocked, a
+/// follower that loses its connection can't return. Source: `FastLeaderElection.java` checkLeader.
+fn cuts_off_single_follower(faults: &[&Injection]) -> bool {
+    let has = |fault| faults.iter().any(|injection| injection.fault == fault);
+    let blocks_elections = faults.iter().any(|injection| injection.port == Some(ELECTION_PORT));
+    has(Fault::CutLink) || (blocks_elections && has(Fault::ResetConnections))
 }
 
 /// While the leader is healthy, no write waits for the minority, not even at a member whose own disk

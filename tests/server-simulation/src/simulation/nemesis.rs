@@ -119,6 +119,8 @@ pub(super) struct Injection {
     pub(super) fault: Fault,
     /// Just before.
     pub(super) leader: Option<usize>,
+    /// Only for [`Fault::BlockPort`].
+    pub(super) port: Option<u16>,
 }
 
 /// A round in which most voters had no fault.
@@ -428,8 +430,6 @@ impl Nemesis {
             fault = Fault::Kill;
         }
         let leader = ensemble.current_leader();
-        let repaired_at = Duration::MAX;
-        self.injections.push(Injection { at: now(), repaired_at, member: index, fault, leader });
         coverage::count_fault(fault);
         let (delay, random) = (self.ticks(0, 1), &mut self.random);
         let mut others: Vec<_> = ensemble.members.iter().map(|member| member.host).collect();
@@ -449,6 +449,9 @@ impl Nemesis {
         };
         let number = random.u32(..);
         let one_of = |values: &[u32]| values[number as usize % values.len()];
+        let port = (fault == Fault::BlockPort).then(|| random.pick(&[ELECTION_PORT, QUORUM_PORT]));
+        let (at, repaired_at) = (now(), Duration::MAX);
+        self.injections.push(Injection { at, repaired_at, member: index, fault, leader, port });
         match fault {
             Fault::Kill | Fault::Damage => member.process.kill(),
             Fault::Terminate => member.terminate(),
@@ -486,10 +489,7 @@ impl Nemesis {
             Fault::Isolate | Fault::CutLink => each(&|other| set_links(host, other, blocked)),
             Fault::BlockFrom => each(&|other| host.set_link(other, blocked)),
             Fault::BlockTo => each(&|other| other.set_link(host, blocked)),
-            Fault::BlockPort => {
-                let port = Some(random.pick(&[ELECTION_PORT, QUORUM_PORT]));
-                each(&|other| set_links(host, other, Link { port, ..blocked }));
-            }
+            Fault::BlockPort => each(&|other| set_links(host, other, Link { port, ..blocked })),
             Fault::DelayPackets => {
                 each(&|other| set_links(host, other, Link { delay: delay / 2, ..Link::HEALTHY }))
             }
@@ -509,7 +509,7 @@ impl Nemesis {
         let detail = match (disk, others.as_slice()) {
             (Some(disk), _) => format!(": {disk:?}"),
             (None, [other]) => format!(" and {}", other.name()),
-            (None, _) => String::new(),
+            (None, _) => port.map(|port| format!(": {port}")).unwrap_or_default(),
         };
         timeline::record(format_args!("FAULT {fault:?} of {}{detail}", host.name()));
         if fault == Fault::Damage { self.damage(host) } else { Ok(()) }
