@@ -185,7 +185,16 @@ impl Ensemble {
     /// Sends SIGSTOP to a member. [`Ensemble::start_all`] resumes it.
     pub fn pause(&mut self, member: usize) -> Outcome {
         self.paused.insert(member);
-        self.members[member].pause()
+        let member = &mut self.members[member];
+        match member.pause() {
+            // As in `start_all`, which starts it again.
+            Err(error) if member.is_java() => {
+                println!("{member} has ended by itself before its pause: {error}");
+                member.kill();
+                Ok(())
+            }
+            outcome => outcome,
+        }
     }
 
     /// The indexes of the members that run and are not paused.
