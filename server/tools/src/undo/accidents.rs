@@ -4,6 +4,7 @@ use super::authors::{Author, ENSEMBLE};
 use super::nodes::{Nodes, replay};
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use zk_admin_api::history::{Item, Node};
 use zk_protocol::client::describe::operation_name;
 use zk_protocol::ephemeral::EphemeralKind;
@@ -21,6 +22,18 @@ const OFFERS_MAX: usize = 5;
 /// that is the epoch's start, which `--at` accepts too.
 pub(super) fn preceding(zxid: Zxid) -> Zxid {
     Zxid(zxid.0.max(1) - 1)
+}
+
+/// A hash of a node's data and ACL. It only chooses a remark, so a collision does no harm.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Content(u64);
+
+impl Content {
+    fn of(node: &Node) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (&node.data, &node.acl).hash(&mut hasher);
+        Content(hasher.finish())
+    }
 }
 
 /// A change of one node.
@@ -89,8 +102,10 @@ pub(super) struct Series {
     /// The smallest subtree that has all of its nodes.
     pub(super) root: String,
     pub(super) count: usize,
-    /// Its first node that a restore can bring back.
-    pub(super) sample: Option<String>,
+    /// Its first node that a restore can bring back, with the content that the series destroyed.
+    sample: Option<(String, Content)>,
+    /// Whether each of its changes has reverted the node's previous overwrite, as a restore does.
+    pub(super) is_reversal: bool,
     /// The creation of its oldest node.
     oldest: Zxid,
     /// The session's first create since the series began.
@@ -110,6 +125,14 @@ impl Series {
             None => self.start.zxid,
         }
     }
+
+    /// A node of the series that is back in the current `nodes`: a deleted one that exists, or an
+    /// overwritten one that has its earlier content.
+    pub(super) fn restored_node(&self, nodes: &Nodes) -> Option<&str> {
+        let (path, destroyed) = self.sample.as_ref()?;
+        let node = nodes.get(path)?;
+        (self.is_deletion || Content::of(node) == *destroyed).then_some(path)
+    }
 }
 
 /// Collects the series of destructive changes, from which `history` chooses what to offer for undo.
@@ -120,6 +143,8 @@ pub(super) struct Accidents {
     largest_deletion: Option<Series>,
     /// A node that has existed for long seldom is deleted by routine.
     oldest_node_deletion: Option<Series>,
+    /// By path, what the last overwrite of each existing node has destroyed.
+    overwritten: HashMap<String, Content>,
 }
 
 impl Accidents {
@@ -136,8 +161,16 @@ impl Accidents {
             series.is_interrupted = true;
         }
 
-        let victim = change.victim()?;
         let is_deletion = change.after.is_none();
+        if is_deletion {
+            self.overwritten.remove(&change.path);
+        }
+
+        let victim = change.victim()?;
+        let destroyed = Content::of(victim);
+        let is_reversal = change.after.as_ref().is_some_and(|after| {
+            self.overwritten.insert(change.path.clone(), destroyed) == Some(Content::of(after))
+        });
         let recent = self.recent.entry((session, is_deletion)).or_default();
         let continued = recent.pop_if(|series| match session {
             // A session that keeps creating and deleting nodes does not form one long series.
@@ -156,6 +189,7 @@ impl Accidents {
             root: change.path.clone(),
             count: 0,
             sample: None,
+            is_reversal,
             oldest: victim.czxid,
             first_create: None,
             is_interrupted: false,
@@ -165,8 +199,9 @@ impl Accidents {
         series.last = at;
         series.count += 1;
         series.is_interrupted = false;
+        series.is_reversal &= is_reversal;
         if !victim.kind.is_session() {
-            series.sample.get_or_insert_with(|| change.path.clone());
+            series.sample.get_or_insert_with(|| (change.path.clone(), destroyed));
         }
         series.oldest = series.oldest.min(victim.czxid);
         series.is_listed = is_listed;
@@ -202,16 +237,17 @@ impl Accidents {
     }
 
     /// The series that were most likely mistakes, at most [`OFFERS_MAX`]. People's last series come
-    /// first, then the deletion of the oldest node and the largest deletion, and then the last
-    /// deletion of each other session.
+    /// first, then the deletion of the oldest node and the largest deletion. The last deletion of
+    /// each other session follows, and then its last overwrites, which are most often routine.
     pub(super) fn likely(&self, is_person: impl Fn(Author) -> bool) -> Vec<&Series> {
-        let (mut by_people, others): (Vec<_>, Vec<_>) =
+        let (mut by_people, mut others): (Vec<_>, Vec<_>) =
             self.candidates().into_iter().partition(|series| series.author.is_some_and(&is_person));
         let (mut sessions, mut offered) = (HashSet::new(), HashSet::new());
         by_people.truncate(OFFERS_MAX - 2);
         let unusual = self.oldest_node_deletion.iter().chain(&self.largest_deletion);
+        others.sort_by_key(|series| Reverse(series.is_deletion));
         let others = others.into_iter().filter(|series| {
-            series.is_deletion && sessions.insert(series.author.map(|author| author.session))
+            sessions.insert((series.author.map(|author| author.session), series.is_deletion))
         });
         let all = by_people.into_iter().chain(unusual).chain(others);
         all.filter(|series| offered.insert((series.start.zxid, &series.root)))

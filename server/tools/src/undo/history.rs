@@ -323,6 +323,9 @@ impl Listing<'_> {
                 format_time(time)
             );
         }
+        if options.node_only && *total > 0 {
+            eprintln!("Without --node-only, `history` also suggests commands that undo changes.");
+        }
         self.print_accidents();
         self.print_deleted_ancestor();
     }
@@ -344,19 +347,22 @@ impl Listing<'_> {
                 (false, 1) => format!("changed {root}"),
                 (false, count) => format!("made {count} changes in {root}"),
             };
-            let is_back =
-                |path: &&String| series.is_deletion && self.changes.nodes.contains_key(*path);
-            let doubt = match (series.sample.as_ref().filter(is_back), series.author) {
-                (Some(path), _) => {
-                    format!(" (perhaps already undone: {} exists again)", printable(&cut(path)))
-                }
-                (_, Some(author)) if !self.authors.is_person(author) => {
-                    " (perhaps an application's normal work)".to_owned()
-                }
-                _ => String::new(),
-            };
-            eprintln!("{who} {what}{doubt}\n  {}", self.undo(series));
+            let doubt = self.doubt(series).map(|doubt| format!(" (perhaps {doubt})"));
+            eprintln!("{who} {what}{}\n  {}", doubt.unwrap_or_default(), self.undo(series));
         }
+    }
+
+    /// Why the user may not want to undo the series.
+    fn doubt(&self, series: &Series) -> Option<String> {
+        if let Some(path) = series.restored_node(&self.changes.nodes) {
+            let state = if series.is_deletion { "exists" } else { "has its earlier value" };
+            return Some(format!("already undone: {} {state} again", printable(&cut(path))));
+        }
+        if series.is_reversal {
+            return Some("a repair: it wrote earlier values back".to_owned());
+        }
+        let is_application = !self.authors.is_person(series.author?);
+        is_application.then(|| "an application's normal work".to_owned())
     }
 
     /// If an ancestor of the path was deleted, prints the command that lists that larger deletion.
