@@ -411,7 +411,7 @@ pub(super) fn no_quorum_without(ensemble: &Ensemble, member: &ClusterMember) -> 
     FailedPredicate {
         predicate: Predicate::OthersAreQuorum,
         message: format!(
-            "without {}, {others} of {} voters are in sync with the leader; a quorum is {}",
+            "without {}, only {others} of {} voters would be in sync with the leader, and a quorum is {}",
             member.pod,
             ensemble.voters.len(),
             ensemble.majority()

@@ -124,15 +124,14 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
             Reason::WaitingForMembers.with(format!("waiting for {} to serve", list(pods)))
         }
         Waiting::Members(_) | Waiting::Rollout => {
-            let why = plan
-                .stale
-                .first()
-                .map(|(pod, reason)| format!("; {pod} restarts because {reason}"));
-            Reason::RollingRestart.with(format!(
-                "{}; {blocked}{}",
-                restarts_left(plan),
-                why.unwrap_or_default()
-            ))
+            let mut message = restarts_left(plan);
+            if let Some((pod, reason)) = plan.stale.first() {
+                message += &format!(". {pod} needs a restart because {reason}");
+            }
+            if !blocked.is_empty() {
+                message += &format!(". The next restart has to wait: {blocked}");
+            }
+            Reason::RollingRestart.with(message)
         }
         Waiting::Membership(pods) => {
             let (pods, left) = (list(pods), changes_left(plan));
