@@ -164,6 +164,11 @@ impl<R: AsyncRead + Unpin> AsyncRead for MonitoredReader<R> {
         if out.filled().len() > before && !mem::take(&mut self.expects_heartbeat) {
             self.progress.report_if_due();
         }
-        Poll::Ready(result)
+        // rustls has a text for programmers about a connection that ends without TLS's last message.
+        // That is how a member ends, so the log says the same as without TLS.
+        Poll::Ready(result.map_err(|error| match error.kind() {
+            kind @ io::ErrorKind::UnexpectedEof => kind.into(),
+            _ => error,
+        }))
     }
 }

@@ -291,6 +291,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn the_end_of_a_tls_connection_is_reported_like_that_of_a_plain_one() {
+        let of_rustls = io::Error::new(io::ErrorKind::UnexpectedEof, "no close_notify");
+        let ending = futures::stream::iter([Err::<Bytes, _>(of_rustls)]);
+        let mut input = BufReader::new(monitored(tokio_util::io::StreamReader::new(ending)));
+        let error = read_packets(&mut input, 100).await.unwrap_err();
+        assert_eq!(error.to_string(), "unexpected end of file");
+    }
+
+    #[tokio::test]
     async fn a_heartbeat_overtakes_a_large_packet_that_is_being_sent() {
         const LARGE_BYTES: usize = 1 << 20;
         let (socket, read) = tokio::io::duplex(1 << 10);
