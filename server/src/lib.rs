@@ -7,5 +7,6 @@ pub mod admin;
 pub mod cli;
 mod data_needs;
 pub mod engine;
+mod memory;
 pub mod peers;
 pub mod status;

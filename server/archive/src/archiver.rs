@@ -188,6 +188,7 @@ impl Archiver {
     }
 
     pub(crate) fn wait(&self, time: Duration) {
+        crate::store::release_memory();
         self.wake.wait_for(&mut self.status.lock(), time);
     }
 

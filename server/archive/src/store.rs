@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 use std::{fs, io};
 use tokio::runtime::{self, Runtime};
@@ -30,8 +30,20 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Separate from the runtimes that serve clients. Its threads inherit the first user's priority.
 static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     let mut builder = runtime::Builder::new_multi_thread();
-    builder.worker_threads(1).thread_name("archive-io").enable_all().build()
+    builder.worker_threads(1).thread_name("archive-io").on_thread_park(release_memory);
+    builder.enable_all().build()
 });
+
+/// The allocator's function that [`release_memory`] calls. Only a member sets it: a command ends soon.
+pub(crate) static RELEASE_MEMORY: OnceLock<fn()> = OnceLock::new();
+
+/// Returns the calling thread's free memory to the system. Otherwise a member would keep the buffers
+/// of a verification's many connections, long after these are closed.
+pub(crate) fn release_memory() {
+    if let Some(release) = RELEASE_MEMORY.get() {
+        release();
+    }
+}
 
 /// Where an archive is, and what gives access to it.
 #[derive(Clone, Debug, Default)]

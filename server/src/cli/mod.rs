@@ -15,7 +15,6 @@ mod installation;
 mod leave;
 mod line_limit;
 mod logging;
-mod memory;
 mod observe;
 mod open_files;
 mod owner;

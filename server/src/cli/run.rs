@@ -1,9 +1,10 @@
 //! `zabra run`: runs a server in the foreground.
 
 use super::logging::Logging;
-use super::{Exit, fail, key_value, memory, open_files};
+use super::{Exit, fail, key_value, open_files};
 use crate::engine;
 use crate::engine::{EngineError, StopHandle};
+use crate::memory;
 use clap::Args;
 use std::io;
 use std::path::PathBuf;

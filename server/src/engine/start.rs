@@ -100,8 +100,10 @@ pub async fn run(
         config.container.extended_types_enabled,
         events.clone(),
     ));
-    let archiver = Archiver::start(&config, maintenance.clone()).map_err(|source| {
-        EngineError::System { operation: "start the archiver's threads", source }
+    let archiver = Archiver::start(&config, maintenance.clone(), crate::memory::release_unused);
+    let archiver = archiver.map_err(|source| EngineError::System {
+        operation: "start the archiver's threads",
+        source,
     })?;
 
     let certificates = Certificates { clients: tls.clone(), members: peer_security.clone() };

@@ -21,7 +21,7 @@ thread_local! {
 }
 
 /// Releases the calling thread's free memory. For a thread that is about to sleep.
-pub(super) fn release_unused() {
+pub(crate) fn release_unused() {
     let now = Instant::now();
     let due = |last: Instant| now.duration_since(last) >= RELEASE_INTERVAL;
     if LAST_RELEASE.get().is_none_or(due) {
@@ -33,7 +33,7 @@ pub(super) fn release_unused() {
 
 /// Wakes all of the runtime's threads regularly. Otherwise a thread that went to sleep just after
 /// thousands of clients disconnected would keep their memory until the next client connects.
-pub(super) async fn wake_threads() {
+pub(crate) async fn wake_threads() {
     let threads = Handle::current().metrics().num_workers();
     let mut rounds = interval(RELEASE_INTERVAL * 2);
     loop {
