@@ -24,8 +24,10 @@ use crate::simulate;
 const RECORDS: &str = "docs/inside/evidence.json";
 const PAGE: &str = "docs/inside/evidence.md";
 
-/// The server's code, as Git's pathspecs.
+/// The code of the server's program, as Git's pathspecs.
 const SERVER: &[&str] = &["Cargo.toml", "Cargo.lock", "server", ":!server/tests", ":!server/fuzz"];
+/// Leaves out the commands for people, such as `shell` and `history`. They have no part in serving clients.
+const WITHOUT_TOOLS: &[&str] = &[":!server/tools"];
 /// What a release has besides the server.
 const OPERATOR: &[&str] = &["api", "src", "crds", "charts", "deploy"];
 
@@ -75,16 +77,18 @@ impl Run {
         self.to_possible_value().expect("no run is hidden").get_name().to_owned()
     }
 
-    /// The link to the page that explains the run.
-    fn link(self) -> &'static str {
+    /// A few words about the run, and the page that explains it.
+    fn title_and_page(self) -> (&'static str, &'static str) {
         match self {
-            Run::Full => "[all tests](testing.md)",
-            Run::Simulation => "[simulated servers](simulation.md)",
-            Run::Histories => "[histories under faults](histories.md)",
-            Run::MixedHistories => "[histories with Apache's members](histories.md)",
-            Run::BadDays => "[bad days beside Apache's server](bad-days.md)",
-            Run::Benchmark => "[the benchmark](performance.md)",
-            Run::Soak => "[hours of mixed load](#hours-of-mixed-load)",
+            Run::Full => ("all tests", "testing.md"),
+            Run::Simulation => ("simulated servers", "simulation.md"),
+            Run::Histories => ("histories under faults", "histories.md"),
+            Run::MixedHistories => {
+                ("histories with Apache's members", "histories.md#with-apaches-servers")
+            }
+            Run::BadDays => ("bad days beside Apache's server", "bad-days.md"),
+            Run::Benchmark => ("the benchmark", "performance.md"),
+            Run::Soak => ("hours of mixed load", "#hours-of-mixed-load"),
         }
     }
 
@@ -92,7 +96,7 @@ impl Run {
     fn covered_paths(self) -> Vec<&'static str> {
         match self {
             Run::Full => [SERVER, OPERATOR].concat(),
-            _ => SERVER.to_vec(),
+            _ => [SERVER, WITHOUT_TOOLS].concat(),
         }
     }
 
@@ -154,9 +158,11 @@ fn size_of_histories(output: &str) -> Option<String> {
         operations += number_before(report, " operations")?;
         faults += number_before(report, " faults {")?;
     }
-    Some(format!(
-        "{histories} of 3 random histories passed, with {operations} operations and {faults} faults"
-    ))
+    let mut size = format!("{histories} of 3 random histories passed");
+    if histories > 0 {
+        size += &format!(", with {operations} operations and {faults} faults");
+    }
+    Some(size)
 }
 
 /// What is known about the last run of a kind.
@@ -276,19 +282,21 @@ fn write(root: &Path, records: &Records) -> Result<()> {
 /// A table in Markdown that says for each run whether it has tested the code in `root`.
 pub(crate) fn summary(root: &Path) -> Result<String> {
     let records = read(root)?;
-    let mut table = "| run | result | the code that it covers |\n| --- | --- | --- |\n".to_owned();
+    let mut table =
+        "| run | what it is | result | the code that it covers |\n| --- | --- | --- | --- |\n"
+            .to_owned();
     for run in Run::value_variants() {
         let (result, code) = match records.get(run) {
             None => ("**never run**", String::new()),
-            Some(record) if record.code == checksum(root, *run)? => {
-                (record.result(*run), "is unchanged since".to_owned())
-            }
             Some(record) => {
-                let Record { commit, date, .. } = record;
-                (record.result(*run), format!("**has changed** since `{commit}`, {date}"))
+                let Record { commit, date, code, .. } = record;
+                let is_current = *code == checksum(root, *run)?;
+                let state = if is_current { "is unchanged" } else { "**has changed**" };
+                (record.result(*run), format!("{state} since the run at `{commit}`, {date}"))
             }
         };
-        table += &format!("| {} | {result} | {code} |\n", run.name());
+        let (title, _) = run.title_and_page();
+        table += &format!("| {} | {title} | {result} | {code} |\n", run.name());
     }
     Ok(table)
 }
@@ -314,7 +322,8 @@ fn page(records: &Records) -> String {
                 format!("`{commit}` | {date} | {minutes} | {size} | {}", record.result(*run))
             }
         };
-        format!("| `{}`: {} | {cells} |", run.name(), run.link())
+        let (title, page) = run.title_and_page();
+        format!("| `{}`: [{title}]({page}) | {cells} |", run.name())
     };
     let rows = Vec::from_iter(Run::value_variants().iter().map(row));
     include_str!("evidence.md").replace("{rows}", &rows.join("\n"))
@@ -374,10 +383,15 @@ mod tests {
 
         write("server/tests/main.rs", "new");
         assert!(changed_runs().is_empty());
-        write("src/main.rs", "new");
-        assert_eq!(changed_runs(), ["full"]);
+        for name in ["server/tools/src/lib.rs", "src/main.rs"] {
+            write(name, "new");
+            assert_eq!(changed_runs(), ["full"]);
+            git(root, &["rm", "--force", name]).unwrap();
+        }
         write("server/src/main.rs", "new");
         assert_eq!(changed_runs(), ["full", "soak"]);
-        assert!(summary(root).unwrap().contains("| simulation | **never run** |"));
+        assert!(
+            summary(root).unwrap().contains("| simulation | simulated servers | **never run** |")
+        );
     }
 }
