@@ -7,7 +7,8 @@
 //! | --- | --- | --- |
 //! | held connections: the member can't vote or join | half of `syncLimit` | closes them, because others may well serve |
 //! | an elected member's messages | three times what its followers' disks took, and at least a quarter of a tick | steps down |
-//! | a leader's commits, because too few followers acknowledge | `syncLimit` | steps down |
+//!
+//! If a leader's commits wait for its disk, the consensus notices that itself.
 //!
 //! A member that has stepped down votes again once its disk has finished: see [`super::delayed_messages`].
 
@@ -92,14 +93,10 @@ impl Engine {
             let reason = "this member was elected, but its disk is slow or hangs: the member steps down, and votes again when the disk has finished its writes";
             return self.step(Input::StepDown { reason });
         }
-        if age > self.sessions.sync_limit() && self.commits_wait_for_own_disk() {
-            let reason = "commits have waited for this member's disk for syncLimit";
-            return self.step(Input::StepDown { reason });
-        }
         Ok(())
     }
 
-    /// When an elected member has to step down. The other limits are much longer than a wait for events.
+    /// When an elected member has to step down. The other limit is much longer than a wait for events.
     pub(super) fn slow_disk_deadline(&self) -> Option<Instant> {
         let limit = self.limit_of_elected_member()?;
         self.disk.writing_since()?.checked_add(limit)
@@ -114,16 +111,6 @@ impl Engine {
             self.slow_disk
                 .elected_limit(Duration::from_millis(zab.tick_ms()), self.sessions.sync_limit()),
         )
-    }
-
-    /// Whether this leader has proposals that only its own disk can commit, although the other
-    /// voters could elect another leader. If it has a successor, the followers are a quorum and
-    /// commit without this disk.
-    fn commits_wait_for_own_disk(&self) -> bool {
-        self.replaceable_leader().is_some_and(|zab| {
-            let has_uncommitted = !zab.history().pending().is_empty();
-            self.state.is_synchronised() && has_uncommitted && zab.successor().is_none()
-        })
     }
 
     /// The consensus, if this member leads and the other voters could elect one of them. They may be a

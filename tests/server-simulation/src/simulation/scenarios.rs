@@ -36,7 +36,7 @@ pub(super) enum Expected {
 type Scenario = (&'static str, &'static str, Expected, u64, fn(&[Member]));
 
 /// After 18 s, the shortest sessions of a cut-off member have expired.
-pub(super) const ALL: [Scenario; 26] = [
+pub(super) const ALL: [Scenario; 30] = [
     ("leader-stops", "-++", NewLeader(2_000), 8, |all| stop(all, 0)),
     ("leader-hands-over", "+++", NewLeader(2_000), 3, hand_over_slowly),
     ("leader-killed", "-++", NewLeader(2_000), 3, |all| all[0].process.kill()),
@@ -82,6 +82,24 @@ pub(super) const ALL: [Scenario; 26] = [
         all[0].request_hand_over();
     }),
     ("leader-disk-stalls", "+++", SameLeader(100), 3, |all| stall(&all[..1])),
+    ("leader-disk-hangs-with-a-cut-link", "-+-", NewLeader(5_000), 12, |all| {
+        stall(&all[..1]);
+        cut(&all[..1], &all[2..]);
+    }),
+    ("follower-disk-hangs-with-cut-links", "-+---", NewLeader(5_000), 12, |all| {
+        stall(&all[2..3]);
+        cut(&all[..1], &all[3..]);
+    }),
+    ("last-follower-disk-stalls", "++-", SameLeader(4_100), 4, |all| {
+        all[2].process.kill();
+        stall(&all[1..2]);
+    }),
+    ("remaining-disks-stall", "++-", SameLeader(4_100), 4, |all| {
+        all[2].process.kill();
+        // Otherwise the follower may have a write that the leader's disk lacks, and looks healthy.
+        sleep(INTERVAL / 2);
+        stall(&all[..2]);
+    }),
     ("all-disks-stall", "+++", SameLeader(3_100), 3, stall),
     ("reader-moves-while-disks-stall", "+++", SameLeader(3_100), 2, move_while_disks_stall),
     ("distant-members", "+++++", SameLeader(1_000), 8, |all| link(all, all, DISTANT)),

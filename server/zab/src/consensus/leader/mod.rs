@@ -4,6 +4,7 @@
 mod broadcast;
 mod hand_over;
 mod handshake;
+mod stall;
 mod syncs;
 
 use super::election::Candidate;
@@ -11,12 +12,15 @@ use super::learners::{LearnerState, Learners, Stage};
 use super::message::{LeaderMessage, LearnerMessage};
 use super::sync::SyncEvent;
 use super::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
+use stall::CommitWait;
 use std::collections::{BTreeSet, VecDeque};
 use syncs::PendingSync;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
 const NO_QUORUM_LEFT: &str = "too few followers are left for a quorum";
+const COMMITS_STALL: &str =
+    "commits wait for a slow member, and another leader may reach the voters that this one misses";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
@@ -57,6 +61,7 @@ pub(super) struct Leader {
     /// How long the connected followers may be no quorum, until this leader serves.
     quorum_timeout_ms: u64,
     lacks_quorum_since: Option<NowMs>,
+    commit_wait: Option<CommitWait>,
     next_ping: NowMs,
     next_check: NowMs,
     /// Set during a handover: nothing new is proposed, and pending proposals may commit until then.
@@ -88,6 +93,7 @@ impl Leader {
             deadline: now.plus(core.settings.init_limit_ms()),
             quorum_timeout_ms,
             lacks_quorum_since: None,
+            commit_wait: None,
             next_ping: now,
             next_check: now,
             hand_over_deadline: None,
@@ -269,7 +275,7 @@ impl Leader {
     }
 
     /// Sends the pings that are due, and disconnects unresponsive learners. Ends the role if a
-    /// quorum is late or lost, or if a handover is due.
+    /// quorum is late or lost, if commits stall, or if a handover is due.
     pub(super) fn tick(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> Next {
         if now >= self.deadline && self.is_synchronising_voters(core) {
             // Each of these learners has its own timeout, which restarts whenever it receives more
@@ -292,6 +298,10 @@ impl Leader {
             self.start_round(core, false, out);
         }
         self.check_connected_quorum(core, now);
+        self.update_commit_wait(core, now);
+        if self.is_stalled(core, now) {
+            return Next::Look(COMMITS_STALL.into());
+        }
         // A quorum could commit without our disk until our memory is full.
         if self.is_serving()
             && core.history.disk_lags()
