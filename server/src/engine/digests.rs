@@ -4,6 +4,9 @@
 //! digest. So the learner reports it, and the leader asks all learners that run Zabra for their
 //! digests. The request follows the same commit on every connection, so the answers are comparable.
 //! A member that differs from a quorum takes its leader's snapshot. A leader first hands over.
+//!
+//! A follower does the same for its observers, which the leader does not reach. It needs no quorum for that,
+//! but its own tree must match the leader's.
 
 use super::EngineError;
 use super::run_loop::Engine;
@@ -46,7 +49,7 @@ pub(super) struct Digests {
     reported_mismatches: u64,
     /// The same for the last report that got a result.
     settled_mismatches: u64,
-    /// A learner has asked this leader for a comparison.
+    /// A learner has asked this member for a comparison.
     is_requested: bool,
     comparison: Option<Comparison>,
     /// Learners that got this leader's snapshot. They share its faults, so they can't confirm its digest.
@@ -79,7 +82,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Reports a learner's new mismatches, or starts a leader's comparison. All commits must be applied.
+    /// Reports a learner's new mismatches, or starts a comparison with this member's learners. All commits
+    /// must be applied.
     pub(super) fn compare_digests_if_due(&mut self) {
         let now = self.clock.now();
         if !self.state.is_synchronised() || now < self.digests.next_start {
@@ -92,9 +96,15 @@ impl Engine {
         let database = self.frontend.replica.read();
         let (zxid, own) = (database.last_processed(), database.digest());
         let has_new_mismatch = database.digest_mismatches() > self.digests.settled_mismatches;
+        let may_compare = self.mode.leads() || database.matches_last_digest();
         drop(database);
 
-        if mem::take(&mut self.digests.is_requested) {
+        let is_requested = mem::take(&mut self.digests.is_requested);
+        if is_requested && !may_compare {
+            // The observer repeats its report until it has a result.
+            debug!("an observer reports a mismatch, but this member's tree may be wrong too");
+        }
+        if is_requested && may_compare {
             let (digests, waiting) = (BTreeMap::from([(self.me, own)]), BTreeMap::new());
             self.digests.comparison = Some(Comparison { zxid, own, digests, waiting });
             for learner in zab.learners().filter(|learner| learner.synced) {
@@ -119,7 +129,8 @@ impl Engine {
         }
     }
 
-    /// Adds a learner's digest to this leader's comparison, and acts once a quorum agrees.
+    /// Adds a learner's digest to this member's comparison. A leader acts once a quorum agrees, and a
+    /// follower at once.
     pub(super) fn receive_digest(
         &mut self,
         conn: LearnerConn,
@@ -135,6 +146,10 @@ impl Engine {
             self.digests.is_requested = true;
             return Ok(());
         };
+        if self.mode.is_learner() {
+            self.mode.send_to_learner(conn, FromLeader::DigestResult { differs: digest != *own });
+            return Ok(());
+        }
         let is_repeated = digests.insert(from, digest).is_some();
         waiting.insert(conn, digest);
 

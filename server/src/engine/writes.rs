@@ -181,7 +181,7 @@ impl Engine {
         {
             return self.sync(&Request { session, xid, op, body, auth }, SyncOrigin::Learner(conn));
         }
-        if self.mode.is_learner() {
+        if self.mode.is_learner() && !matches!(message, FromLearner::Digest { .. }) {
             self.sessions.relay_to_leader(&self.mode, conn, message);
             return Ok(());
         }

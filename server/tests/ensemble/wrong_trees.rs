@@ -1,9 +1,11 @@
 //! Members whose files are intact, but whose trees may differ: adopted ones, and those that a quorum
 //! contradicts.
 
-use super::configure;
+use super::{configure, use_own_addresses};
 use harness::wire::{code, create_mode, op};
-use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Program, Programs, Server};
+use harness::{
+    Client, Connect, Encoder, Ensemble, PATIENCE, Program, Programs, Server, free_ports,
+};
 use std::path::Path;
 use std::process::Command;
 use zk_protocol::client::OpCode;
@@ -29,6 +31,12 @@ fn exists(member: &Server, path: &str) -> bool {
     let mut request = Encoder::default();
     request.string(path).boolean(false);
     connect(member).ask(op::EXISTS, &request.0).unwrap().error == code::OK
+}
+
+fn wait_until_logged(member: &Server, path: &str) {
+    let read = || inspect(&member.dir.join("data"), &member.dir.join("logs")).ok().flatten();
+    let is_logged = || read().is_some_and(|database| database.tree.get(path).is_some());
+    harness::wait_until("the node on disk", PATIENCE, is_logged).unwrap();
 }
 
 /// Gives a stopped member a valid snapshot that lacks a node.
@@ -165,18 +173,20 @@ fn the_digests_of_a_jvm_with_another_charset_are_no_damage() {
 /// Three members, of which one lacks the node `/lost`.
 fn stopped_with_wrong_tree(wrong: usize) -> Ensemble {
     let mut ensemble = configure("SSS", CONFIG);
+    stop_with_nodes(&mut ensemble);
+    lose_node(&ensemble.members[wrong], "/lost");
+    ensemble
+}
+
+/// Leaves the same log on all members. It has the nodes `/other` and `/lost`.
+fn stop_with_nodes(ensemble: &mut Ensemble) {
     ensemble.start_all().unwrap();
+    create(&ensemble.members[0], "/other");
     create(&ensemble.members[0], "/lost");
-    for member in &ensemble.members {
-        let read = || inspect(&member.dir.join("data"), &member.dir.join("logs")).ok().flatten();
-        let is_logged = || read().is_some_and(|database| database.tree.get("/lost").is_some());
-        harness::wait_until("the node on disk", PATIENCE, is_logged).unwrap();
-    }
+    ensemble.members.iter().for_each(|member| wait_until_logged(member, "/lost"));
     // Otherwise the remaining members could begin another epoch.
     ensemble.members.iter().for_each(|member| member.pause().unwrap());
     ensemble.members.iter_mut().for_each(Server::kill);
-    lose_node(&ensemble.members[wrong], "/lost");
-    ensemble
 }
 
 fn start_first_and_last(ensemble: &mut Ensemble) {
@@ -221,6 +231,41 @@ fn a_follower_or_leader_replaces_its_tree_only_if_a_quorum_agrees_on_another() {
             assert_eq!(member.metric("zk_wrong_trees_replaced"), Ok((index == wrong).into()));
         }
     }
+}
+
+/// Two voters, so that no quorum outvotes one of them, and an observer that learns from the follower.
+/// The second member leads. `losses` says which members lack which nodes.
+fn start_with_observer_master(losses: &[(usize, &str)]) -> Ensemble {
+    let port = free_ports(1)[0];
+    let mut ensemble = configure("SSs", &format!("{CONFIG}observerMasterPort={port}\n"));
+    use_own_addresses(&ensemble);
+    stop_with_nodes(&mut ensemble);
+    losses.iter().for_each(|(index, path)| lose_node(&ensemble.members[*index], path));
+
+    ensemble.members[..2].iter_mut().for_each(|voter| voter.start().unwrap());
+    ensemble.members[0].wait_for_mode("follower").unwrap();
+    ensemble.members[2].start().unwrap();
+    ensemble.wait_until_all_serve().unwrap();
+    ensemble
+}
+
+#[test]
+fn an_observer_replaces_a_tree_that_differs_from_its_followers_and_the_leaders() {
+    let mut ensemble = start_with_observer_master(&[(2, "/lost")]);
+    create(&ensemble.members[0], "/shows-the-mismatch");
+    ensemble.members[2].wait_for_line(&[REPLACED]).unwrap();
+    ensemble.wait_until_all_serve().unwrap();
+    assert!(exists(&ensemble.members[2], "/lost"));
+    assert!(!ensemble.members[..2].iter().any(has_logs_aside));
+}
+
+#[test]
+fn a_follower_that_differs_from_the_leader_does_not_judge_its_observer() {
+    let ensemble = start_with_observer_master(&[(0, "/lost"), (1, "/other")]);
+    create(&ensemble.members[0], "/shows-the-mismatch");
+    ensemble.members[0].wait_for_line(&["this member's tree may be wrong too"]).unwrap();
+    assert!(exists(&ensemble.members[2], "/lost"));
+    assert!(!ensemble.members.iter().any(has_logs_aside));
 }
 
 /// `cargo xtask test` leaves these out.

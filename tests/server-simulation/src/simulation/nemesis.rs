@@ -143,7 +143,7 @@ pub(super) struct Nemesis {
     pub(super) reconfigurations: Vec<Range<Duration>>,
     /// The times in which a burst was the only disturbance.
     pub(super) bursts: Vec<Range<Duration>>,
-    /// The members that got a wrong tree.
+    /// The members that got a wrong tree, or may have copied one.
     pub(super) wrong_trees: Vec<Host>,
 }
 
@@ -215,10 +215,7 @@ impl Nemesis {
     /// The leader is spared. It could pass its tree on to a quorum, and then no member is replaced.
     fn run_wrong_tree_round(&mut self, ensemble: &mut Ensemble) -> Outcome {
         let leader = self.wait_for_calm(ensemble)?;
-        // An observer that learns from a follower takes no part in a comparison.
-        let compared =
-            if self.plan.has_observer_masters { self.plan.voters } else { ensemble.members.len() };
-        let mut candidates: Vec<_> = (0..compared).collect();
+        let mut candidates: Vec<_> = (0..ensemble.members.len()).collect();
         candidates.retain(|member| *member != leader && Some(*member) != self.plan.fragile);
         let member = self.random.pick(&candidates);
 
@@ -229,10 +226,17 @@ impl Nemesis {
             return Ok(());
         }
 
-        self.wrong_trees.push(ensemble.members[member].host);
         self.inject(ensemble, member, Fault::Kill)?;
         wrong_tree::start_with_wrong_tree(&self.plan, ensemble, member)?;
-        wrong_tree::wait_for_right_tree(ensemble, member)?;
+        let mut affected = vec![member];
+        if self.plan.has_observer_masters && member < self.plan.voters {
+            // A follower can send its tree to an observer before anybody knows that it is wrong.
+            affected.extend(self.plan.voters..ensemble.members.len());
+        }
+        for member in affected {
+            self.wrong_trees.push(ensemble.members[member].host);
+            wrong_tree::wait_for_right_tree(ensemble, member)?;
+        }
         ensemble.wait_until_all_serve().map(drop)
     }
 
