@@ -5,8 +5,8 @@
 //! digests. The request follows the same commit on every connection, so the answers are comparable.
 //! A member that differs from a quorum takes its leader's snapshot. A leader first hands over.
 //!
-//! A follower does the same for its observers, which the leader does not reach. It needs no quorum for that,
-//! but its own tree must match the leader's.
+//! The leader does not reach an observer that learns from a follower. So that follower first has its own
+//! digest confirmed in the same way, and then compares it with those of its observers.
 
 use super::EngineError;
 use super::run_loop::Engine;
@@ -51,6 +51,8 @@ pub(super) struct Digests {
     settled_mismatches: u64,
     /// A learner has asked this member for a comparison.
     is_requested: bool,
+    /// Since that request, a quorum has confirmed this follower's digest.
+    is_confirmed: bool,
     comparison: Option<Comparison>,
     /// Learners that got this leader's snapshot. They share its faults, so they can't confirm its digest.
     pub(super) copies: BTreeSet<ServerId>,
@@ -96,21 +98,18 @@ impl Engine {
         let database = self.frontend.replica.read();
         let (zxid, own) = (database.last_processed(), database.digest());
         let has_new_mismatch = database.digest_mismatches() > self.digests.settled_mismatches;
-        let may_compare = self.mode.leads() || database.matches_last_digest();
         drop(database);
 
-        let is_requested = mem::take(&mut self.digests.is_requested);
-        if is_requested && !may_compare {
-            // The observer repeats its report until it has a result.
-            debug!("an observer reports a mismatch, but this member's tree may be wrong too");
-        }
-        if is_requested && may_compare {
+        let Digests { is_requested, is_confirmed, .. } = self.digests;
+        let needs_result = has_new_mismatch || is_requested;
+        if is_requested && (self.mode.leads() || is_confirmed) {
+            (self.digests.is_requested, self.digests.is_confirmed) = (false, false);
             let (digests, waiting) = (BTreeMap::from([(self.me, own)]), BTreeMap::new());
             self.digests.comparison = Some(Comparison { zxid, own, digests, waiting });
             for learner in zab.learners().filter(|learner| learner.synced) {
                 self.mode.send_to_learner(learner.conn, FromLeader::DigestRequest);
             }
-        } else if has_new_mismatch && self.mode.leader_link_has(Capability::DigestComparison) {
+        } else if needs_result && self.mode.leader_link_has(Capability::DigestComparison) {
             self.report_digest();
         } else {
             return;
@@ -179,6 +178,7 @@ impl Engine {
     /// Processes the result for this learner's last report.
     pub(super) fn receive_digest_result(&mut self, differs: bool) -> Result<(), EngineError> {
         self.digests.settled_mismatches = self.digests.reported_mismatches;
+        self.digests.is_confirmed = self.digests.is_requested && !differs;
         if !differs {
             info!("compared digests after a mismatch: this member's tree equals that of a quorum");
             return Ok(());

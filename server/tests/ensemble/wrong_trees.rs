@@ -173,15 +173,14 @@ fn the_digests_of_a_jvm_with_another_charset_are_no_damage() {
 /// Three members, of which one lacks the node `/lost`.
 fn stopped_with_wrong_tree(wrong: usize) -> Ensemble {
     let mut ensemble = configure("SSS", CONFIG);
-    stop_with_nodes(&mut ensemble);
+    stop_with_node(&mut ensemble);
     lose_node(&ensemble.members[wrong], "/lost");
     ensemble
 }
 
-/// Leaves the same log on all members. It has the nodes `/other` and `/lost`.
-fn stop_with_nodes(ensemble: &mut Ensemble) {
+/// Leaves the same log on all members. It has the node `/lost`.
+fn stop_with_node(ensemble: &mut Ensemble) {
     ensemble.start_all().unwrap();
-    create(&ensemble.members[0], "/other");
     create(&ensemble.members[0], "/lost");
     ensemble.members.iter().for_each(|member| wait_until_logged(member, "/lost"));
     // Otherwise the remaining members could begin another epoch.
@@ -233,26 +232,30 @@ fn a_follower_or_leader_replaces_its_tree_only_if_a_quorum_agrees_on_another() {
     }
 }
 
-/// Two voters, so that no quorum outvotes one of them, and an observer that learns from the follower.
-/// The second member leads. `losses` says which members lack which nodes.
-fn start_with_observer_master(losses: &[(usize, &str)]) -> Ensemble {
+/// Two voters, of which the second will lead, and an observer that will learn from the first.
+fn stopped_with_observer_master() -> Ensemble {
     let port = free_ports(1)[0];
     let mut ensemble = configure("SSs", &format!("{CONFIG}observerMasterPort={port}\n"));
     use_own_addresses(&ensemble);
-    stop_with_nodes(&mut ensemble);
-    losses.iter().for_each(|(index, path)| lose_node(&ensemble.members[*index], path));
+    stop_with_node(&mut ensemble);
+    ensemble
+}
 
+/// The observer starts last, because it would learn from the leader if no follower served.
+fn start_and_write(ensemble: &mut Ensemble) {
     ensemble.members[..2].iter_mut().for_each(|voter| voter.start().unwrap());
     ensemble.members[0].wait_for_mode("follower").unwrap();
     ensemble.members[2].start().unwrap();
     ensemble.wait_until_all_serve().unwrap();
-    ensemble
+    create(&ensemble.members[0], "/shows-the-mismatch");
 }
 
 #[test]
-fn an_observer_replaces_a_tree_that_differs_from_its_followers_and_the_leaders() {
-    let mut ensemble = start_with_observer_master(&[(2, "/lost")]);
-    create(&ensemble.members[0], "/shows-the-mismatch");
+fn an_observer_replaces_a_tree_that_differs_from_its_followers_and_a_quorums() {
+    let mut ensemble = stopped_with_observer_master();
+    lose_node(&ensemble.members[2], "/lost");
+    start_and_write(&mut ensemble);
+
     ensemble.members[2].wait_for_line(&[REPLACED]).unwrap();
     ensemble.wait_until_all_serve().unwrap();
     assert!(exists(&ensemble.members[2], "/lost"));
@@ -260,12 +263,15 @@ fn an_observer_replaces_a_tree_that_differs_from_its_followers_and_the_leaders()
 }
 
 #[test]
-fn a_follower_that_differs_from_the_leader_does_not_judge_its_observer() {
-    let ensemble = start_with_observer_master(&[(0, "/lost"), (1, "/other")]);
-    create(&ensemble.members[0], "/shows-the-mismatch");
-    ensemble.members[0].wait_for_line(&["this member's tree may be wrong too"]).unwrap();
+fn a_follower_with_a_copy_of_a_wrong_tree_does_not_replace_its_observers() {
+    let mut ensemble = stopped_with_observer_master();
+    ensemble.members[..2].iter().for_each(|voter| lose_node(voter, "/lost"));
+    adopt(&mut ensemble.members[0], "id");
+    start_and_write(&mut ensemble);
+
+    ensemble.members[1].wait_for_line(&["no quorum agrees on a digest", "members=2"]).unwrap();
     assert!(exists(&ensemble.members[2], "/lost"));
-    assert!(!ensemble.members.iter().any(has_logs_aside));
+    assert!(!has_logs_aside(&ensemble.members[2]));
 }
 
 /// `cargo xtask test` leaves these out.

@@ -100,6 +100,8 @@ struct Core {
     history: History,
     accepted_epoch: Epoch,
     current_epoch: Epoch,
+    /// This member has stepped down because its commits stalled, and has not led all voters since.
+    has_stalled: bool,
 }
 
 impl Core {
@@ -164,6 +166,7 @@ impl Zab {
             current_epoch: durable.current_epoch,
             history: History::new(durable, settings.recent_max, settings.recent_bytes_max),
             settings,
+            has_stalled: false,
         };
         core.match_proposed_config_to_history(out);
         // After a crash, the epoch files may be behind the log. Java refuses to start from such a

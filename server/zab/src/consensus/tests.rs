@@ -1107,3 +1107,60 @@ fn an_unlisted_observer_tells_the_members_nothing_that_they_could_adopt() {
     };
     assert_eq!(observer.step(Input::LeaderConnected), [Output::ToLeader(info)]);
 }
+
+impl Member {
+    /// Proposes a transaction that only the follower at `CONN` acknowledges, and lets time pass.
+    /// Returns after how many milliseconds this leader steps down, if it does before `syncLimit`.
+    fn stall(&mut self, proposal: Entry) -> Option<u64> {
+        let (start, zxid) = (self.now, proposal.zxid);
+        self.propose(proposal);
+        self.receive_from(CONN, ack(zxid));
+        (0..10_000).step_by(250).find(|ms| {
+            self.now = start.plus(*ms);
+            self.step(Input::Tick);
+            self.state() == ZabState::Looking
+        })
+    }
+
+    /// A leader of epoch 3, which has stepped down once because its disk was slow.
+    fn leading_after_stall() -> Self {
+        let mut member = Member::leading();
+        assert_eq!(member.stall(entry(2, 1)), Some(2_500));
+        member.persisted(zxid(2, 1));
+        for voter in [OTHER, LEADER] {
+            member.notify(voter, PeerState::Looking, vote(ME, zxid(2, 1), 2));
+        }
+        member.add_follower_of_epoch_2(CONN, OTHER);
+        assert_eq!(member.state(), ZabState::Leading { serving: true });
+        member
+    }
+
+    fn add_follower_of_epoch_2(&mut self, conn: LearnerConn, id: ServerId) {
+        let (last_logged, current_epoch) = (Some(zxid(2, 1)), Some(Epoch(2)));
+        self.receive_from(conn, info(id, Role::Participant, 2));
+        self.receive_from(conn, LearnerMessage::AckEpoch { last_logged, current_epoch });
+        self.receive_from(conn, ack(Epoch(3).start()));
+    }
+}
+
+#[test]
+fn a_leader_steps_down_early_for_a_stall_only_once() {
+    assert_eq!(Member::leading_after_stall().stall(entry(3, 1)), None);
+}
+
+#[test]
+fn a_leader_that_has_had_all_voters_again_steps_down_early_for_the_next_stall() {
+    let (mut member, conn) = (Member::leading_after_stall(), LearnerConn(9));
+    member.add_follower_of_epoch_2(conn, LEADER);
+    member.step(Input::Tick);
+    member.step(Input::LearnerDisconnected { conn });
+    assert_eq!(member.stall(entry(3, 1)), Some(2_500));
+}
+
+#[test]
+fn a_stall_does_not_end_the_synchronisation_of_the_last_voter() {
+    let (mut member, conn) = (Member::leading(), LearnerConn(9));
+    member.receive_from(conn, info(LEADER, Role::Participant, 1));
+    member.receive_from(conn, ack_epoch(None));
+    assert_eq!(member.stall(entry(2, 1)), None);
+}

@@ -103,8 +103,8 @@ pub enum FromLeader {
     },
     /// `DIGEST_REQUEST`: asks for the digest after all earlier commits.
     DigestRequest,
-    /// `DIGEST_RESULT`: a quorum has the leader's digest, or, from a follower, the leader has the
-    /// follower's. Sent only after a [`FromLearner::Digest`].
+    /// `DIGEST_RESULT`: a quorum has confirmed the sender's digest. Sent only after a
+    /// [`FromLearner::Digest`].
     DigestResult {
         /// Whether the learner had another one.
         differs: bool,

@@ -19,8 +19,6 @@ use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
 const NO_QUORUM_LEFT: &str = "too few followers are left for a quorum";
-const COMMITS_STALL: &str =
-    "commits wait for a slow member, and another leader may reach the voters that this one misses";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
@@ -298,9 +296,8 @@ impl Leader {
             self.start_round(core, false, out);
         }
         self.check_connected_quorum(core, now);
-        self.update_commit_wait(core, now);
-        if self.is_stalled(core, now) {
-            return Next::Look(COMMITS_STALL.into());
+        if let next @ Next::Look(_) = self.step_down_if_stalled(core, now) {
+            return next;
         }
         // A quorum could commit without our disk until our memory is full.
         if self.is_serving()
