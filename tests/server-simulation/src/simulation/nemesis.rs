@@ -121,6 +121,8 @@ pub(super) struct Injection {
     pub(super) leader: Option<usize>,
     /// Only for [`Fault::BlockPort`].
     pub(super) port: Option<u16>,
+    /// The longest delay of a packet, with [`Fault::DelayPackets`].
+    pub(super) packet_delay: Option<Duration>,
 }
 
 /// A round in which most voters had no fault.
@@ -454,8 +456,16 @@ impl Nemesis {
         let number = random.u32(..);
         let one_of = |values: &[u32]| values[number as usize % values.len()];
         let port = (fault == Fault::BlockPort).then(|| random.pick(&[ELECTION_PORT, QUORUM_PORT]));
-        let (at, repaired_at) = (now(), Duration::MAX);
-        self.injections.push(Injection { at, repaired_at, member: index, fault, leader, port });
+        let packet_delay = delay / 2;
+        self.injections.push(Injection {
+            at: now(),
+            repaired_at: Duration::MAX,
+            member: index,
+            fault,
+            leader,
+            port,
+            packet_delay: (fault == Fault::DelayPackets).then_some(packet_delay),
+        });
         match fault {
             Fault::Kill | Fault::Damage => member.process.kill(),
             Fault::Terminate => member.terminate(),
@@ -495,7 +505,7 @@ impl Nemesis {
             Fault::BlockTo => each(&|other| other.set_link(host, blocked)),
             Fault::BlockPort => each(&|other| set_links(host, other, Link { port, ..blocked })),
             Fault::DelayPackets => {
-                each(&|other| set_links(host, other, Link { delay: delay / 2, ..Link::HEALTHY }))
+                each(&|other| set_links(host, other, Link { delay: packet_delay, ..Link::HEALTHY }))
             }
             Fault::RefuseConnections => {
                 each(&|other| host.set_link(other, Link { is_refused: true, ..Link::HEALTHY }))

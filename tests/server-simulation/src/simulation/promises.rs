@@ -23,6 +23,13 @@ pub(super) const FAIL_OVER: Duration = Duration::from_secs(5 + 1);
 /// may win one election in vain, which adds 2 s.**
 pub(super) const FUTILE_ELECTION: Duration = Duration::from_secs(2);
 
+/// A leader whose packets are only delayed is not replaced. Its followers' leases can then end, and **a
+/// request waits while its member renews the lease, which takes two round trips between the members.** This
+/// rule is in `docs/reference/client-behaviour.md`.
+pub(super) fn lease_renewal(packet_delay: Duration) -> Duration {
+    packet_delay * 4
+}
+
 /// **Nobody waits for a minority.** A write takes no longer than on a healthy ensemble, which is this long
 /// on the slowest simulated machines.
 pub(super) const UNDISTURBED_WRITE: Duration = Duration::from_millis(400);
