@@ -47,6 +47,7 @@ public class Suite {
         countLeaseBeforeWakingTest(directory);
         waitForQueuedCallbacks(directory);
         startLatchOnceConnected(directory);
+        countOnlyRetriesOfTest(directory);
         notifyOnlyEarlierListeners(directory);
         noticeRecreatedNodes(directory);
         if (System.getProperty("suite.server") != null) {
@@ -170,6 +171,26 @@ public class Suite {
             }
         });
         test.writeFile(directory);
+    }
+
+    /**
+     * TestThreadLocalRetryLoop counts retries. To leave out those of Curator's own requests, it ignores Curator's
+     * thread. But if the server stops while Curator reads the ensemble's configuration, a thread of Apache's client
+     * decides on that retry. That is a race with any server, so this ignores those threads, too.
+     */
+    private static void countOnlyRetriesOfTest(String directory) throws Exception {
+        var policy = ClassPool.getDefault().get("org.apache.curator.connection.TestThreadLocalRetryLoop$1");
+        policy.getDeclaredMethod("allowRetry").instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                // The test asks whether the thread's name contains that of Curator's thread.
+                if (call.getMethodName().equals("contains")) {
+                    call.replace("""
+                        $_ = $proceed($$) || $0.contains("-SendThread") || $0.contains("-EventThread");""");
+                }
+            }
+        });
+        policy.writeFile(directory);
     }
 
     /**

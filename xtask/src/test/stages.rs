@@ -334,6 +334,9 @@ impl Session<'_> {
             .arg(self.project.cache.join("suites"))
             .arg("--curator-jars")
             .arg(java::curator_test_jars(self.project, self.progress)?)
+            // A race may not happen again, so the clients' and servers' logs are kept.
+            .arg("--logs")
+            .arg(log.with_extension(""))
             .arg(server);
         command::run_observed(&mut suites, log, |line| {
             let (done, total) = line.trim().split_once('/').unwrap_or_default();
