@@ -7,11 +7,13 @@ import java.net.BindException;
 import java.net.ServerSocket;
 import java.nio.file.Path;
 import java.util.Set;
+import java.util.concurrent.CountDownLatch;
 import javassist.CannotCompileException;
 import javassist.ClassPool;
 import javassist.Modifier;
 import javassist.expr.ExprEditor;
 import javassist.expr.MethodCall;
+import org.apache.zookeeper.ZooKeeper;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.launcher.TestExecutionListener;
@@ -48,6 +50,7 @@ public class Suite {
         waitForQueuedCallbacks(directory);
         startLatchOnceConnected(directory);
         countOnlyRetriesOfTest(directory);
+        paceProducersByTheirEvents(directory);
         notifyOnlyEarlierListeners(directory);
         noticeRecreatedNodes(directory);
         if (System.getProperty("suite.server") != null) {
@@ -191,6 +194,36 @@ public class Suite {
             }
         });
         policy.writeFile(directory);
+    }
+
+    /**
+     * A producer of a bounded queue learns the queue's length from its client's event thread. While that thread lags,
+     * the producer exceeds the bound that TestBoundedDistributedQueue.testMulti checks. That is a race with any server,
+     * so this lets each producer wait for that thread. It still learns the length only by its watch.
+     */
+    private static void paceProducersByTheirEvents(String directory) throws Exception {
+        var pool = ClassPool.getDefault();
+        var producer = pool.get("org.apache.curator.framework.recipes.queue.TestBoundedDistributedQueue$4");
+        producer.instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (call.getMethodName().equals("put")) {
+                    call.replace("""
+                        {
+                            $proceed($$);
+                            org.apache.curator.test.Suite.awaitEventThread(client.getZookeeperClient().getZooKeeper());
+                        }""");
+                }
+            }
+        });
+        producer.writeFile(directory);
+    }
+
+    /** Returns when the client's event thread has handled all events that it has received so far. */
+    public static void awaitEventThread(ZooKeeper client) throws InterruptedException {
+        var handled = new CountDownLatch(1);
+        client.exists("/", false, (code, path, context, stat) -> handled.countDown(), null);
+        handled.await();
     }
 
     /**
