@@ -125,13 +125,14 @@ type Lane = (i32, &'static [Stage]);
 
 /// The phases run one after the other. The lanes of a phase run in parallel, because most tests wait most of the
 /// time: for elections, timeouts and pods.
-const PHASES: [&[Lane]; 4] = {
+const PHASES: [&[Lane]; 3] = {
     use Stage::*;
     [
         &[(0, &[Fmt, Build]), (0, &[Download])],
-        // With a third of two CPUs, 20,000 clients and their servers miss their session timeouts, and the
-        // simulation has few seeds.
-        &[(0, &[Sessions, Simulation])],
+        // These need the machine to themselves. With a third of two CPUs, 20,000 clients and their servers miss their
+        // session timeouts, and the simulation has few seeds. Curator's tests run twelve JVMs at a time, and some of
+        // their timeouts are below a second.
+        &[(0, &[Sessions, Simulation, Suites])],
         &[
             // Kubernetes has the shortest timeouts.
             (0, &[Pages, Compose, Release, Up, E2e, Down]),
@@ -154,8 +155,6 @@ const PHASES: [&[Lane]; 4] = {
                 ],
             ),
         ],
-        // Curator's tests run twelve JVMs at a time, and some of their timeouts are below a second.
-        &[(0, &[Suites])],
     ]
 };
 
