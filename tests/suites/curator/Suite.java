@@ -145,15 +145,9 @@ public class Suite {
      */
     private static void waitForQueuedCallbacks(String directory) throws Exception {
         var test = ClassPool.getDefault().get("org.apache.curator.framework.recipes.leader.TestLeaderLatch");
-        test.getDeclaredMethod("testCallbackNotifyLeader").instrument(new ExprEditor() {
-            @Override
-            public void edit(MethodCall call) throws CannotCompileException {
-                if (call.getMethodName().equals("await")) {
-                    // Javassist has no lambdas, and a plain Thread is a task that does nothing.
-                    call.replace("{ $proceed(); exec.submit((Runnable) new Thread()).get(); }");
-                }
-            }
-        });
+        // Javassist has no lambdas, and a plain Thread is a task that does nothing.
+        test.getDeclaredMethod("testCallbackNotifyLeader").instrument(
+            replaceCalls("await", "{ $proceed(); exec.submit((Runnable) new Thread()).get(); }"));
         test.writeFile(directory);
     }
 
@@ -183,16 +177,9 @@ public class Suite {
      */
     private static void countOnlyRetriesOfTest(String directory) throws Exception {
         var policy = ClassPool.getDefault().get("org.apache.curator.connection.TestThreadLocalRetryLoop$1");
-        policy.getDeclaredMethod("allowRetry").instrument(new ExprEditor() {
-            @Override
-            public void edit(MethodCall call) throws CannotCompileException {
-                // The test asks whether the thread's name contains that of Curator's thread.
-                if (call.getMethodName().equals("contains")) {
-                    call.replace("""
-                        $_ = $proceed($$) || $0.contains("-SendThread") || $0.contains("-EventThread");""");
-                }
-            }
-        });
+        // The test asks whether the thread's name contains that of Curator's thread.
+        policy.getDeclaredMethod("allowRetry").instrument(replaceCalls("contains", """
+            $_ = $proceed($$) || $0.contains("-SendThread") || $0.contains("-EventThread");"""));
         policy.writeFile(directory);
     }
 
@@ -204,18 +191,11 @@ public class Suite {
     private static void paceProducersByTheirEvents(String directory) throws Exception {
         var pool = ClassPool.getDefault();
         var producer = pool.get("org.apache.curator.framework.recipes.queue.TestBoundedDistributedQueue$4");
-        producer.instrument(new ExprEditor() {
-            @Override
-            public void edit(MethodCall call) throws CannotCompileException {
-                if (call.getMethodName().equals("put")) {
-                    call.replace("""
-                        {
-                            $proceed($$);
-                            org.apache.curator.test.Suite.awaitEventThread(client.getZookeeperClient().getZooKeeper());
-                        }""");
-                }
-            }
-        });
+        producer.instrument(replaceCalls("put", """
+            {
+                $proceed($$);
+                org.apache.curator.test.Suite.awaitEventThread(client.getZookeeperClient().getZooKeeper());
+            }"""));
         producer.writeFile(directory);
     }
 
@@ -232,14 +212,8 @@ public class Suite {
      */
     private static void notifyOnlyEarlierListeners(String directory) throws Exception {
         var listeners = ClassPool.getDefault().get("org.apache.curator.framework.listen.MappingListenerManager");
-        listeners.getDeclaredMethod("forEach").instrument(new ExprEditor() {
-            @Override
-            public void edit(MethodCall call) throws CannotCompileException {
-                if (call.getMethodName().equals("values")) {
-                    call.replace("{ $_ = new java.util.ArrayList($proceed()); }");
-                }
-            }
-        });
+        listeners.getDeclaredMethod("forEach").instrument(
+            replaceCalls("values", "{ $_ = new java.util.ArrayList($proceed()); }"));
         listeners.writeFile(directory);
     }
 
@@ -261,6 +235,18 @@ public class Suite {
             }
         });
         cache.writeFile(directory);
+    }
+
+    /** An editor that replaces each call of a method with this name by `code`, in Javassist's notation. */
+    private static ExprEditor replaceCalls(String method, String code) {
+        return new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (call.getMethodName().equals(method)) {
+                    call.replace(code);
+                }
+            }
+        };
     }
 
     /** A zxid in 32 bits. It stays unique for 256 epochs of 16 million transactions each. */
