@@ -221,7 +221,7 @@ func run(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	indeterminate := 0
+	indeterminate, linearizable := 0, true
 	for _, number := range slices.Sorted(maps.Keys(groups)) {
 		for _, op := range groups[number] {
 			if op.Return == nil {
@@ -232,11 +232,15 @@ func run(path string) (bool, error) {
 		case porcupine.Ok:
 		case porcupine.Illegal:
 			fmt.Printf("group %d with %d operations is not linearizable\n", number, len(groups[number]))
-			return false, nil
+			linearizable = false
 		default:
-			fmt.Printf("group %d: the check took longer than %s\n", number, timeout)
+			// Many such groups could take hours.
+			fmt.Printf("group %d: the check took longer than %s; later groups are not checked\n", number, timeout)
 			return false, nil
 		}
+	}
+	if !linearizable {
+		return false, nil
 	}
 	fmt.Printf("%d operations on %d groups, %d indeterminate\n", count, len(groups), indeterminate)
 	return true, nil

@@ -171,6 +171,7 @@ impl Ensemble {
             if member.is_java() && member.check().is_err() {
                 println!("{member} has ended by itself, and starts again");
                 member.kill();
+                repair_current_epoch(member)?;
             }
             member.check()?;
             if !self.members[index].is_running() {
@@ -180,6 +181,14 @@ impl Ensemble {
             }
         }
         Ok(())
+    }
+
+    /// Waits until all members serve, and meanwhile restarts those of Apache that exit.
+    pub fn recover(&mut self) -> Outcome {
+        wait_for("all members to serve", PATIENCE, || match self.start_all() {
+            Ok(()) => self.do_all_serve().then_some(Ok(())),
+            Err(error) => Some(Err(error)),
+        })?
     }
 
     /// Sends SIGSTOP to a member. [`Ensemble::start_all`] resumes it.
@@ -235,12 +244,15 @@ impl Ensemble {
 
     /// Waits until all members serve and exactly one of them leads.
     pub fn wait_until_all_serve(&self) -> Outcome {
-        wait_for("all members to serve", PATIENCE, || {
-            let modes = (0..self.members.len()).map(|member| self.mode(member));
-            let modes = modes.collect::<Option<Vec<_>>>()?;
-            let leaders = modes.iter().filter(|mode| *mode == "leader").count();
-            (leaders == 1).then_some(())
-        })
+        wait_for("all members to serve", PATIENCE, || self.do_all_serve().then_some(()))
+    }
+
+    fn do_all_serve(&self) -> bool {
+        let modes = (0..self.members.len()).map(|member| self.mode(member));
+        let Some(modes) = modes.collect::<Option<Vec<_>>>() else {
+            return false;
+        };
+        modes.iter().filter(|mode| *mode == "leader").count() == 1
     }
 
     /// A partition between members. `is_dropped` says whether packets from one member to another
@@ -269,6 +281,26 @@ impl Ensemble {
         }
         text
     }
+}
+
+/// Does what an administrator must do if Apache's server refuses to start because its log has a
+/// later epoch than `currentEpoch`: writes that epoch to the file.
+///
+/// A kill during synchronization causes this. The repair is safe, because a member logs a
+/// transaction of the new epoch only after the whole history of that epoch's leader.
+fn repair_current_epoch(member: &Server) -> Outcome {
+    // The message and the stack trace after it are the end of the process's output.
+    let log = member.log_tail(10);
+    let Some((_, rest)) = log.rsplit_once("is older than the last zxid, ") else {
+        return Ok(());
+    };
+    let digits = rest.lines().next().unwrap_or_default();
+    let zxid: i64 = digits.parse().map_err(|_| format!("{member} names no zxid: {log}"))?;
+
+    let epoch = zxid >> 32;
+    println!("{member} can't start, so its currentEpoch is set to {epoch}");
+    fs::write(member.dir.join("data/version-2/currentEpoch"), epoch.to_string())
+        .map_err(|error| format!("can't write the currentEpoch of {member}: {error}"))
 }
 
 /// The `zoo.cfg` of all members; `DIR` stands for a member's directory.

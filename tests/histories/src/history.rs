@@ -270,6 +270,11 @@ impl Operation {
     pub fn succeeded(&self) -> bool {
         self.response().is_some_and(|(_, response)| !matches!(response, Response::Failed { .. }))
     }
+
+    /// A violation by this operation. Its text is `what`, followed by the operation.
+    pub fn violation(&self, what: &str) -> Violation {
+        Violation { member: self.member, text: format!("{what}: {self:?}") }
+    }
 }
 
 /// A watch event.
@@ -277,12 +282,23 @@ impl Operation {
 pub struct Event {
     /// The session that received it.
     pub session: i64,
+    /// The index of the member that sent it.
+    pub member: usize,
     /// As in [`Completion`].
     pub position: u64,
     /// The transaction that triggered the watch. Events that setWatches triggers have none.
     pub zxid: i64,
     /// The node.
     pub path: String,
+}
+
+/// An operation or an event that violates a guarantee.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// The index of the member to which the client was connected. The cause may be at another member.
+    pub member: usize,
+    /// What is wrong.
+    pub text: String,
 }
 
 /// What a client knows of one of its sessions.
@@ -313,7 +329,7 @@ pub struct ClientHistory {
     /// reply, and the time.
     pub disconnected_at: BTreeMap<usize, Nanos>,
     /// Violations of the protocol.
-    pub violations: Vec<String>,
+    pub violations: Vec<Violation>,
     /// The number of connections.
     pub connections: u64,
 }

@@ -96,17 +96,18 @@ fn difference(one: &Tree, other: &Tree) -> Option<String> {
 
 /// Each request created at most one node, and a session's nodes were created in the order of its
 /// requests. That includes requests without a reply.
-fn check_creations(history: &History, tree: &Tree) -> Option<String> {
+fn check_creations(history: &History, tree: &Tree) -> Vec<String> {
+    let mut violations = Vec::new();
     let mut sequential = BTreeMap::new();
     for (path, node) in tree.iter().filter(|(path, _)| path.starts_with("/sequence/")) {
         if let Some(other) = sequential.insert(&node.data, path) {
-            return Some(format!("a write was applied twice: it created {other} and {path}"));
+            violations.push(format!("a write was applied twice: it created {other} and {path}"));
         }
     }
+
     let mut last_zxids = BTreeMap::new();
-    let mut operations =
-        history.clients.iter().flat_map(|client| client.operations.iter().enumerate());
-    operations.find_map(|(index, operation)| {
+    let operations = history.clients.iter().flat_map(|client| client.operations.iter().enumerate());
+    violations.extend(operations.filter_map(|(index, operation)| {
         let own_path = || sequential.get(&sequential_data(operation.client, index)).copied();
         let zxid = match (&operation.request, operation.response()) {
             (Request::CreatePermanent { name }, _) => {
@@ -126,7 +127,8 @@ fn check_creations(history: &History, tree: &Tree) -> Option<String> {
         Some(format!(
             "{operation:?} took effect at {zxid:x}, but the earlier {earlier:?} at {last:x}"
         ))
-    })
+    }));
+    violations
 }
 
 /// Checks that the tree contains everything that was acknowledged.
@@ -153,7 +155,7 @@ pub fn check(history: &History, tree: &Tree) -> Vec<String> {
         match tree.get(&path).map(|node| node.stat.czxid) {
             None => violations.push(format!("an acknowledged node is lost: {operation:?}")),
             Some(czxid) if czxid != zxid => violations
-                .push(format!("{path} was created at {zxid:x}, but has the czxid {czxid:x}")),
+                .push(format!("{path} has the czxid {czxid:x} instead of {zxid:x}: {operation:?}")),
             Some(_) => {}
         }
     }

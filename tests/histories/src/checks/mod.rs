@@ -11,11 +11,8 @@ pub mod writes;
 use crate::history::History;
 use writes::Writes;
 
-/// Violations reported by each check. The first ones explain the cause.
-const REPORTED_MAX: usize = 5;
-
 /// Runs the checks that need nothing but the history. [`linearizability`] needs a program,
-/// [`final_tree`] and [`expiry`] need the members.
+/// [`final_tree`] and [`expiry`] need the members. Returns a line for each violation.
 pub fn check(history: &History) -> Vec<String> {
     let writes = Writes::of(history);
     let clients = history.clients.iter();
@@ -31,6 +28,7 @@ pub fn check(history: &History) -> Vec<String> {
         watches::check(history, &writes),
     ]
     .into_iter()
-    .flat_map(|violations| violations.into_iter().take(REPORTED_MAX))
+    .flatten()
+    .map(|violation| format!("at member {}: {}", violation.member + 1, violation.text))
     .collect()
 }

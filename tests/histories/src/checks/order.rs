@@ -2,12 +2,12 @@
 //! The zxids of the replies define it; [`super::linearizability`] does not rely on them.
 
 use super::writes::{Effect, Writes};
-use crate::history::{History, Nanos, OpResult, Operation, Register, Request, Response};
+use crate::history::{History, Nanos, OpResult, Operation, Register, Request, Response, Violation};
 use std::collections::BTreeMap;
 
 /// No two writes have the same zxid, and a write that completed before the invocation of another
 /// one has the smaller zxid.
-pub fn check_writes(history: &History) -> Vec<String> {
+pub fn check_writes(history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
     let mut by_zxid: BTreeMap<i64, &Operation> = BTreeMap::new();
     let operations = history.operations();
@@ -15,8 +15,7 @@ pub fn check_writes(history: &History) -> Vec<String> {
         if let Some((zxid, _)) = operation.response()
             && let Some(other) = by_zxid.insert(zxid, operation)
         {
-            violations
-                .push(format!("two writes have the zxid {zxid:x}: {other:?} and {operation:?}"));
+            violations.push(operation.violation(&format!("{other:?} also has the zxid {zxid:x}")));
         }
     }
     // From the last write to the first: of the writes with greater zxids, the one that completed
@@ -26,9 +25,9 @@ pub fn check_writes(history: &History) -> Vec<String> {
         if let Some(later) = earliest
             && later.completed_at() < operation.invoked_at
         {
-            violations.push(format!(
-                "{later:?} completed before the invocation of {operation:?}, but has a greater zxid"
-            ));
+            violations.push(operation.violation(&format!(
+                "{later:?} completed before this write was invoked, but has a greater zxid"
+            )));
         }
         if earliest.is_none_or(|later| operation.completed_at() < later.completed_at()) {
             earliest = Some(operation);
@@ -39,7 +38,7 @@ pub fn check_writes(history: &History) -> Vec<String> {
 
 /// After a sync, a member has every write that completed before. Beside Apache's members, that holds
 /// only within an epoch.
-pub fn check_syncs(history: &History) -> Vec<String> {
+pub fn check_syncs(history: &History) -> Vec<Violation> {
     let writes = history.operations().filter(|operation| operation.request.is_write());
     let by_zxid: BTreeMap<_, _> =
         writes.filter_map(|write| Some((write.response()?.0, write))).collect();
@@ -51,7 +50,7 @@ pub fn check_syncs(history: &History) -> Vec<String> {
         // Writes complete in about the order of their zxids.
         let (_, write) =
             later.take(100).find(|(_, write)| write.completed_at() < sync.invoked_at)?;
-        Some(format!("{sync:?} does not reflect the earlier write {write:?}"))
+        Some(sync.violation(&format!("a sync does not reflect the earlier write {write:?}")))
     };
     history
         .operations()
@@ -62,13 +61,13 @@ pub fn check_syncs(history: &History) -> Vec<String> {
 
 /// Every read, at any member, shows each register as the transactions up to the reply's zxid left
 /// it.
-pub fn check_reads(history: &History, writes: &Writes<'_>) -> Vec<String> {
+pub fn check_reads(history: &History, writes: &Writes<'_>) -> Vec<Violation> {
     let mut violations = Vec::new();
     for operation in history.operations() {
         let zxid = operation.response().map_or(0, |(zxid, _)| zxid);
         for (register, result) in operation.reads() {
             let violation = check_read(register, zxid, operation.completed_at(), result, writes);
-            violations.extend(violation.map(|violation| format!("{violation}: {operation:?}")));
+            violations.extend(violation.map(|what| operation.violation(&what)));
         }
     }
     violations
@@ -117,24 +116,24 @@ pub(super) fn check_read(
 }
 
 /// The names of sequential nodes are unique and grow in the order of the transactions.
-pub fn check_sequential_names(history: &History) -> Vec<String> {
+pub fn check_sequential_names(history: &History) -> Vec<Violation> {
     let mut by_zxid = BTreeMap::new();
     for operation in history.operations() {
         if let Request::CreateSequential { .. } = operation.request
             && let Some((zxid, Response::Created(path))) = operation.response()
         {
-            by_zxid.insert(zxid, path);
+            by_zxid.insert(zxid, (path, operation));
         }
     }
     let mut violations = Vec::new();
     let mut last = None;
-    for path in by_zxid.into_values() {
+    for (path, operation) in by_zxid.into_values() {
         let digits = path.strip_prefix("/sequence/n-").unwrap_or_default();
         let number = digits.parse::<u64>().ok();
         if digits.len() != 10 || number.is_none() {
-            violations.push(format!("{path} is not the name of a sequential node"));
+            violations.push(operation.violation("this is not the name of a sequential node"));
         } else if number <= last {
-            violations.push(format!("{path} follows number {last:?}"));
+            violations.push(operation.violation(&format!("the name follows number {last:?}")));
         } else {
             last = number;
         }

@@ -1,11 +1,11 @@
 //! The operations of a session are ordered, also across its connections.
 
 use super::writes::Writes;
-use crate::history::{Completion, History, Operation, Request, Response};
+use crate::history::{Completion, History, Operation, Request, Response, Violation};
 use std::collections::BTreeMap;
 
 /// Checks every session.
-pub fn check(history: &History, writes: &Writes<'_>) -> Vec<String> {
+pub fn check(history: &History, writes: &Writes<'_>) -> Vec<Violation> {
     let mut violations = Vec::new();
     for client in &history.clients {
         let mut sessions: BTreeMap<i64, Vec<&Operation>> = BTreeMap::new();
@@ -24,7 +24,7 @@ pub fn check(history: &History, writes: &Writes<'_>) -> Vec<String> {
 
 /// Replies arrive in the order of the requests. Their zxids never decrease, and each write has a
 /// greater one than all replies before it.
-fn check_zxids(operations: &[&Operation], violations: &mut Vec<String>) {
+fn check_zxids(operations: &[&Operation], violations: &mut Vec<Violation>) {
     let mut last: Option<&Completion> = None;
     for operation in operations {
         let Some(completion) = &operation.completion else {
@@ -32,14 +32,15 @@ fn check_zxids(operations: &[&Operation], violations: &mut Vec<String>) {
         };
         if let Some(last) = last {
             if completion.position <= last.position {
-                violations.push(format!(
-                    "completed before an operation that was invoked earlier: {operation:?}"
-                ));
+                violations.push(
+                    operation.violation("completed before an operation that was invoked earlier"),
+                );
             }
             let is_write = operation.request.is_write();
             if completion.zxid < last.zxid || (is_write && completion.zxid == last.zxid) {
-                violations
-                    .push(format!("the session had already seen {:x}: {operation:?}", last.zxid));
+                violations.push(
+                    operation.violation(&format!("the session had already seen {:x}", last.zxid)),
+                );
             }
         }
         last = Some(completion);
@@ -51,7 +52,7 @@ fn check_zxids(operations: &[&Operation], violations: &mut Vec<String>) {
 fn check_indeterminate_writes(
     operations: &[&Operation],
     writes: &Writes<'_>,
-    violations: &mut Vec<String>,
+    violations: &mut Vec<Violation>,
 ) {
     let mut next: Option<(i64, &Operation)> = None;
     for operation in operations.iter().rev() {
@@ -70,27 +71,28 @@ fn check_indeterminate_writes(
             && let Some((next_zxid, next)) = next
             && *zxid > next_zxid
         {
-            violations.push(format!(
-                "{operation:?} took effect at {zxid:x}, after the later write {next:?}"
-            ));
+            violations
+                .push(operation.violation(&format!(
+                    "took effect at {zxid:x}, after the later write {next:?}"
+                )));
         }
     }
 }
 
 /// Each permanent node and each session's ephemeral node is created once, and the ephemeral node of
 /// an ended session is deleted.
-fn check_response(operation: &Operation, all: &[Operation], violations: &mut Vec<String>) {
+fn check_response(operation: &Operation, all: &[Operation], violations: &mut Vec<Violation>) {
     match (&operation.request, operation.response()) {
         (
             Request::CreatePermanent { .. } | Request::CreateEphemeral,
             Some((_, Response::Failed { .. })),
         ) => {
-            violations.push(format!("only this operation creates the node: {operation:?}"));
+            violations.push(operation.violation("only this operation creates the node"));
         }
         (Request::EphemeralExists { fence, .. }, Some((_, Response::Exists(true))))
             if all[*fence].succeeded() =>
         {
-            violations.push(format!("the node's session has ended: {operation:?}"));
+            violations.push(operation.violation("the node's session has ended"));
         }
         _ => {}
     }

@@ -2,7 +2,9 @@
 //! order of their changes.
 
 use super::writes::Writes;
-use crate::history::{ClientHistory, Event, History, OpResult, Operation, Register, Request};
+use crate::history::{
+    ClientHistory, Event, History, OpResult, Operation, Register, Request, Violation,
+};
 use std::collections::BTreeMap;
 
 /// A packet that a client received.
@@ -12,12 +14,12 @@ enum Received<'a> {
 }
 
 /// Checks every watch.
-pub fn check(history: &History, writes: &Writes<'_>) -> Vec<String> {
+pub fn check(history: &History, writes: &Writes<'_>) -> Vec<Violation> {
     let clients = history.clients.iter();
     clients.flat_map(|client| check_client(client, writes)).collect()
 }
 
-fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<String> {
+fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<Violation> {
     let mut received: BTreeMap<u64, Received<'_>> = BTreeMap::new();
     for operation in &client.operations {
         if let Some(completion) = &operation.completion {
@@ -43,7 +45,8 @@ fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<String> {
         match packet {
             Received::Event(event) => {
                 if (1..last_event_zxid).contains(&event.zxid) {
-                    violations.push(format!("{event:?} follows an event of {last_event_zxid:x}"));
+                    let text = format!("{event:?} follows an event of {last_event_zxid:x}");
+                    violations.push(Violation { member: event.member, text });
                 }
                 last_event_zxid = last_event_zxid.max(event.zxid);
                 let register = Register::from_path(&event.path);
@@ -53,9 +56,10 @@ fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<String> {
                     && event.zxid > 0
                     && event.zxid <= set_at
                 {
-                    violations.push(format!(
+                    let text = format!(
                         "a watch set at {set_at:x} was triggered by an earlier change: {event:?}"
-                    ));
+                    );
+                    violations.push(Violation { member: event.member, text });
                 }
             }
             Received::Reply(operation) => {
@@ -63,10 +67,10 @@ fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<String> {
                 for (register, set_at) in &watches {
                     let changed = writes.next_change(*register, *set_at);
                     if let Some(changed) = changed.filter(|changed| *changed <= zxid) {
-                        violations.push(format!(
+                        violations.push(operation.violation(&format!(
                             "the watch on {register:?}, set at {set_at:x}, has not reported the \
-                             change at {changed:x}: {operation:?}"
-                        ));
+                             change at {changed:x}"
+                        )));
                     }
                 }
                 if let Request::Registers { watch: true, .. } = operation.request {

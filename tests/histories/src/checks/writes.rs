@@ -1,6 +1,8 @@
 //! All writes to registers and what their responses and later reads reveal about them.
 
-use crate::history::{History, MicroOp, Nanos, OpResult, Operation, Register, Request, Response};
+use crate::history::{
+    History, MicroOp, Nanos, OpResult, Operation, Register, Request, Response, Violation,
+};
 use std::collections::{BTreeMap, HashMap};
 
 /// The state of a register after a transaction.
@@ -24,7 +26,7 @@ pub struct Writes<'a> {
     /// The invocation times of each register's indeterminate deletes.
     pub indeterminate_deletes: HashMap<Register, Vec<Nanos>>,
     /// Values that two transactions seem to have written.
-    pub contradictions: Vec<String>,
+    pub contradictions: Vec<Violation>,
 }
 
 impl<'a> Writes<'a> {
@@ -85,10 +87,10 @@ impl<'a> Writes<'a> {
             };
             let known = *self.zxids.entry(value).or_insert(stat.mzxid);
             if known != stat.mzxid {
-                let read = stat.mzxid;
-                self.contradictions.push(format!(
-                    "transaction {known:x} wrote {value}, but a read has {read:x}: {operation:?}"
-                ));
+                let (read, writer) = (stat.mzxid, self.writers.get(&value));
+                self.contradictions.push(operation.violation(&format!(
+                    "{writer:?} wrote {value} at {known:x}, but a read has {read:x}"
+                )));
             }
             let changes = self.changes.entry(register).or_default();
             changes.insert(stat.mzxid, Effect::Value(value));

@@ -5,7 +5,7 @@ use super::{ENDED, RUNNING, Shared};
 use crate::codec::{Context, decode, encode, fence_path};
 use crate::history::{
     ClientHistory, Completion, Event, MicroOp, Nanos, OpResult, Operation, Register, Request,
-    Response, SessionState,
+    Response, SessionState, Violation,
 };
 use harness::keeper;
 use harness::random::{self, Rng, RngExt as _};
@@ -259,8 +259,8 @@ impl Worker {
     }
 
     fn record_violation(&mut self, what: String) {
-        let violation = format!("client {}: {what}", self.client);
-        self.history.violations.push(violation);
+        let text = format!("client {}: {what}", self.client);
+        self.history.violations.push(Violation { member: self.member, text });
     }
 
     /// Sends requests in one write, and reads replies until all have arrived or the connection is
@@ -407,6 +407,7 @@ impl Worker {
         }
         self.history.events.push(Event {
             session: connection.session.id,
+            member: self.member,
             position: self.received,
             zxid: reply.zxid,
             path,
@@ -420,8 +421,10 @@ impl Worker {
             return Err(io::Error::other("the session has ended or moved, or the disks are full"));
         }
         let request = self.history.operations[index].request.clone();
-        let response = decode(&request, reply.error, &reply.body)
-            .inspect_err(|error| self.record_violation(error.to_string()))?;
+        let response = decode(&request, reply.error, &reply.body).inspect_err(|error| {
+            let operation = &self.history.operations[index];
+            self.record_violation(format!("{error}, at {:x}: {operation:?}", reply.zxid));
+        })?;
         if let Response::Failed { error: code::NOT_READ_ONLY, .. } = response {
             return Err(io::Error::other("the disks are full"));
         }

@@ -38,6 +38,7 @@ fn run_workload(
     let workload = Workload::start(ensemble.client_addresses(), settings)?;
     let nemesis = Nemesis::new(seed, reconfigs);
     let summary = nemesis.run(ensemble, &workload, environment.length)?;
+    ensemble.recover()?;
     let (history, report) = finish(environment, ensemble, workload)?;
     Ok(format!(
         "seed {seed}; {}; {report}; {}",

@@ -11,6 +11,7 @@ use histories::history::{
     Request, Response, SessionState,
 };
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 /// The session of client 0. Client 1 has the next one.
@@ -136,7 +137,7 @@ const HISTORIES: [Case; 19] = [
 ];
 
 /// Builds the history of two clients, one operation after the other. Client 0 has created node 0
-/// with the value 1.
+/// with the value 1. Each client is connected to its own member.
 struct Builder {
     history: History,
     time: u64,
@@ -175,7 +176,7 @@ impl Builder {
             client,
             session: SESSION + client as i64,
             connection: 1,
-            member: 0,
+            member: client,
             invoked_at: self.time,
             request,
             completion,
@@ -189,6 +190,7 @@ impl Builder {
         let (group, node) = (GROUP, 0);
         self.history.clients[client].events.push(Event {
             session: SESSION + client as i64,
+            member: client,
             position: self.time + 1,
             zxid,
             path: Register { group, node }.path(),
@@ -242,10 +244,45 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
             ));
         }
     }
+    check_all_stale_syncs_are_reported()?;
+    check_all_groups_are_reported(&environment.checker, &file)?;
     check_final_tree()?;
     check_sequential_nodes()?;
     check_expiry()?;
     Ok(format!("{} histories", HISTORIES.len()))
+}
+
+/// A check reports each of its violations. In a mixed ensemble, the known ones of Apache's server
+/// would otherwise hide one of ours.
+fn check_all_stale_syncs_are_reported() -> Outcome {
+    let mut builder = Builder::new();
+    builder.complete(0, Request::Fence, 2, Response::Done);
+    for _ in 0..7 {
+        builder.complete(1, Request::Sync, 1, Response::Done);
+    }
+
+    let lines = check(&builder.history);
+    if lines.iter().filter(|line| line.starts_with("at member 2: a sync")).count() == 7 {
+        Ok(())
+    } else {
+        Err(format!("expected 7 stale syncs at member 2, found {lines:#?}"))
+    }
+}
+
+/// The same for porcupine, which checks one group of registers after the other.
+fn check_all_groups_are_reported(checker: &Path, file: &Path) -> Outcome {
+    let mut builder = Builder::new();
+    for group in [1, 2] {
+        // Nobody has created this register.
+        let ops = vec![MicroOp::Set { node: 0, value: 2, version: ANY_VERSION }];
+        let set = Request::Registers { group, ops, watch: false, fence: None };
+        builder.complete(0, set, 2, written(2, 1));
+    }
+
+    match linearizability::check(checker, &builder.history, file)? {
+        Err(report) if report.contains("group 1 ") && report.contains("group 2 ") => Ok(()),
+        verdict => Err(format!("expected violations in the groups 1 and 2, found {verdict:?}")),
+    }
 }
 
 /// An empty tree lacks a register, a permanent node and the ephemeral node of an open session.

@@ -87,6 +87,10 @@ pub(crate) const LONG: &[Case] = &[
     Case { name: "half_broken_leader_with_a_hung_disk_serves_and_stops", run: hung_disks::leader },
     Case { name: "a_follower_with_a_slow_disk_rejoins_under_steady_writes", run: disks::rejoin },
     Case { name: "a_delayed_write_of_a_moved_session_is_refused", run: sessions::delayed_write },
+    Case {
+        name: "delayed_writes_are_refused_although_their_session_has_returned",
+        run: sessions::returning_session,
+    },
     Case { name: "idle_sessions_expire_after_their_timeout", run: expiry::run },
     Case { name: "pods_serve_with_only_ipv6_and_with_the_ids_of_openshift", run: pods::run },
     Case { name: "budgets_follow_the_memory_limit_of_a_running_member", run: resize::run },
@@ -98,6 +102,10 @@ pub(crate) const MIXED: &[Case] = &[
     Case {
         name: "cut_off_apache_leader_reports_an_expiry_in_vain",
         run: leases::cut_off_apache_leader,
+    },
+    Case {
+        name: "apache_leader_applies_delayed_writes_if_their_session_has_returned",
+        run: sessions::returning_session_at_apache,
     },
     Case {
         name: "three_java_servers_under_all_faults",

@@ -1,15 +1,20 @@
 //! Runs a workload on an ensemble and checks its history.
 
-use harness::{Outcome, PATIENCE, wait_for};
+use harness::{Context, Outcome, PATIENCE, wait_for};
 use histories::checks::{self, expiry, final_tree, linearizability};
 use histories::ensemble::{Ensemble, SESSION_TIMEOUT};
 use histories::environment::Environment;
 use histories::history::History;
 use histories::workload::{Settings, Workload};
+use std::fs;
 
 const CLIENTS: usize = 6;
 /// The seed of the requests.
 const SEED: u64 = 4;
+/// The file in the ensemble's directory that lists all violations.
+const VIOLATIONS_FILE: &str = "violations.txt";
+/// The most violations that the error of a test shows.
+const VIOLATIONS_SHOWN_MAX: usize = 50;
 
 /// An ensemble of three members with a running workload.
 pub(super) struct Run {
@@ -75,8 +80,15 @@ pub(super) fn finish(
             return Ok((history, report));
         }
         Ok(_) => {}
-        Err(report) => violations.push(format!("not linearizable: {report}")),
+        Err(report) => violations.extend(report.lines().map(str::to_owned)),
     }
-    let count = violations.len();
-    Err(format!("{count} violations:\n{}", violations.join("\n")))
+
+    // A broken server can cause a violation for each operation.
+    let file = ensemble.dir().join(VIOLATIONS_FILE);
+    fs::write(file, violations.join("\n") + "\n").context(VIOLATIONS_FILE)?;
+    let (count, shown) = (violations.len(), violations.len().min(VIOLATIONS_SHOWN_MAX));
+    Err(format!(
+        "{shown} of {count} violations; with HISTORIES_KEEP, {VIOLATIONS_FILE} has all:\n{}",
+        violations[..shown].join("\n")
+    ))
 }

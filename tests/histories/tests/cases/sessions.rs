@@ -7,6 +7,7 @@ use histories::environment::Environment;
 use histories::network::Partition;
 use std::io;
 use std::net::SocketAddr;
+use std::thread;
 use std::time::{Duration, Instant};
 
 /// How often the delayed write may fail to reach the leader.
@@ -14,24 +15,54 @@ const ATTEMPTS: usize = 12;
 /// The node that it writes to.
 const PATH: &str = "/contended";
 const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
+/// Writes that are delayed until their session returns. Apache's leader checks them in another
+/// thread than the one that moves the session, and needs a while for so many.
+const DELAYED_WRITES: i64 = 100;
 
 /// A partition delays a write between a follower and the leader. Its session moves to another
 /// member and writes there. The leader must refuse the first write, or it would undo the second.
 pub(crate) fn delayed_write(environment: &Environment) -> Outcome<String> {
     let ensemble = Ensemble::start(environment, "SSS")?;
-    for attempt in 1..=ATTEMPTS {
+    expect_refusal(&ensemble, delay_write)
+}
+
+/// The same, but the session returns to the first member before the delayed writes arrive.
+pub(crate) fn returning_session(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start(environment, "SSS")?;
+    expect_refusal(&ensemble, delay_writes_until_return)
+}
+
+/// Apache's leader only checks which member has the session now, so it can apply such writes.
+pub(crate) fn returning_session_at_apache(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start(environment, "JJJ")?;
+    // It refuses them if it has checked all of them before it reads the session's return.
+    for _ in 0..ATTEMPTS {
+        if let Delayed::Done(value) = repeat_until_received(&ensemble, delay_writes_until_return)? {
+            return Ok(format!("'{value}' replaced the later write 'newer'"));
+        }
+    }
+    Err(format!("Apache's leader refused the writes {ATTEMPTS} times: correct the book"))
+}
+
+/// Delays writes on their way to the leader with this index.
+type Attempt = fn(&Ensemble, usize) -> io::Result<Delayed>;
+
+fn expect_refusal(ensemble: &Ensemble, attempt: Attempt) -> Outcome<String> {
+    if let Delayed::Done(value) = repeat_until_received(ensemble, attempt)? {
+        let files = ensemble.explain("delayed-write");
+        return Err(format!("'{value}' replaced the later write 'newer'\n{files}"));
+    }
+    Ok("the leader refused what was delayed".to_owned())
+}
+
+/// Returns the first outcome other than [`Delayed::Lost`].
+fn repeat_until_received(ensemble: &Ensemble, attempt: Attempt) -> Outcome<Delayed> {
+    for _ in 0..ATTEMPTS {
         ensemble.wait_until_all_serve()?;
-        let leader = ensemble.leader()?;
         // On a busy machine a connection may be lost during an attempt.
-        match delay_write(&ensemble, leader) {
-            Ok(Delayed::Refused) => {
-                return Ok(format!("the leader refused the write in attempt {attempt}"));
-            }
-            Ok(Delayed::Done(value)) => {
-                let files = ensemble.explain("delayed-write");
-                return Err(format!("'{value}' replaced the later write 'newer'\n{files}"));
-            }
+        match attempt(ensemble, ensemble.leader()?) {
             Ok(Delayed::Lost) | Err(_) => ensemble.network.heal()?,
+            Ok(outcome) => return Ok(outcome),
         }
     }
     Err(format!("the write never reached the leader in {ATTEMPTS} attempts"))
@@ -90,6 +121,45 @@ fn delay_write(ensemble: &Ensemble, leader: usize) -> io::Result<Delayed> {
         last = failed.zxid;
     }
     Ok(Delayed::Lost)
+}
+
+fn delay_writes_until_return(ensemble: &Ensemble, leader: usize) -> io::Result<Delayed> {
+    let (cut_off, connected) = ((leader + 1) % 3, (leader + 2) % 3);
+    let address = |member: usize| ensemble.members[member].client;
+    let mut reader = open(address(leader), None)?;
+    reader.create(PATH, b"", create_mode::PERSISTENT)?;
+    let mut old = open(address(cut_off), None)?;
+    let session = old.session.clone();
+
+    let partition = ensemble.partition(|from, to| from == cut_off && to == leader);
+    ensemble.network.set_faults(&partition, 0).map_err(io::Error::other)?;
+    for _ in 0..DELAYED_WRITES {
+        old.send(op::SET_DATA, &set("older"))?;
+    }
+    let written = open(address(connected), Some(&session))?.ask(op::SET_DATA, &set("newer"))?;
+    if written.error != code::OK {
+        return Ok(Delayed::Lost);
+    }
+
+    // The follower asks the leader for the session behind the writes, on the same connection.
+    let cut_off_address = address(cut_off);
+    let returning = thread::spawn(move || open(cut_off_address, Some(&session)));
+    thread::sleep(Duration::from_millis(100));
+    ensemble.network.heal().map_err(io::Error::other)?;
+    returning.join().map_err(|_| io::Error::other("the client panicked"))??;
+
+    // This write is ordered after the delayed ones. A refused write takes a zxid, too.
+    let last = reader.ask(op::DELETE, &Encoder::default().string("/missing").int(-1).0)?;
+    let read = reader.ask(op::GET_DATA, &Encoder::default().string(PATH).boolean(false).0)?;
+    let value = Decoder(&read.body).string()?;
+    let is_same_epoch = last.zxid >> 32 == written.zxid >> 32;
+    Ok(if value != "newer" {
+        Delayed::Done(value)
+    } else if is_same_epoch && last.zxid - written.zxid > DELAYED_WRITES {
+        Delayed::Refused
+    } else {
+        Delayed::Lost
+    })
 }
 
 fn set(value: &str) -> Vec<u8> {
