@@ -51,6 +51,7 @@ public class Suite {
         startLatchOnceConnected(directory);
         countOnlyRetriesOfTest(directory);
         paceProducersByTheirEvents(directory);
+        holdLockUntilContenderGivesUp(directory);
         notifyOnlyEarlierListeners(directory);
         noticeRecreatedNodes(directory);
         if (System.getProperty("suite.server") != null) {
@@ -204,6 +205,17 @@ public class Suite {
         var handled = new CountDownLatch(1);
         client.exists("/", false, (code, path, context, stat) -> handled.countDown(), null);
         handled.await();
+    }
+
+    /**
+     * In testReentrant2Threads, the test holds a lock for at most 10 s, and another thread must fail to get it within
+     * 10 s. If that thread is slightly late, it gets the released lock. That is a race with any server, so this lets
+     * the test hold the lock for up to a minute. It still releases the lock as soon as that thread has given up.
+     */
+    private static void holdLockUntilContenderGivesUp(String directory) throws Exception {
+        var test = ClassPool.getDefault().get("org.apache.curator.framework.recipes.locks.TestInterProcessMutexBase");
+        test.getDeclaredMethod("bar").instrument(replaceCalls("await", "$_ = $proceed(60L, $2);"));
+        test.writeFile(directory);
     }
 
     /**
