@@ -28,6 +28,27 @@ async fn a_changed_configuration_restarts_followers_first_and_the_leader_last() 
 }
 
 #[tokio::test]
+async fn a_restart_that_waits_for_a_follower_does_not_read_like_a_lost_quorum() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.set("config", json!({"snapCount": 5000}));
+    while cluster.restarts().is_empty() {
+        cluster.run(1).await;
+    }
+    cluster.state().ensemble.lagging = [2].into();
+    cluster.run(3).await;
+    cluster.assert_restarts(1);
+    let message = cluster.condition("Progressing").message;
+    for part in [
+        "2 of 3 members still have to restart",
+        "needs a restart because a setting changed",
+        "The next restart has to wait: ",
+        "without demo-0, only 1 of 3 voters would be in sync with the leader",
+    ] {
+        assert!(message.contains(part), "{message}");
+    }
+}
+
+#[tokio::test]
 async fn a_roll_stops_at_a_member_that_does_not_serve_again_and_reports_it() {
     let cluster = TestCluster::ready(size(3, 0)).await;
     cluster.set("image", json!("crashes"));

@@ -38,6 +38,8 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     // An operator for some namespaces has no permissions in the others.
     let namespaces = [kube.namespace.as_str(), "default"];
     operator::install_for(kube, &suite.environment, &namespaces)?;
+    let notes = kube.helm(&["get", "notes", operator::RELEASE])?;
+    ensure(notes.contains("Create an ensemble"), || format!("an installation prints: {notes}"))?;
     let selector = "--selector=app.kubernetes.io/name=zabra-operator";
     let bindings = kube.list(&["clusterrolebindings", selector])?;
     ensure(bindings.is_empty(), || format!("the chart created {bindings:?}"))?;
@@ -54,5 +56,10 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     note!("  longest gap between two writes: {:.2} s", writer.longest_gap(since));
     suite.stop_and_verify(writer, &after)?;
     // The next run on this cluster uses another namespace.
-    operator::install(kube, &suite.environment)
+    operator::install(kube, &suite.environment)?;
+    // For Helm that was an upgrade, whose user needs other advice than a new one.
+    let notes = kube.helm(&["get", "notes", operator::RELEASE])?;
+    ensure(notes.contains("--watch") && !notes.contains("Create an ensemble"), || {
+        format!("an upgrade prints: {notes}")
+    })
 }
