@@ -4,7 +4,6 @@ use harness::wire::{Decoder, Encoder, code, create_mode, op};
 use harness::{Client, Connect, Outcome, Session};
 use histories::ensemble::{Ensemble, SESSION_TIMEOUT};
 use histories::environment::Environment;
-use histories::network::Partition;
 use std::io;
 use std::net::SocketAddr;
 use std::thread;
@@ -85,10 +84,7 @@ fn delay_write(ensemble: &Ensemble, leader: usize) -> io::Result<Delayed> {
     if !matches!(created, code::OK | code::NODE_EXISTS) {
         return Ok(Delayed::Lost);
     }
-    let (from, to) = (ensemble.network.host(cut_off), ensemble.network.host(leader));
-    let partition = Partition::from([(from, to)]);
-    let set_faults = ensemble.network.set_faults(&partition, 0);
-    set_faults.map_err(io::Error::other)?;
+    drop_packets(ensemble, cut_off, leader)?;
     let xid = old.send(op::SET_DATA, &set("older"))?;
     let mut new = open(ensemble.members[connected].client, Some(&old.session))?;
     // Both writes have the same xid, as with clients that start from 1 on each connection.
@@ -102,15 +98,12 @@ fn delay_write(ensemble: &Ensemble, leader: usize) -> io::Result<Delayed> {
     // write takes one.
     let healed = Instant::now();
     let mut last = written.zxid;
-    let mut path = Encoder::default();
-    path.string(PATH);
     while healed.elapsed() < RESPONSE_LIMIT {
         // Fails, since the node exists, and takes a zxid, too.
-        let mut create = path.clone();
-        create.buffer(b"").open_acl().int(create_mode::PERSISTENT);
+        let mut create = Encoder::default();
+        create.string(PATH).buffer(b"").open_acl().int(create_mode::PERSISTENT);
         let failed = new.ask(op::CREATE, &create.0)?;
-        let read = new.ask(op::GET_DATA, &path.clone().boolean(false).0)?;
-        let value = Decoder(&read.body).string()?;
+        let value = read_value(&mut new)?;
         if value != "newer" {
             return Ok(Delayed::Done(value));
         }
@@ -131,8 +124,7 @@ fn delay_writes_until_return(ensemble: &Ensemble, leader: usize) -> io::Result<D
     let mut old = open(address(cut_off), None)?;
     let session = old.session.clone();
 
-    let partition = ensemble.partition(|from, to| from == cut_off && to == leader);
-    ensemble.network.set_faults(&partition, 0).map_err(io::Error::other)?;
+    drop_packets(ensemble, cut_off, leader)?;
     for _ in 0..DELAYED_WRITES {
         old.send(op::SET_DATA, &set("older"))?;
     }
@@ -150,8 +142,7 @@ fn delay_writes_until_return(ensemble: &Ensemble, leader: usize) -> io::Result<D
 
     // This write is ordered after the delayed ones. A refused write takes a zxid, too.
     let last = reader.ask(op::DELETE, &Encoder::default().string("/missing").int(-1).0)?;
-    let read = reader.ask(op::GET_DATA, &Encoder::default().string(PATH).boolean(false).0)?;
-    let value = Decoder(&read.body).string()?;
+    let value = read_value(&mut reader)?;
     let is_same_epoch = last.zxid >> 32 == written.zxid >> 32;
     Ok(if value != "newer" {
         Delayed::Done(value)
@@ -160,6 +151,17 @@ fn delay_writes_until_return(ensemble: &Ensemble, leader: usize) -> io::Result<D
     } else {
         Delayed::Lost
     })
+}
+
+/// Drops the packets from one member to another, but not those in the other direction.
+fn drop_packets(ensemble: &Ensemble, sender: usize, receiver: usize) -> io::Result<()> {
+    let partition = ensemble.partition(|from, to| from == sender && to == receiver);
+    ensemble.network.set_faults(&partition, 0).map_err(io::Error::other)
+}
+
+fn read_value(client: &mut Client) -> io::Result<String> {
+    let reply = client.ask(op::GET_DATA, &Encoder::default().string(PATH).boolean(false).0)?;
+    Decoder(&reply.body).string()
 }
 
 fn set(value: &str) -> Vec<u8> {
