@@ -8,7 +8,7 @@ use crate::{ArchiveError, BackupRefused, Location, Origin, Result};
 use parking_lot::{Condvar, Mutex};
 use std::fs::File;
 use std::io::Seek;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use zk_config::{ArchiveConfig, ServerConfig};
@@ -102,14 +102,29 @@ pub struct Archiver {
     pub(crate) wake: Condvar,
 }
 
+/// Whether the last command has told this member to archive. `None` if zoo.cfg decides.
+fn read_command(data_dir: &Path) -> std::result::Result<Option<bool>, StorageError> {
+    let path = data_dir.join(ACTIVE_FILE);
+    let command = files::read_text(&path)?.map(|text| text.parse::<bool>()).transpose();
+    command.map_err(|error| StorageError::InvalidFile {
+        path,
+        expected: "command",
+        problem: error.to_string(),
+    })
+}
+
 impl Archiver {
     pub(crate) fn new(
         config: &ServerConfig,
         location: Location,
         member: Arc<dyn ArchivedMember>,
     ) -> Self {
-        let command = files::read_text(&config.data_dir.join(ACTIVE_FILE)).unwrap_or_default();
-        let is_active = command.map_or(!config.archive.standby, |text| text == "true");
+        // Two archivers do no harm, and none would.
+        let is_active = read_command(&config.data_dir).unwrap_or_else(|error| {
+            tracing::warn!(%error, "this member archives until it gets a new command");
+            Some(true)
+        });
+        let is_active = is_active.unwrap_or(!config.archive.standby);
         let origin = Origin {
             url: location.url.clone(),
             cluster_id: read_cluster_id(&config.data_dir).unwrap_or_default(),

@@ -40,9 +40,7 @@ impl Objects {
     }
 
     pub(crate) fn get_backup(&self, name: &str) -> Result<Option<BackupRecord>> {
-        let file = self.backup_file(name);
-        let record = self.get_small(&file)?.map(|text| serde_json::from_slice(&text));
-        record.transpose().map_err(|error| ArchiveError::damaged(&self.path(&file), error))
+        self.get_json(&self.backup_file(name))
     }
 
     pub(crate) fn put_backup(&self, record: &BackupRecord) -> Result<()> {
@@ -52,8 +50,8 @@ impl Objects {
 }
 
 impl Archive {
-    /// The named backups that can be restored, oldest first.
-    pub fn backups(&self) -> Result<Vec<BackupRecord>> {
+    /// The named backups that can be restored, oldest first. `report` gets each damaged record.
+    pub fn backups(&self, mut report: impl FnMut(ArchiveError)) -> Result<Vec<BackupRecord>> {
         let (objects, ranges) = (&self.objects, self.catalog.ranges());
         let oldest_ms = ranges.first().map_or(0, |range| range.from.time.0);
         let mut files = Vec::new();
@@ -66,8 +64,10 @@ impl Archive {
 
         let mut records: Vec<BackupRecord> = Vec::new();
         for file in files {
-            let text = objects.get_optional(&file)?.unwrap_or_default();
-            records.extend(serde_json::from_slice(&text).ok());
+            match objects.get_json::<BackupRecord>(&file) {
+                Err(error @ ArchiveError::Damaged { .. }) => report(error),
+                record => records.extend(record?),
+            }
         }
         records.retain(|record| record.range_in(&ranges).is_some());
         records.sort_by_key(|record| record.at.time);

@@ -2,7 +2,7 @@
 
 use crate::catalog::Catalog;
 use crate::inventory::INVENTORY;
-use crate::objects::{Connection, HEARTBEAT, Objects};
+use crate::objects::{Connection, HEARTBEAT, Objects, unless_damaged};
 use crate::{ArchiveError, Result};
 use zk_os::now;
 use zk_protocol::ids::Zxid;
@@ -59,7 +59,9 @@ impl Connection {
 
 /// Whether the key of `objects` fits. Tries several objects, because damage of one looks like a wrong key.
 fn can_read(objects: &Objects, newest: &Catalog) -> Result<bool> {
-    if objects.get_heartbeat()?.is_some() || objects.get_inventory()?.is_some() {
+    if unless_damaged(objects.get_heartbeat())?.is_some()
+        || unless_damaged(objects.get_inventory())?.is_some()
+    {
         return Ok(true);
     }
 

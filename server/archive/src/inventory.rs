@@ -12,7 +12,8 @@ pub(crate) const INVENTORY: &str = "inventory.json";
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Inventory {
-    pub(crate) origin: Origin,
+    /// Format 1 has none. The next verification adds it.
+    pub(crate) origin: Option<Origin>,
     snapshots: Vec<String>,
     /// The snapshots whose loss an archiver has reported.
     pub(crate) lost: BTreeSet<String>,
@@ -30,7 +31,7 @@ impl Inventory {
     pub(crate) fn of<'a>(origin: Origin, objects: impl IntoIterator<Item = &'a Object>) -> Self {
         let snapshots = objects.into_iter().filter(|object| object.is_snapshot());
         Inventory {
-            origin,
+            origin: Some(origin),
             snapshots: snapshots.map(Object::name).collect(),
             ..Inventory::default()
         }

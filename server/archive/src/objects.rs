@@ -7,12 +7,14 @@ use crate::origin::Origin;
 use crate::store::{Body, Credentials, Location, Store};
 use crate::{ArchiveError, Result, StorageFault};
 use bytes::{Buf, BytesMut};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use zk_protocol::ids::{WallMs, Zxid};
 use zk_protocol::moment::Position;
+use zk_storage::ARCHIVE_ID_FILE;
 use zk_storage::log::format::{file_header, write_record};
 use zk_storage::timeline::{HistoryError, Transaction};
 
@@ -113,12 +115,9 @@ impl Connection {
     }
 
     /// The objects that [`Objects::id`] has named.
-    pub(crate) fn objects_with_id(&self, id: &str) -> Objects {
-        let (history, takeover) = id.split_once(' ').unwrap_or((id, ""));
-        Objects {
-            takeover: serde_json::from_str(takeover).ok(),
-            ..self.objects(history.to_owned())
-        }
+    pub(crate) fn objects_with_id(&self, id: &str) -> Result<Objects> {
+        let (history, takeover) = Objects::parse_id(id)?;
+        Ok(Objects { takeover, ..self.objects(history.to_owned()) })
     }
 }
 
@@ -133,6 +132,15 @@ pub(crate) struct Objects {
 }
 
 impl Objects {
+    /// The history and the takeover in an [`Objects::id`].
+    pub(crate) fn parse_id(id: &str) -> Result<(&str, Option<Takeover>)> {
+        let (history, takeover) = id.split_once(' ').unwrap_or((id, "null"));
+        let takeover =
+            u64::from_str_radix(history, 16).ok().and(serde_json::from_str(takeover).ok());
+        let damaged = || format!("this member's file {ARCHIVE_ID_FILE} is damaged; delete it");
+        Ok((history, takeover.ok_or_else(|| ArchiveError::Local(damaged()))?))
+    }
+
     /// What a member stores once it has proved that the history is its own. A takeover changes it.
     pub(crate) fn id(&self) -> String {
         match self.takeover {
@@ -187,14 +195,21 @@ impl Objects {
         self.put(INVENTORY, &text[..]).map(drop)
     }
 
+    /// Fails if it is damaged. Readers that can do without it call [`unless_damaged`].
     pub(crate) fn get_inventory(&self) -> Result<Option<Inventory>> {
-        Ok(serde_json::from_slice(&self.get_optional(INVENTORY)?.unwrap_or_default()).ok())
+        self.get_json(INVENTORY)
     }
 
+    /// Fails if it is damaged.
     pub(crate) fn get_heartbeat(&self) -> Result<Option<Position>> {
-        let text = self.get_optional(HEARTBEAT)?.unwrap_or_default();
-        let heartbeat = serde_json::from_slice::<Heartbeat>(&text).ok();
+        let heartbeat = self.get_json::<Heartbeat>(HEARTBEAT)?;
         Ok(heartbeat.map(|at| Position { zxid: Zxid(at.zxid), time: WallMs(at.time_ms) }))
+    }
+
+    /// Downloads and parses a small object. `None` if the object is missing.
+    pub(crate) fn get_json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+        let parsed = self.get_small(name)?.map(|text| serde_json::from_slice(&text));
+        parsed.transpose().map_err(|error| ArchiveError::damaged(&self.path(name), error))
     }
 
     pub(crate) fn put_manifest(&self) -> Result<()> {
@@ -309,17 +324,6 @@ impl Objects {
         download.map(Download::into_vec).transpose()
     }
 
-    /// A small object; `None` if it is missing or damaged.
-    pub(crate) fn get_optional(&self, name: &str) -> Result<Option<Vec<u8>>> {
-        match self.get_small(name) {
-            Err(error @ ArchiveError::Damaged { .. }) => {
-                tracing::warn!(%error, "ignoring an object that a restore does not need");
-                Ok(None)
-            }
-            other => other,
-        }
-    }
-
     /// Starts the download of a snapshot or segment, which fails unless the checksum matches.
     pub(crate) fn get(&self, object: &Object) -> Result<Download> {
         let name = self.path(&object.name());
@@ -374,7 +378,7 @@ impl Objects {
     /// Adds the objects that end at `first` or later to `catalog`, and reads the heartbeat again.
     fn list_from(&self, first: Option<Zxid>, mut catalog: Catalog) -> Result<Catalog> {
         // In the opposite order of uploads, so that a concurrent upload does not look like a gap.
-        catalog.heartbeat = self.get_heartbeat()?;
+        catalog.heartbeat = unless_damaged(self.get_heartbeat())?;
         let offset = first.map(|zxid| format!("{:016x}", zxid.0));
         let mut markers = BTreeSet::new();
         for dir in ["snapshots", "logs"] {
@@ -403,6 +407,17 @@ impl Objects {
             journals.insert(format!("sessions/{file}"), Journal { bytes: meta.size, uploaded });
         })?;
         Ok(journals)
+    }
+}
+
+/// For an object that a restore does not need: logs its damage, and goes on without it.
+pub(crate) fn unless_damaged<T>(read: Result<Option<T>>) -> Result<Option<T>> {
+    match read {
+        Err(error @ ArchiveError::Damaged { .. }) => {
+            tracing::warn!(%error, "ignoring an object that a restore does not need");
+            Ok(None)
+        }
+        other => other,
     }
 }
 
@@ -560,7 +575,7 @@ mod tests {
         let stored = fs::read(dir.path().join(objects.path("a"))).unwrap();
         let is_accepted = |name, len| {
             fs::write(dir.path().join(objects.path(name)), &stored[..len]).unwrap();
-            objects.get_optional(name).unwrap().is_some()
+            objects.get_small(name).is_ok()
         };
         assert!(is_accepted("a", stored.len()));
         assert!(!is_accepted("b", stored.len()));

@@ -2,7 +2,7 @@
 
 use crate::catalog::{Catalog, Object, total_bytes};
 use crate::inventory::Inventory;
-use crate::objects::{Connection, Objects};
+use crate::objects::{Connection, Objects, unless_damaged};
 use crate::{ArchiveError, Location, Origin, Result};
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
@@ -75,7 +75,7 @@ impl Archive {
     /// Lists the objects of a history. A snapshot that the inventory names and the storage lacks
     /// counts as damaged.
     pub(crate) fn list(objects: Objects) -> Result<Self> {
-        let inventory = objects.get_inventory()?;
+        let inventory = unless_damaged(objects.get_inventory())?;
         let mut catalog = objects.list_all()?;
 
         let mut missing = BTreeSet::from_iter(inventory.iter().flat_map(Inventory::snapshots));
@@ -84,7 +84,7 @@ impl Archive {
         }
         // An archiver may have deleted expired ones during the listing.
         if !missing.is_empty()
-            && let Some(current) = objects.get_inventory()?
+            && let Some(current) = unless_damaged(objects.get_inventory())?
         {
             missing.retain(|snapshot| !current.has_expired(snapshot));
         }
@@ -92,19 +92,19 @@ impl Archive {
         Ok(Archive { objects, catalog, has_manifest: true, inventory, missing })
     }
 
-    /// The ensemble that has written it. `None` if the inventory is missing or damaged.
+    /// The ensemble that has written it. `None` if no intact inventory names it.
     #[must_use]
     pub fn origin(&self) -> Option<&Origin> {
-        self.inventory.as_ref().map(|inventory| &inventory.origin)
+        self.inventory.as_ref()?.origin.as_ref()
     }
 
     /// Why it may be another archive than its URL suggests.
     #[must_use]
     pub fn doubt_about_origin(&self) -> Option<String> {
-        match self.origin() {
-            Some(origin) => origin.doubt_about(&self.objects.store.url),
+        match &self.inventory {
+            Some(inventory) => inventory.origin.as_ref()?.doubt_about(&self.objects.store.url),
             None => Some(
-                "the archive's ensemble is unknown, because its inventory is missing or damaged"
+                "the archive's ensemble is unknown, because its inventory.json is missing or damaged"
                     .to_owned(),
             ),
         }
@@ -136,7 +136,7 @@ impl Archive {
                 && journal.uploaded.0 >= since.0.saturating_sub(entry_age_max_ms)
         });
         let names = journals.into_keys();
-        Ok(names.map(|name| Ok(self.objects.get_optional(&name)?.unwrap_or_default())))
+        Ok(names.map(|name| Ok(unless_damaged(self.objects.get_small(&name))?.unwrap_or_default())))
     }
 }
 

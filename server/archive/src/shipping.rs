@@ -285,7 +285,7 @@ impl Shipper<'_> {
         let Some(id) = self.read_proof()? else {
             return Ok(None);
         };
-        let objects = connection.objects_with_id(&id);
+        let objects = connection.objects_with_id(&id)?;
         // Reading an object checks the key.
         match objects.list_since(now())?.head() {
             Some(head) if head.kind == Kind::Segment => drop(objects.read_segment(&head)?),
@@ -312,12 +312,14 @@ impl Shipper<'_> {
         if found.is_some() {
             return Ok(found);
         }
-        let own = self.read_proof()?.map(|id| connection.objects_with_id(&id).history);
-        connection.discover(own.as_deref()).map_err(|error| match error {
-            ArchiveError::Changed { .. } => self.foreign(
-                "the archive has several histories, and no manifest that names the current one",
-            ),
-            error => error,
+        let own = self.read_proof()?.map(|id| connection.objects_with_id(&id)).transpose()?;
+        connection.discover(own.as_ref().map(|own| own.history.as_str())).map_err(|error| {
+            match error {
+                ArchiveError::Changed { .. } => self.foreign(
+                    "the archive has several histories, and no manifest that names the current one",
+                ),
+                error => error,
+            }
         })
     }
 
@@ -442,7 +444,11 @@ impl Shipper<'_> {
     }
 
     fn is_proved(&self, objects: &Objects) -> Result<bool> {
-        Ok(self.read_proof()? == Some(objects.id()))
+        let proof = self.read_proof()?;
+        if proof.as_deref().is_some_and(|id| Objects::parse_id(id).is_err()) {
+            warn!("{ARCHIVE_ID_FILE} is damaged; comparing the archive with the log instead");
+        }
+        Ok(proof == Some(objects.id()))
     }
 
     fn store_proof(&self, objects: &Objects) -> Result<()> {
@@ -454,16 +460,13 @@ impl Shipper<'_> {
     fn upload_journals(&mut self, objects: &Objects) -> Result<()> {
         const UPLOADS_MAX: usize = 8;
         let mut journals = BTreeMap::new();
-        // The directory may not exist yet, and old files are deleted at any time.
-        let entries = fs::read_dir(self.archiver.data_dir.join("sessions"));
-        for entry in entries.into_iter().flatten().flatten() {
-            if let Some(file_name) = entry.file_name().to_str()
-                && let Some(start) = file_name.strip_suffix(".jsonl")
-                && let Ok(meta) = entry.metadata()
+        for path in files::list_with_prefix(&self.archiver.data_dir.join("sessions"), "")? {
+            if let Some(start) =
+                path.file_name().and_then(|name| name.to_str()?.strip_suffix(".jsonl"))
+                && let Some(meta) = unless_deleted(&path, fs::metadata(&path))?
             {
                 let name = format!("sessions/{start}-{}.jsonl", self.archiver.server_id);
-                let key = objects.path(&name);
-                journals.insert(key, LocalJournal { name, path: entry.path(), size: meta.len() });
+                journals.insert(objects.path(&name), LocalJournal { name, path, size: meta.len() });
             }
         }
 
@@ -471,12 +474,21 @@ impl Shipper<'_> {
         journals.retain(|key, journal| self.journal_sizes.get(key) != Some(&journal.size));
         for (key, LocalJournal { name, path, size }) in journals.into_iter().rev().take(UPLOADS_MAX)
         {
-            if let Ok(file) = File::open(path) {
+            if let Some(file) = unless_deleted(&path, File::open(&path))? {
                 objects.put(&name, file)?;
                 self.journal_sizes.insert(key, size);
             }
         }
         Ok(())
+    }
+}
+
+/// Old session journals are deleted at any time.
+fn unless_deleted<T>(path: &std::path::Path, read: std::io::Result<T>) -> Result<Option<T>> {
+    match read {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(ArchiveError::Local(format!("can't read {}: {error}", path.display()))),
+        Ok(found) => Ok(Some(found)),
     }
 }
 

@@ -54,6 +54,14 @@ impl Archive {
 
     /// Returns whether the archive's end has changed.
     fn list_new_uploads(&mut self) -> Result<bool> {
+        // A heartbeat that this release can't read may be that of a running ensemble.
+        self.objects.get_heartbeat().map_err(|error| match error {
+            ArchiveError::Damaged { name, problem } => ArchiveError::damaged(
+                &name,
+                format!("{problem}; delete it if no ensemble writes this archive"),
+            ),
+            error => error,
+        })?;
         let end = self.catalog.end();
         self.catalog = self.objects.list(self.catalog.clone())?;
         Ok(self.catalog.end() != end)

@@ -147,8 +147,12 @@ fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Re
     let mut archive = Archive::list(objects)?;
     let Archive { objects, catalog: listed, .. } = &archive;
     check_no_other_ensemble(archiver, listed)?;
+    // The expiry replaces a damaged inventory, and what it knew of losses.
+    let inventory =
+        if archive.inventory.is_some() { Ok(()) } else { objects.get_inventory().map(drop) };
     let deletion = check_no_early_deletion(archiver, &before, &archive)
-        .inspect_err(|error| warn!(%error, "older moments can't be restored any more"));
+        .inspect_err(|error| warn!(%error, "older moments can't be restored any more"))
+        .and(inventory);
     archiver.update_catalog(objects, move |catalog| {
         // Uploads during the listing stay.
         before.objects().for_each(|object| catalog.remove(object));

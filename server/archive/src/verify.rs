@@ -2,7 +2,7 @@
 
 use crate::catalog::{Object, total_bytes};
 use crate::inventory::INVENTORY;
-use crate::objects::{HEARTBEAT, MANIFEST};
+use crate::objects::{HEARTBEAT, MANIFEST, unless_damaged};
 use crate::{Archive, ArchiveError, Result};
 use zk_admin_api::history::JournalEntry;
 use zk_protocol::ids::Zxid;
@@ -66,6 +66,7 @@ impl Archive {
         let mut result = self.verify_history(scope, progress, &mut errors);
         if scope == Scope::All {
             result = result.and_then(|()| self.verify_journals(&mut errors));
+            result = result.and_then(|()| self.backups(|error| errors.push(error)).map(drop));
         }
         errors.extend(result.err());
         if self.catalog.snapshots.is_empty() {
@@ -119,7 +120,7 @@ impl Archive {
                     errors.push(error);
                 }
                 // An archiver may have deleted the object since the listing, because it has expired.
-                Err(error) => match objects.get_inventory()? {
+                Err(error) => match unless_damaged(objects.get_inventory())? {
                     Some(current) if current.has_expired(object) => {
                         catalog.snapshots.retain(|snapshot| !current.has_expired(snapshot));
                     }
@@ -135,7 +136,7 @@ impl Archive {
     /// Adds an error to `errors` for each session journal that was deleted, truncated or damaged.
     fn verify_journals(&self, errors: &mut Vec<ArchiveError>) -> Result<()> {
         let listed = self.objects.list_journals()?;
-        let current = self.objects.get_inventory()?.unwrap_or_default();
+        let current = unless_damaged(self.objects.get_inventory())?.unwrap_or_default();
         for (name, expected) in self.inventory.iter().flat_map(|inventory| &inventory.journals) {
             if current.journals.contains_key(name)
                 && listed.get(name).is_none_or(|journal| journal.bytes < expected.bytes)

@@ -220,7 +220,8 @@ fn read_proposed(
     active: &Ensemble,
     multi_address: bool,
 ) -> Result<Vec<Ensemble>> {
-    let Some(path) = files.next().filter(|next| next.exists()) else {
+    // If it is unknown whether the file exists, reading it reports why.
+    let Some(path) = files.next().filter(|next| next.try_exists().unwrap_or(true)) else {
         return Ok(Vec::new());
     };
     let parse = |bytes: &[u8]| {
@@ -240,6 +241,14 @@ fn read_proposed(
     let mut proposed = Vec::new();
     for ensemble in earlier.chain([parse(&bytes)]) {
         proposed.push(ensemble.map_err(|problem| file_error(&path, problem))?);
+    }
+    if proposed.iter().any(|ensemble| ensemble.members.is_empty()) {
+        let problem =
+            "lists no members, so it is damaged: copy it from another member, or delete it";
+        return Err(ConfigError::Whole {
+            place: path.display().to_string(),
+            problem: problem.to_owned(),
+        });
     }
     proposed.retain(|ensemble| ensemble.version > active.version);
     Ok(proposed)

@@ -6,7 +6,9 @@
 
 use crate::client::Id;
 use crate::paths;
+use serde::de::Error;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::fmt;
 use std::num::NonZeroU64;
 
@@ -180,12 +182,33 @@ pub struct NamespaceQuota {
 }
 
 impl TenantSettings {
-    /// Parses the data of a tenant's settings node. `None` if the JSON or the path of a grant is
-    /// invalid.
-    #[must_use]
-    pub fn parse(data: &[u8]) -> Option<Self> {
-        let settings: Self = serde_json::from_slice(data).ok()?;
-        settings.grants.iter().all(|grant| paths::validate(&grant.path).is_ok()).then_some(settings)
+    /// Parses the data that the superuser writes to a tenant's settings node.
+    ///
+    /// # Errors
+    /// The JSON or the path of a grant is invalid.
+    pub fn parse(data: &[u8]) -> Result<Self, serde_json::Error> {
+        serde_json::from_slice::<Self>(data)?.validated()
+    }
+
+    /// Parses the data that any release has stored in such a node.
+    ///
+    /// # Errors
+    /// It is invalid, or has a field of a later release.
+    pub fn parse_stored(data: &[u8]) -> Result<Self, serde_json::Error> {
+        let mut stored: Value = serde_json::from_slice(data)?;
+        // Format 1 has this field in place of `namespace`.
+        if let Some(fields) = stored.as_object_mut()
+            && !fields.contains_key("namespace")
+            && let Some(bytes) = fields.remove("namespaceBytes")
+        {
+            fields.insert("namespace".to_owned(), json!({"bytes": bytes}));
+        }
+        serde_json::from_value::<Self>(stored)?.validated()
+    }
+
+    fn validated(self) -> Result<Self, serde_json::Error> {
+        let are_valid = self.grants.iter().all(|grant| paths::validate(&grant.path).is_ok());
+        if are_valid { Ok(self) } else { Err(Error::custom("the path of a grant is invalid")) }
     }
 
     /// Whether this Kerberos principal logs in as the tenant.

@@ -176,7 +176,10 @@ impl Input {
                 if let Some(doubt) = self.expectation.check(&archive)? {
                     warnings.add(doubt);
                 }
-                let backups = if scope == Scope::All { archive.backups()? } else { Vec::new() };
+                let backups = match scope {
+                    Scope::All => archive.backups(|damage| warnings.add(damage.to_string()))?,
+                    _ => Vec::new(),
+                };
                 Ok(Opened { backups, ..archive.into() })
             }
             (true, Some(_)) => Err(PrintError::Usage(

@@ -20,7 +20,8 @@ use zk_protocol::ids::{ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::server_list::Ensemble;
 use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
 use zk_storage::{
-    LOCK_FILE, SnapshotOptions, StorageError, VERSION_DIR, save_snapshot, write_myid,
+    LOCK_FILE, SnapshotOptions, StorageError, VERSION_DIR, files, has_lock_file, save_snapshot,
+    write_myid,
 };
 use zk_tree::{Database, Watches};
 
@@ -218,7 +219,8 @@ fn read_environment() -> Environment {
     Environment {
         variables: variables.collect(),
         mount_points: points.map(PathBuf::from).collect(),
-        has_data_in_own_volume: has_file(Path::new("/data"), "snapshot."),
+        // What can't be listed may be data.
+        has_data_in_own_volume: has_file(Path::new("/data"), "snapshot.").unwrap_or(true),
         has_empty_confluent_dir: fs::read_dir(CONFLUENT_DATA_DIR)
             .is_ok_and(|mut entries| entries.next().is_none()),
     }
@@ -270,7 +272,7 @@ impl Container {
 /// Gives a disk that has never had data a first snapshot whose root only `users` may use, as
 /// Bitnami's first start does. All members write the same one.
 fn restrict_new_tree(config: &ServerConfig, users: &[String]) -> Result<()> {
-    let is_new = !has_file(&config.data_dir, "") && !has_file(&config.data_log_dir, "");
+    let is_new = !has_file(&config.data_dir, "")? && !has_file(&config.data_log_dir, "")?;
     if users.is_empty() || !is_new || !config.storage.db_autocreate {
         return Ok(());
     }
@@ -383,19 +385,18 @@ fn keep_log_on_volume(config: &ServerConfig, environment: &Environment) -> Resul
 }
 
 /// Whether the name of a file in `version-2` of a directory begins with `prefix`.
-fn has_file(dir: &Path, prefix: &str) -> bool {
-    let entries = fs::read_dir(dir.join(VERSION_DIR)).into_iter().flatten();
-    entries.flatten().any(|entry| entry.file_name().to_string_lossy().starts_with(prefix))
+fn has_file(dir: &Path, prefix: &str) -> Result<bool> {
+    Ok(!files::list_with_prefix(&dir.join(VERSION_DIR), prefix)?.is_empty())
 }
 
 /// Fails if another image wrote the data, and the volume with its transaction log is not mounted.
 fn check_log(config: &ServerConfig, image: Image) -> Result<()> {
     let (data, log) = (&config.data_dir, &config.data_log_dir);
     // These images create their log directory at the first start.
-    let log_is_there = has_file(log, "log.") || (data != log && log.join(VERSION_DIR).exists());
-    let ran_here = data.join(LOCK_FILE).exists();
+    let log_is_there = has_file(log, "log.")? || (data != log && log.join(VERSION_DIR).exists());
+    let ran_here = has_lock_file(data);
     match image.log_volume(data) {
-        Some(log) if has_file(data, "snapshot.") && !log_is_there && !ran_here => {
+        Some(log) if has_file(data, "snapshot.")? && !log_is_there && !ran_here => {
             Err(ContainerError::LogMissing { data: data.display().to_string(), log })
         }
         _ => Ok(()),

@@ -68,7 +68,8 @@ fn gather(data: &Path, log: &Path) -> Result<DirectoryFacts, DirectoryError> {
     for dir in [data, log] {
         let space = rustix::fs::statvfs(dir)
             .map_err(|error| DirectoryError::Read(dir.into(), error.into()))?;
-        if !dir.join(VERSION_DIR).is_dir() {
+        let exists = dir.join(VERSION_DIR).try_exists();
+        if !exists.map_err(|error| DirectoryError::Read(dir.into(), error))? {
             return Err(DirectoryError::NoData(dir.into()));
         }
         disks.push(Disk {
@@ -79,8 +80,10 @@ fn gather(data: &Path, log: &Path) -> Result<DirectoryFacts, DirectoryError> {
     }
     let snapshots = list_snapshots(&data.join(VERSION_DIR))?;
     let errors = snapshots.iter().filter_map(|file| verify_snapshot(file).err());
-    // Other errors are no damage: a running server may have purged the file.
-    let damaged = errors.filter(|error| matches!(error, StorageError::InvalidFile { .. }));
+    // A running server may have purged the file.
+    let damaged = errors.filter(|error| {
+        !matches!(error, StorageError::Io { source, .. } if source.kind() == std::io::ErrorKind::NotFound)
+    });
     let limit_bytes = ClientConfig::default().jute_buffer_bytes_max;
     let database = match zk_storage::inspect(data, log) {
         Ok(Some(database)) => Ok(database),

@@ -9,8 +9,8 @@
 use super::Exit;
 use super::archive::{describe_changes, warn};
 use super::disk::{archive_exit, restore_exit};
+use super::restore_record::{Record, Request};
 use clap::Args;
-use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,10 +20,7 @@ use zk_config::ServerConfig;
 use zk_protocol::ids::ServerId;
 use zk_protocol::moment::{InvalidMoment, Moment, format_time};
 use zk_storage::timeline::{RestoreError, RestoreSettings, Restored, prepare_restore};
-use zk_storage::{
-    ARCHIVE_ID_FILE, Directories, StorageError, files, read_cluster_id, read_restore_record,
-    write_restore_record,
-};
+use zk_storage::{ARCHIVE_ID_FILE, Directories, StorageError, files, read_cluster_id};
 
 /// Kubernetes truncates a termination message after 4096 bytes.
 const WARNINGS_MAX: usize = 4;
@@ -118,49 +115,6 @@ struct Source {
     location: Location,
     moment: Moment,
     request: Request,
-}
-
-/// The options that decide which data is restored.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Request {
-    url: String,
-    endpoint: Option<String>,
-    at: String,
-    keeps_versions: bool,
-    /// Whether the source is the ensemble's own archive.
-    #[serde(rename = "rebuilt")]
-    is_rebuild: bool,
-}
-
-impl Request {
-    /// The first option in which this request differs from `other`, with this request's value, for a
-    /// message. `None` if they ask for the same data.
-    fn difference_from(&self, other: &Self) -> Option<String> {
-        if (&self.url, &self.endpoint) != (&other.url, &other.endpoint) {
-            Some(format!(
-                "url: {:?}, endpoint: {:?}",
-                self.url,
-                self.endpoint.as_deref().unwrap_or_default()
-            ))
-        } else if self.at != other.at {
-            Some(format!("at: {:?}", self.at))
-        } else if self.keeps_versions != other.keeps_versions {
-            Some(format!("versions: {}", if self.keeps_versions { "Keep" } else { "Raise" }))
-        } else {
-            None
-        }
-    }
-}
-
-/// What a restored disk records, and what becomes `status.restoredFrom`.
-#[derive(Serialize, Deserialize)]
-struct Record {
-    #[serde(flatten)]
-    request: Request,
-    zxid: String,
-    time: String,
-    warnings: Option<Vec<String>>,
 }
 
 impl RestoreOptions {
@@ -276,42 +230,41 @@ impl RestoreOptions {
             time: format_time(prepared.restored.position.time),
             warnings: Some(warnings.take()).filter(|all| !all.is_empty()),
         };
-        let text = serde_json::json!(record).to_string();
-        write_restore_record(target.data_dir(), &text)?;
+        record.write(target.data_dir())?;
         let restored = prepared.publish()?;
-        self.report(&text);
+        self.report(&record);
         Ok(restored)
     }
 
     /// Reports the restore that has filled this disk. While the ensemble `is_new`, it fails if the
-    /// options ask for other data. A damaged record does not stop a member.
+    /// options ask for other data, or may do so. Later, a damaged record does not stop a member.
     pub(super) fn report_earlier(
         &self,
         data_dir: &Path,
         is_new: bool,
     ) -> Result<(), FirstDataError> {
-        let wanted = if is_new { self.request() } else { None };
-        let text = match read_restore_record(data_dir) {
-            Ok(None) if wanted.is_some() => return Err(FirstDataError::NotEmpty),
-            text => text.ok().flatten().unwrap_or_default(),
-        };
-        let Ok(Record { request, .. }) = serde_json::from_str(&text) else {
-            return Ok(());
-        };
-
-        if !request.is_rebuild
-            && let Some(option) = wanted.and_then(|wanted| request.difference_from(&wanted))
-        {
-            return Err(FirstDataError::AlreadyRestored(option));
+        match (Record::read(data_dir), if is_new { self.request() } else { None }) {
+            (Err(error), Some(_)) => return Err(error.into()),
+            (Err(error), None) => warn(error.to_string()),
+            (Ok(None), Some(_)) => return Err(FirstDataError::NotEmpty),
+            (Ok(None), None) => {}
+            (Ok(Some(record)), wanted) => {
+                if !record.request.is_rebuild
+                    && let Some(option) =
+                        wanted.and_then(|wanted| record.request.difference_from(&wanted))
+                {
+                    return Err(FirstDataError::AlreadyRestored(option));
+                }
+                self.report(&record);
+            }
         }
-        self.report(&text);
         Ok(())
     }
 
     /// Writes `record` to the file of `--restore-report`, if that is set. A failure is only a warning.
-    fn report(&self, record: &str) {
+    fn report(&self, record: &Record) {
         if let Some(path) = &self.restore_report
-            && let Err(error) = fs::write(path, record)
+            && let Err(error) = fs::write(path, record.to_json())
         {
             warn(format!("can't write {}: {error}", path.display()));
         }
@@ -330,13 +283,14 @@ fn check_abandoned(
         Some(origin) => return Err(FirstDataError::OtherCluster(origin.to_string())),
         None => {
             return Err(FirstDataError::OtherCluster(
-                "its inventory is missing or damaged".to_owned(),
+                "no intact inventory.json names its ensemble".to_owned(),
             ));
         }
     }
 
     let marker = config.data_dir.join(IN_USE_FILE);
-    if files::read_text(&marker)?.as_deref() != Some(url) {
+    // Only a marker that clearly names another archive does not count.
+    if files::read_text(&marker)?.is_none_or(|marked| marked != url && marked.contains("://")) {
         println!("checking that no other ensemble writes {url}; this takes up to two minutes");
         let interval = Duration::from_millis(config.archive.interval_ms.into());
         match archive.watch(interval)? {

@@ -10,8 +10,8 @@ use std::process::ExitCode;
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_protocol::ids::ServerId;
 use zk_storage::{
-    Directories, StorageError, accept_any_loss, adopt, check_no_nested_data, is_empty_disk,
-    move_log, remove_initialize_marker, remove_restore_record, write_cluster_id,
+    Directories, RESTORE_RECORD_FILE, StorageError, accept_any_loss, adopt, check_no_nested_data,
+    files, is_empty_disk, is_valid_id, move_log, remove_initialize_marker, write_cluster_id,
     write_initialize_marker, write_myid,
 };
 
@@ -33,12 +33,12 @@ pub(super) struct Init {
     #[arg(long, value_name = "ID", default_value_t = 1, requires = "id_from_hostname")]
     first_server_id: u8,
     /// The cluster's id. The command fails if the disk belongs to another cluster.
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = stored_id)]
     cluster_id: Option<String>,
     /// The disk may have the files of Apache's server. Once for each ID, mark them: the member votes
     /// with them, and replaces them by its next leader's snapshot. It keeps them if it leads first, or
     /// if its tree matches the log's digest and the leader runs Zabra.
-    #[arg(long, value_name = "ID", conflicts_with = "restore_from")]
+    #[arg(long, value_name = "ID", value_parser = stored_id, conflicts_with = "restore_from")]
     adopt: Option<String>,
     /// Read the value of --adopt from this file, if it exists.
     #[arg(long, value_name = "FILE", conflicts_with = "adopt")]
@@ -138,7 +138,7 @@ impl Init {
 
         let is_empty = is_empty_disk(data, log)?;
         if is_empty {
-            remove_restore_record(data)?;
+            files::remove(&data.join(RESTORE_RECORD_FILE))?;
         } else {
             self.restore.report_earlier(data, bootstrap == Bootstrap::Yes)?;
         }
@@ -203,7 +203,14 @@ impl Init {
 
     /// The value of `--adopt`, or the content of `--adopt-file` if that file exists.
     fn adoption_id(&self) -> Result<Option<String>, InitError> {
-        self.adopt_file.as_deref().map_or_else(|| Ok(self.adopt.clone()), read_if_present)
+        let Some(path) = &self.adopt_file else {
+            return Ok(self.adopt.clone());
+        };
+        let id = read_if_present(path)?.as_deref().map(stored_id).transpose();
+        id.map_err(|problem| InitError::Unreadable {
+            path: path.clone(),
+            source: std::io::Error::other(problem),
+        })
     }
 
     /// What `--bootstrap` or `--bootstrap-file` allows the member `id`.
@@ -232,6 +239,12 @@ fn read_if_present(path: &Path) -> Result<Option<String>, InitError> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(InitError::Unreadable { path: path.to_owned(), source }),
     }
+}
+
+/// An id that a later start can read from the disk again.
+fn stored_id(text: &str) -> Result<String, &'static str> {
+    let id = Some(text.trim()).filter(|id| is_valid_id(id));
+    id.map(str::to_owned).ok_or("an id must be one line of text, and not empty")
 }
 
 /// Whether the member may vote before a leader has synchronised its disk.

@@ -21,6 +21,7 @@ mod owner;
 mod private_dir;
 mod purge;
 mod ready;
+mod restore_record;
 mod run;
 mod snapshot;
 mod tools_tls;

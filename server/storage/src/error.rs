@@ -98,7 +98,7 @@ pub enum StorageError {
     InvalidFile {
         /// The file.
         path: PathBuf,
-        /// `transaction log` or `snapshot`.
+        /// Such as `transaction log` or `snapshot`.
         expected: &'static str,
         /// What is wrong.
         problem: String,

@@ -8,7 +8,7 @@
 //!
 //! | module | content |
 //! | --- | --- |
-//! | [`files`] | the directories, and the small files in them: epochs, ids, markers, configurations |
+//! | [`files`] | the directories, and the small files in them: epochs, ids, markers, configurations. `migration` has the names of format 1 |
 //! | [`log`] | the transaction log: its format, appends, reads, truncation |
 //! | [`snapshot`] | snapshot files. `truncate` deletes those that a leader's history lacks |
 //! | `recovery` | reads a disk at the start, and tells damage from a torn write. `quarantine` keeps damaged and replaced files. `adoption` takes over Apache's |
@@ -48,15 +48,15 @@ pub use disk::{
     Disk, DiskContent, DiskEvent, DiskSink, LOG_TIMEOUT, LogRange, SnapshotJob, Truncation,
 };
 pub use error::StorageError;
-pub use files::directories::{Directories, LOCK_FILE, lock_directory_of};
+pub use files::directories::{Directories, has_lock_file, lock_directory_of};
 pub use files::dynamic_config::DynamicConfigFiles;
 pub use files::gaps::{gaps_marked_from, list_gaps};
 pub use files::identity::{
-    ARCHIVE_ID_FILE, accept_any_loss, accept_loss_after, is_empty_disk, read_cluster_id,
-    read_restore_record, remove_initialize_marker, remove_restore_record, write_cluster_id,
-    write_initialize_marker, write_myid, write_restore_record,
+    ARCHIVE_ID_FILE, RESTORE_RECORD_FILE, accept_any_loss, accept_loss_after, is_empty_disk,
+    is_valid_id, read_cluster_id, remove_initialize_marker, write_cluster_id,
+    write_initialize_marker, write_myid,
 };
-pub use files::{VERSION_DIR, list_logs};
+pub use files::{LOCK_FILE, VERSION_DIR, list_logs};
 pub use log::{
     LogOptions, LogReader, TornTail, TxnLog, copy_log_start, follows, read_log, read_log_file,
     truncate_log_file,

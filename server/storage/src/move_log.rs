@@ -8,7 +8,7 @@ use crate::error::StorageError;
 use crate::files;
 use crate::files::directories::Directories;
 use crate::log::watermark::WATERMARK_FILE;
-use crate::recovery::log_dir_id::{self, EXPECTED_ID_FILE, ID_FILE};
+use crate::recovery::log_dir_id::{self, EXPECTED_ID_FILE};
 use crate::recovery::quarantine::{add_to_quarantine, delete_quarantined};
 use crate::retention::{check_kept_snapshot, purge};
 use std::fs::File;
@@ -69,7 +69,7 @@ fn plan(directories: &Directories) -> Result<Vec<Step>, StorageError> {
         originals.iter().cloned().map(dispose).chain([Step::Remove(source.join(MOVING_ID_FILE))])
     };
     let moving = log_dir_id::read(&source.join(MOVING_ID_FILE))?;
-    let found = log_dir_id::read(&destination.join(ID_FILE))?;
+    let found = log_dir_id::read(&destination.join(files::LOG_DIR_ID_FILE))?;
     match log_dir_id::read(&source.join(EXPECTED_ID_FILE))? {
         expected @ Some(_) if expected == moving => {
             // If the destination was lost meanwhile, the originals are the last copy.
@@ -85,7 +85,7 @@ fn plan(directories: &Directories) -> Result<Vec<Step>, StorageError> {
     let mut steps: Vec<Step> = obstacles.into_iter().map(clear).collect();
     let id = log_dir_id::generate();
     steps.push(Step::Write(source.join(MOVING_ID_FILE), id.clone()));
-    steps.push(Step::Write(destination.join(ID_FILE), id.clone()));
+    steps.push(Step::Write(destination.join(files::LOG_DIR_ID_FILE), id.clone()));
     steps.extend(originals.iter().map(|from| Step::Copy {
         from: from.clone(),
         to: destination.join(from.file_name().unwrap_or_default()),
@@ -98,7 +98,8 @@ fn plan(directories: &Directories) -> Result<Vec<Step>, StorageError> {
 /// The logs, oldest first, and then the watermark.
 fn list_log_files(dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
     let logs = files::list_logs(dir)?.into_iter().map(|(_, path)| path);
-    Ok(logs.chain(Some(dir.join(WATERMARK_FILE)).filter(|path| path.exists())).collect())
+    let watermark = dir.join(WATERMARK_FILE);
+    Ok(logs.chain(files::exists(&watermark)?.then_some(watermark)).collect())
 }
 
 impl Step {

@@ -3,11 +3,14 @@
 use super::settings::Settings;
 use super::{Observe, ObserveError, Outcome};
 use crate::cli::private_dir::{self, LockError};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::fmt::Display;
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::{self, Path, PathBuf};
 use zk_auth::password_hash::PasswordHash;
-use zk_config::{IdNeed, read_config};
+use zk_protocol::properties;
 use zk_protocol::server_list::Ensemble;
 use zk_tools::discovery::Discovered;
 use zk_tools::state_dir::open_private;
@@ -35,6 +38,10 @@ impl Directory {
         ObserveError::Directory { dir: self.0.clone(), problem }
     }
 
+    fn unreadable(&self, name: &str, problem: &dyn Display) -> ObserveError {
+        ObserveError::Unreadable { path: self.0.join(name), problem: problem.to_string() }
+    }
+
     pub(super) fn config_file(&self) -> PathBuf {
         self.0.join(CONFIG_FILE)
     }
@@ -51,20 +58,42 @@ impl Directory {
         })
     }
 
-    /// What the observer knew of its ensemble when it last ran.
-    pub(super) fn last_discovered(&self) -> Option<Discovered> {
-        let config = read_config(&self.config_file(), &[], IdNeed::Ignored).ok()?;
-        let settings = [
-            ("tickTime", config.tick_time_ms.to_string()),
-            ("initLimit", config.quorum.init_limit_ticks.to_string()),
-            ("syncLimit", config.quorum.sync_limit_ticks.to_string()),
-            ("reconfigEnabled", config.reconfig_enabled.to_string()),
-        ];
-        Some(Discovered {
-            settings: settings.map(|(key, value)| (key.to_owned(), value)).into(),
-            ensemble: Some(config.ensemble),
-            ..Discovered::default()
-        })
+    fn has(&self, name: &str) -> Outcome<bool> {
+        let path = self.0.join(name);
+        path.try_exists().map_err(ObserveError::io("read", &path))
+    }
+
+    /// What the observer knew of its ensemble when it last ran. `None` if it has never run.
+    pub(super) fn last_discovered(&self) -> Outcome<Option<Discovered>> {
+        if !self.has(CONFIG_FILE)? {
+            return Ok(None);
+        }
+        let found = self.read_config().map_err(|error| self.unreadable(CONFIG_FILE, &error))?;
+        Ok(Some(found))
+    }
+
+    /// Follows no path out of the directory, which may have been moved.
+    fn read_config(&self) -> Result<Discovered, Box<dyn Error>> {
+        let read = |name: &str| -> io::Result<BTreeMap<String, String>> {
+            let properties = properties::parse(&fs::read(self.0.join(name))?);
+            Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
+        };
+        let mut settings = read(CONFIG_FILE)?;
+        let mut list = settings.clone();
+        if let Some(name) =
+            settings.get("dynamicConfigFile").and_then(|path| path.rsplit('/').next())
+        {
+            list = read(name).map_err(|error| format!("{name}: {error}"))?;
+            list.extend(name.rsplit('.').next().map(|version| ("version".into(), version.into())));
+        }
+
+        let mut ensemble = Ensemble::default();
+        list.iter().try_for_each(|(key, value)| ensemble.add_property(key, value, true))?;
+        ensemble.voters().next().ok_or("it lists no voters")?;
+        settings.retain(|key, _| {
+            ["tickTime", "initLimit", "syncLimit", "reconfigEnabled"].contains(&&**key)
+        });
+        Ok(Discovered { settings, ensemble: Some(ensemble), ..Discovered::default() })
     }
 
     /// Writes the files for a start. The directory must be locked.
@@ -75,7 +104,9 @@ impl Directory {
         release: Option<String>,
     ) -> Outcome {
         self.check_ensemble(&settings.ensemble)?;
-        let earlier = ObserverRecord::read(&self.0).ok();
+        let earlier = self.has(ObserverRecord::FILE)?.then(|| ObserverRecord::read(&self.0));
+        let earlier =
+            earlier.transpose().map_err(|error| self.unreadable(ObserverRecord::FILE, &error))?;
         let new_password =
             zk_os::random_nonce().map_err(ObserveError::io("create a password in", &self.0))?;
         let record = ObserverRecord {
@@ -102,9 +133,9 @@ impl Directory {
                 .voters()
                 .any(|known| ensemble.voters().any(|voter| voter.address() == known.address()))
         };
-        let epoch_file = self.data_dir().join(zk_storage::VERSION_DIR).join("currentEpoch");
-        let has_data = fs::read_to_string(epoch_file).is_ok_and(|epoch| epoch.trim() != "0");
-        match self.last_discovered().and_then(|stored| stored.ensemble) {
+        let is_empty = zk_storage::is_empty_disk(&self.data_dir(), &self.data_dir());
+        let has_data = !is_empty.map_err(crate::engine::EngineError::from)?;
+        match self.last_discovered()?.and_then(|stored| stored.ensemble) {
             Some(stored) if has_data && !is_listed(&stored) => {
                 Err(self.refuse("has the data of an ensemble with other members"))
             }

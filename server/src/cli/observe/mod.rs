@@ -83,6 +83,8 @@ enum ObserveError {
          with --config FILE"
     )]
     NoMembers(String),
+    #[error("can't read {}: {problem}. Restore that file, or delete it to go on without it", path.display())]
+    Unreadable { path: PathBuf, problem: String },
     #[error("the list of members is invalid: {0}")]
     InvalidMembers(#[from] ServerListError),
     #[error(
@@ -119,7 +121,9 @@ impl ObserveError {
             ObserveError::Discovery(failure) => failure.exit,
             ObserveError::Unreachable(_) => Exit::Unavailable,
             ObserveError::Io { source, .. } => source.into(),
-            ObserveError::AdminPort(..) | ObserveError::Engine(_) => Exit::Failed,
+            ObserveError::AdminPort(..)
+            | ObserveError::Engine(_)
+            | ObserveError::Unreadable { .. } => Exit::Failed,
             _ => Exit::Usage,
         }
     }
@@ -148,7 +152,7 @@ impl Observe {
     /// returned file is closed.
     fn prepare(&self) -> Outcome<(Directory, File)> {
         let directory = Directory::new(&self.data_dir)?;
-        let surveyed = match (self.survey(), directory.last_discovered()) {
+        let surveyed = match (self.survey(), directory.last_discovered()?) {
             // Its tools may be needed most while the ensemble is down.
             (Err(error), Some(found)) if error.exit() == Exit::Unavailable => {
                 print(&format!("{error}\nThe observer starts with the members that it knows."));

@@ -10,6 +10,7 @@ use tracing::{info, warn};
 use zk_os::random_bytes;
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{WallMs, Zxid};
+use zk_tree::SECRET_NODE;
 use zk_tree::sessions::{KeyingMode, PasswordSupport, SessionPasswords};
 
 /// How often a leader checks whether the mode is to change, unless a learner connects or
@@ -60,6 +61,11 @@ impl Sessions {
         let database = self.frontend.replica.read();
         let mode = &mut self.password_mode;
         mode.proposed = SessionPasswords::of(&database);
+        if mode.proposed.is_unreadable() {
+            warn!(
+                "can't read {SECRET_NODE}: sessions with keyed passwords can't reconnect, and new sessions get Apache's passwords; run the release that has written it"
+            );
+        }
         mode.changed = database.tree.secret().map(|(_, changed)| changed);
         mode.is_ensemble_new = database.last_processed() <= Zxid::ZERO;
         // No member holds connections then. So each client gets its password again, or its session expires.
@@ -96,7 +102,7 @@ impl Sessions {
     /// ones need no node.
     pub(crate) fn next_passwords(&mut self, mode: &Mode) -> Option<SessionPasswords> {
         let now = Instant::now();
-        if now < self.password_mode.next_check {
+        if now < self.password_mode.next_check || self.password_mode.proposed.is_unreadable() {
             return None;
         }
         self.password_mode.next_check = now + CHECK_INTERVAL;

@@ -4,7 +4,7 @@ use super::log_thread::LogThread;
 use super::snapshots::Snapshots;
 use super::{Disk, DiskSink};
 use crate::files::identity::has_initialize_marker;
-use crate::files::sync_dir;
+use crate::files::{self, sync_dir};
 use crate::log::sync_and_evict_log;
 use crate::recovery::{adoption, recover_epochs, take_over_from_java};
 use crate::retention::log_step_bytes;
@@ -45,7 +45,7 @@ impl Disk {
             queued: Vec::new(),
             snapshots: Snapshots::new(&directories, config),
             is_tree_wrong: false,
-            is_adopted: adoption::marker_path(&directories).exists(),
+            is_adopted: files::exists(&adoption::marker_path(&directories))?,
             current_epoch: content.durable.as_ref().map(|durable| durable.current_epoch),
             directories: Arc::new(directories),
             sink,
@@ -63,7 +63,7 @@ impl Disk {
         let (content, log, damage) = read(&self.directories, &self.config)?;
         self.log = LogThread::start(log, Arc::clone(&self.sink), self.log.generation() + 1)?;
         self.damage = damage;
-        self.is_adopted = adoption::marker_path(&self.directories).exists();
+        self.is_adopted = files::exists(&adoption::marker_path(&self.directories))?;
         self.current_epoch = content.durable.as_ref().map(|durable| durable.current_epoch);
         Ok(content)
     }

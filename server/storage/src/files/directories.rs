@@ -2,8 +2,7 @@
 
 use crate::error::StorageError;
 use crate::files;
-use crate::files::VERSION_DIR;
-use crate::files::free_space;
+use crate::files::{LOCK_FILE, LOG_DIR_ID_FILE, VERSION_DIR, free_space, migration};
 use parking_lot::{Mutex, MutexGuard};
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, Write};
@@ -19,9 +18,6 @@ pub struct Directories {
     history_lock: Mutex<()>,
     _locks: Vec<File>,
 }
-
-/// The lock file, in `dataDir` and `dataLogDir`. Java ignores it.
-pub const LOCK_FILE: &str = "zabra.lock";
 
 impl Directories {
     /// Creates missing directories if `create` is set, locks them, and checks that they are
@@ -64,6 +60,7 @@ impl Directories {
         for root in &roots {
             locks.push(lock(root)?);
             check_writable(&root.join(VERSION_DIR))?;
+            migration::rename(&root.join(VERSION_DIR), LOG_DIR_ID_FILE)?;
             sync_with_parents(root)?;
         }
         let directories = Directories {
@@ -187,13 +184,19 @@ pub fn lock_directory_of(file: &Path) -> Result<Option<File>, StorageError> {
     let file = fs::canonicalize(file).map_err(StorageError::io("read", file))?;
     let dir = file.parent().filter(|dir| dir.ends_with(VERSION_DIR));
     // A new lock file might belong to another user than the server.
-    let root = dir.and_then(Path::parent).filter(|root| root.join(LOCK_FILE).exists());
+    let root = dir.and_then(Path::parent).filter(|root| has_lock_file(root));
     root.map(lock).transpose()
+}
+
+/// Whether Zabra has ever used this `dataDir` or `dataLogDir`.
+#[must_use]
+pub fn has_lock_file(root: &Path) -> bool {
+    migration::locate(root, LOCK_FILE).exists()
 }
 
 /// Takes an advisory lock, which the kernel releases when the process ends.
 fn lock(root: &Path) -> Result<File, StorageError> {
-    let path = root.join(LOCK_FILE);
+    let path = migration::locate(root, LOCK_FILE);
     let mut file = OpenOptions::new()
         .read(true)
         .write(true)
@@ -213,6 +216,7 @@ fn lock(root: &Path) -> Result<File, StorageError> {
         }
         Err(fs::TryLockError::Error(error)) => return Err(StorageError::io("lock", path)(error)),
     }
+    migration::rename(root, LOCK_FILE)?;
     // The process id only helps in another server's error message: failing to write it is harmless.
     let _ = file
         .set_len(0)

@@ -161,16 +161,8 @@ pub(crate) fn has_file_of_java(dir: &Path) -> bool {
 
 /// Reads an epoch file in Java's format or in Zabra's. `None` if the file is missing.
 fn read(path: &Path) -> Result<Option<Stored>, StorageError> {
-    let text = match files::read_text(path) {
-        Ok(Some(text)) => text,
-        Ok(None) => return Ok(None),
-        Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::InvalidData => {
-            return Err(StorageError::BadEpoch {
-                path: path.to_owned(),
-                problem: "the file is not text".to_owned(),
-            });
-        }
-        Err(other) => return Err(other),
+    let Some(text) = files::read_text(path)? else {
+        return Ok(None);
     };
     let first = text.lines().next().unwrap_or_default();
     let has_checksum = !text.bytes().all(|byte| byte.is_ascii_digit());

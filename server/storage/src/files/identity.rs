@@ -17,7 +17,7 @@ const ANY_LOSS: &str = "everything";
 /// The file with the id of the disk's cluster, beside `myid`. Java has no such file.
 const CLUSTER_ID_FILE: &str = "cluster-id";
 /// The file in which `init` records what it restored.
-const RESTORE_RECORD_FILE: &str = "restored-from";
+pub const RESTORE_RECORD_FILE: &str = "restored-from";
 /// The file with the member's id.
 pub(crate) const MYID_FILE: &str = "myid";
 
@@ -52,23 +52,27 @@ pub fn write_cluster_id(data_dir: &Path, id: &str) -> Result<(), StorageError> {
 /// # Errors
 /// [`StorageError::Io`].
 pub fn read_cluster_id(data_dir: &Path) -> Result<Option<String>, StorageError> {
-    let id = files::read_text(&data_dir.join(CLUSTER_ID_FILE))?;
-    Ok(id.filter(|id| !id.is_empty()))
+    read_id(&data_dir.join(CLUSTER_ID_FILE))
 }
 
-/// What `init` has restored to this disk, if anything.
-pub fn read_restore_record(data_dir: &Path) -> Result<Option<String>, StorageError> {
-    files::read_text(&data_dir.join(RESTORE_RECORD_FILE))
+/// Whether this can be the id of a cluster or of an adoption. Anything else in their files is damage.
+#[must_use]
+pub fn is_valid_id(id: &str) -> bool {
+    let is_damage =
+        |character: char| character.is_control() || character == char::REPLACEMENT_CHARACTER;
+    !id.is_empty() && !id.contains(is_damage)
 }
 
-/// Records durably what `init` has restored.
-pub fn write_restore_record(data_dir: &Path, record: &str) -> Result<(), StorageError> {
-    files::replace(&data_dir.join(RESTORE_RECORD_FILE), record.as_bytes())
-}
-
-/// Deletes that record.
-pub fn remove_restore_record(data_dir: &Path) -> Result<(), StorageError> {
-    files::remove(&data_dir.join(RESTORE_RECORD_FILE)).map(drop)
+/// Reads a file with an id. `None` if there is no file.
+pub(crate) fn read_id(path: &Path) -> Result<Option<String>, StorageError> {
+    match files::read_text(path)? {
+        Some(id) if !is_valid_id(&id) => Err(StorageError::InvalidFile {
+            path: path.to_owned(),
+            expected: "id",
+            problem: "it is empty or not text; restore the file, or delete it".to_owned(),
+        }),
+        id => Ok(id),
+    }
 }
 
 /// The marker's paths: Java's script writes it to dataDir, Java's server looks in dataLogDir.
@@ -120,7 +124,8 @@ pub(crate) fn is_loss_accepted(
             Some(ANY_LOSS) => return Ok(true),
             Some(given_up) if given_up == last_intact.to_string() => return Ok(true),
             Some(given_up) => tracing::warn!(
-                "ignoring the accepted loss after {given_up}: this disk is intact up to {last_intact}"
+                "ignoring the accepted loss after {given_up} in {}: this disk is intact up to {last_intact}",
+                path.display()
             ),
         }
     }

@@ -7,6 +7,7 @@ pub(crate) mod epochs;
 pub(crate) mod free_space;
 pub(crate) mod gaps;
 pub(crate) mod identity;
+pub(crate) mod migration;
 
 use crate::error::StorageError;
 use std::fs::{self, File};
@@ -18,6 +19,10 @@ use zk_protocol::ids::Zxid;
 /// The subdirectory of dataDir and dataLogDir that has the snapshots, epoch files and logs.
 /// Source: `FileTxnSnapLog.java` version.
 pub const VERSION_DIR: &str = "version-2";
+/// The lock file, in `dataDir` and `dataLogDir`. Java ignores it.
+pub const LOCK_FILE: &str = "zabra.lock";
+/// The id of a separate `dataLogDir`, beside its logs. Scripts take every name that begins with `log` for a log.
+pub(crate) const LOG_DIR_ID_FILE: &str = "ownLogDirId";
 
 /// `log.<hex>`. Source: `Util.java` makeLogName.
 pub(crate) fn log_name(first: Zxid) -> String {
@@ -140,7 +145,12 @@ fn rename_temporary(path: &Path) -> Result<(), StorageError> {
     sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
-/// The trimmed content of a small text file; `None` if there is no file.
+/// Whether the file exists. It is an error if that is unknown.
+pub(crate) fn exists(path: &Path) -> Result<bool, StorageError> {
+    path.try_exists().map_err(StorageError::io("read", path))
+}
+
+/// The trimmed content of a small text file, with U+FFFD for each damaged character. `None` if there is no file.
 pub fn read_text(path: &Path) -> Result<Option<String>, StorageError> {
     const TEXT_BYTES_MAX: u64 = 4096;
     let file = match File::open(path) {
@@ -148,8 +158,8 @@ pub fn read_text(path: &Path) -> Result<Option<String>, StorageError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(StorageError::io("read", path)(error)),
     };
-    let mut text = String::new();
-    io::Read::read_to_string(&mut io::Read::take(file, TEXT_BYTES_MAX), &mut text)
+    let mut bytes = Vec::new();
+    io::Read::read_to_end(&mut io::Read::take(file, TEXT_BYTES_MAX), &mut bytes)
         .map_err(StorageError::io("read", path))?;
-    Ok(Some(text.trim().to_owned()))
+    Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned()))
 }

@@ -32,7 +32,7 @@ pub fn adopt(
 ) -> Result<(), StorageError> {
     let data_dir = directories.data_dir();
     let record = data_dir.join(ADOPTION_ID_FILE);
-    match files::read_text(&record)? {
+    match files::identity::read_id(&record)? {
         Some(earlier) if earlier == id.trim() => return Ok(()),
         Some(_) => remove_stored_membership(config)?,
         None => {}

@@ -4,28 +4,26 @@
 //! Both directories have a file with the same random id. Java ignores these files.
 
 use crate::error::StorageError;
-use crate::files;
 use crate::files::directories::Directories;
+use crate::files::{self, LOG_DIR_ID_FILE, migration};
 use crate::log::watermark;
 use crate::snapshot::list_snapshots;
 use std::hash::{BuildHasher, RandomState};
-use std::io::ErrorKind;
 use std::path::Path;
 
-/// Beside the logs. Scripts take every name that begins with `log` for a log.
-pub(crate) const ID_FILE: &str = "ownLogDirId";
 /// Beside the snapshots.
 pub(crate) const EXPECTED_ID_FILE: &str = "expectedLogDirId";
 
 /// Fails if the snapshots were continued in another directory of logs.
 pub(crate) fn check(directories: &Directories) -> Result<(), StorageError> {
     let (snap_dir, log_dir) = (directories.snapshots(), directories.logs());
+    let own = migration::locate(&log_dir, LOG_DIR_ID_FILE);
     let has_changed = match read(&snap_dir.join(EXPECTED_ID_FILE))? {
-        Some(expected) => Some(expected) != read(&log_dir.join(ID_FILE))?,
+        Some(expected) => Some(expected) != read(&own)?,
         // The log has continued in dataDir since this directory was used.
         None => {
             directories.is_log_separate()
-                && read(&log_dir.join(ID_FILE))?.is_some()
+                && read(&own)?.is_some()
                 && watermark::read(&snap_dir)?.is_some()
         }
     };
@@ -38,7 +36,7 @@ pub(crate) fn check(directories: &Directories) -> Result<(), StorageError> {
 /// Whether one of the two files is gone. A script that deletes by age takes them for old logs.
 pub(crate) fn is_deleted(directories: &Directories) -> Result<bool, StorageError> {
     Ok(directories.is_log_separate()
-        && (read(&directories.logs().join(ID_FILE))?.is_none()
+        && (read(&directories.logs().join(LOG_DIR_ID_FILE))?.is_none()
             || read(&directories.snapshots().join(EXPECTED_ID_FILE))?.is_none()))
 }
 
@@ -48,7 +46,7 @@ pub(crate) fn record(directories: &Directories) -> Result<(), StorageError> {
     if !directories.is_log_separate() {
         return files::remove(&expected).map(drop);
     }
-    let own = directories.logs().join(ID_FILE);
+    let own = directories.logs().join(LOG_DIR_ID_FILE);
     let found = read(&own)?;
     if found.is_some() && found == read(&expected)? {
         return Ok(());
@@ -65,13 +63,13 @@ pub(crate) fn generate() -> String {
     format!("{:016x}\n", RandomState::new().hash_one(()))
 }
 
-/// Reads the id in a file. `None` if the file is missing, and an empty id if it is damaged.
+/// Reads the id in a file. `None` if the file is missing. A damaged file has an id that equals no other.
 pub(crate) fn read(path: &Path) -> Result<Option<String>, StorageError> {
-    match files::read_text(path) {
-        Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::InvalidData => {
-            Ok(Some(String::new()))
+    match files::identity::read_id(path) {
+        Err(problem) if problem.is_damage() => {
+            tracing::warn!(path = %path.display(), "the id of the log's directory is damaged");
+            Ok(Some(generate()))
         }
-        Err(problem) if problem.is_damage() => Ok(Some(String::new())),
-        read => read,
+        id => id,
     }
 }

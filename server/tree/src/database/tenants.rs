@@ -89,8 +89,13 @@ impl Tenants {
             Some(settings) => by_name.insert(tenant.name.to_owned(), Arc::new(settings)),
             None => by_name.remove(tenant.name),
         };
-        let mut quotas = by_name.values().map(|settings| settings.namespace);
-        *quota = quotas.find(|quota| *quota != NamespaceQuota::default()).unwrap_or_default();
+        let quotas = || by_name.values().map(|settings| settings.namespace);
+        *quota = NamespaceQuota {
+            bytes: quotas().find_map(|quota| quota.bytes),
+            requests_per_second: quotas().find_map(|quota| quota.requests_per_second),
+            bytes_per_second: quotas().find_map(|quota| quota.bytes_per_second),
+            log_bytes_per_day: quotas().find_map(|quota| quota.log_bytes_per_day),
+        };
         if by_name.is_empty() {
             self.namespaces.remove(tenant.namespace);
         }
@@ -169,10 +174,21 @@ impl Tree {
     /// [`SETTINGS_ROOT`] exists.
     #[cold]
     fn read_tenant_settings(&mut self, path: &str) {
-        let settings = self.get(path).and_then(|node| TenantSettings::parse(node.data()?));
         let is_shared = self.get(SETTINGS_ROOT).is_some();
         self.tenants = is_shared.then(|| self.tenants.take().unwrap_or_default());
-        if let (Some(tenants), Some(tenant)) = (&mut self.tenants, Tenant::of_settings_path(path)) {
+        let Some(tenant) = Tenant::of_settings_path(path) else {
+            return;
+        };
+
+        let stored = self
+            .get(path)
+            .map(|node| TenantSettings::parse_stored(node.data().unwrap_or_default()));
+        let settings = stored.transpose().unwrap_or_else(|error| {
+            let error = error.to_string();
+            tracing::warn!(path, error, "can't read a tenant's settings: it can add no data, and its grants and rates do not apply, until the superuser writes them again");
+            None
+        });
+        if let Some(tenants) = &mut self.tenants {
             Arc::make_mut(tenants).set(tenant, settings);
         }
     }

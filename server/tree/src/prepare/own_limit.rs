@@ -9,6 +9,7 @@ pub enum OwnLimit {
     Children,
     TenantPath,
     TenantSettings,
+    NoTenantSettings,
     LogShare,
     ComputablePasswords,
     AuthExpansion,
@@ -33,6 +34,9 @@ impl OwnLimit {
             OwnLimit::TenantSettings => {
                 "a child of /zookeeper/config/tenants needs the name NAMESPACE.NAME, and a JSON object with any of nodes, bytes, requestsPerSecond, bytesPerSecond, namespace and grants"
             }
+            OwnLimit::NoTenantSettings => {
+                "the tenant's znode in /zookeeper/config/tenants is missing or can't be read, so it can add no data"
+            }
             OwnLimit::LogShare => {
                 "the client's namespace has used up its logBytesPerDay, so only small writes and deletes succeed"
             }
@@ -56,7 +60,7 @@ impl OwnLimit {
         match self {
             OwnLimit::Children => ErrorCode::OVER_LIMIT,
             OwnLimit::AuthExpansion => ErrorCode::INVALID_ACL,
-            OwnLimit::LogShare => ErrorCode::QUOTA_EXCEEDED,
+            OwnLimit::LogShare | OwnLimit::NoTenantSettings => ErrorCode::QUOTA_EXCEEDED,
             OwnLimit::ComputablePasswords
             | OwnLimit::TenantPath
             | OwnLimit::TenantSettings

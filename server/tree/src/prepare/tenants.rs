@@ -45,7 +45,9 @@ impl PrepareContext<'_, '_> {
         if !self.request.auth.iter().any(acl::is_super) {
             return Err(ErrorCode::NO_AUTH);
         }
-        let settings = Tenant::of_settings_path(path).and(data).and_then(TenantSettings::parse);
+        let settings = Tenant::of_settings_path(path)
+            .and(data)
+            .and_then(|data| TenantSettings::parse(data).ok());
         if settings.is_none() && !rest.is_empty() {
             return Err(self.refuse(OwnLimit::TenantSettings));
         }
@@ -110,12 +112,15 @@ impl PrepareContext<'_, '_> {
             let own = self.changes.usage(&self.db.tree, tenant_root) + change;
             let namespace = self.changes.usage(&self.db.tree, namespace_root) + change;
             let fits = |used, limit: Option<i64>| limit.is_none_or(|limit| used <= limit);
-            let is_within = |quota: &TenantSettings| {
-                (change.nodes == 0 || fits(own.nodes, quota.nodes))
-                    && fits(own.bytes, quota.bytes)
-                    && fits(namespace.bytes, tenants.namespace_quota(tenant.namespace).bytes)
+            let Some(quota) = tenants.get(tenant) else {
+                return Err(self.refuse(OwnLimit::NoTenantSettings));
             };
-            if !tenants.get(tenant).is_some_and(is_within) {
+            let namespace_bytes =
+                quota.namespace.bytes.or(tenants.namespace_quota(tenant.namespace).bytes);
+            let is_within = (change.nodes == 0 || fits(own.nodes, quota.nodes))
+                && fits(own.bytes, quota.bytes)
+                && fits(namespace.bytes, namespace_bytes);
+            if !is_within {
                 return Err(ErrorCode::QUOTA_EXCEEDED);
             }
         }

@@ -116,6 +116,8 @@ pub struct SessionPasswords {
     generations: Vec<Generation>,
     /// Follows from the tree, and is not stored with the keys.
     is_shared: bool,
+    /// The node is damaged, or a later release has written it. Its keys may be in use.
+    is_unreadable: bool,
 }
 
 /// Without the keys.
@@ -143,21 +145,28 @@ impl SessionPasswords {
         SessionPasswords { mode: KeyingMode::Waiting, ..Self::default() }
     }
 
-    /// Decodes the node's data. Data of an unknown format counts as none.
+    /// Decodes the node's data.
     #[must_use]
     pub(crate) fn decode(data: &[u8]) -> Self {
-        let [FORMAT, mode, generations @ ..] = data else {
-            return Self::default();
+        let unreadable = || SessionPasswords { is_unreadable: true, ..Self::default() };
+        let (mode, generations) = match data {
+            [FORMAT, 0, generations @ ..] => (KeyingMode::Apache, generations),
+            [FORMAT, 1, generations @ ..] => (KeyingMode::Waiting, generations),
+            [FORMAT, 2, generations @ ..] => (KeyingMode::Keyed, generations),
+            _ => return unreadable(),
         };
-        let mode = match mode {
-            1 => KeyingMode::Waiting,
-            2 => KeyingMode::Keyed,
-            _ => KeyingMode::Apache,
+        let (generations, []) = generations.as_chunks::<GENERATION_BYTES>() else {
+            return unreadable();
         };
-        let (generations, _) = generations.as_chunks::<GENERATION_BYTES>();
         let generations =
             generations.iter().map(|[number, key @ ..]| Generation { number: *number, key: *key });
-        SessionPasswords { mode, generations: generations.collect(), is_shared: false }
+        SessionPasswords { mode, generations: generations.collect(), ..Self::default() }
+    }
+
+    /// Whether the node exists, and this release can't decode it. A leader must not replace it then.
+    #[must_use]
+    pub fn is_unreadable(&self) -> bool {
+        self.is_unreadable
     }
 
     /// Encodes the node's data.
@@ -265,7 +274,9 @@ impl SessionPasswords {
     /// Whether anybody who knows the session's id can resume it.
     #[must_use]
     pub fn is_computable(&self, session: SessionId) -> bool {
+        let may_be_keyed = self.is_unreadable && GENERATIONS.contains(&generation_of(session));
         !self.is_shared
+            && !may_be_keyed
             && self.current().is_none_or(|current| current.number != generation_of(session))
     }
 
@@ -436,10 +447,14 @@ mod tests {
     }
 
     #[test]
-    fn unknown_data_counts_as_none() {
-        let of_other_format = [&[9], &keyed().encode()[1..]].concat();
-        for data in [&of_other_format[..], &[]] {
-            assert_eq!(SessionPasswords::decode(data), SessionPasswords::default());
+    fn keys_that_cannot_be_read_do_not_make_a_keyed_session_computable() {
+        let (session, stored) = (keyed().mark(RAW, true), keyed().encode());
+        let of_other_format = [&[9], &stored[1..]].concat();
+        let of_other_mode = [&[FORMAT, 9], &stored[2..]].concat();
+        for data in [&of_other_format[..], &of_other_mode, &stored[..20], &[]] {
+            let passwords = SessionPasswords::decode(data);
+            assert!(passwords.is_unreadable(), "{data:?}");
+            assert!(!passwords.accepts(session, &apache_password(session)), "{data:?}");
         }
     }
 }
