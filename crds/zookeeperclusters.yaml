@@ -214,6 +214,54 @@ spec:
                     - keytabRef
                     - realm
                     type: object
+                  maxNamespaceBytes:
+                    description: |-
+                      Former name of `auth.namespaceQuota.bytes`. It stays in effect in a stored object, and can't be set. Size of all nodes, including those of deleted ZooKeeperUsers. Defaults to an equal share of a
+                      quarter of the memory limit in `pod.resources`, or else of the memory request.
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: rename auth.maxNamespaceBytes to auth.namespaceQuota.bytes
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() && self == oldSelf.value()
+                  maxUserQuota:
+                    description: |-
+                      Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
+                      quota. A team can create more users, so only `namespaceQuota` protects the other teams. A change
+                      restarts no member. Defaults to none.
+                    nullable: true
+                    properties:
+                      bytes:
+                        description: |-
+                          Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
+                          the namespace.
+                        nullable: true
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero, such as 10Gi
+                          rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                      bytesPerSecond:
+                        description: |-
+                          Bytes of requests and of replies to reads, per second and member, such as 10Mi. Defaults to no
+                          limit.
+                        nullable: true
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero, such as 10Gi
+                          rule: 'type(self) == int ? self > 0 : isQuantity(self) && quantity(self).isGreaterThan(quantity(''0''))'
+                      nodes:
+                        description: Number of nodes, including the user's own node. Defaults to no limit.
+                        format: int64
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      requestsPerSecond:
+                        description: Requests that each member accepts per second. Defaults to no limit.
+                        format: int64
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                    type: object
                   namespaceQuota:
                     description: |-
                       Limits for each of these namespaces, which all its ZooKeeperUsers share. A change restarts no
@@ -497,7 +545,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: write backup.schedule as minute, hour, day, month and weekday, such as "0 3 * * *"
-                      rule: self.matches('^@(hourly|daily|weekly|monthly|yearly|annually)$') || (self.matches('^ *[^ ]+( +[^ ]+){4} *$') && self.matches('^ *([0-5]?[0-9])?([-*?,]([0-5]?[0-9])?|/0*[1-9][0-9]*)* +([01]?[0-9]|2[0-3])?([-*?,]([01]?[0-9]|2[0-3])?|/0*[1-9][0-9]*)* +(0?[1-9]|[12][0-9]|3[01])?([-*?,LWlw](0?[1-9]|[12][0-9]|3[01])?|/0*[1-9][0-9]*)* +(0?[1-9]|1[0-2])?([-*?,A-Za-z](0?[1-9]|1[0-2])?|/0*[1-9][0-9]*)* +(0?[0-7])?([-*?,A-Za-z#+](0?[0-7])?|/0*[1-9][0-9]*)* *$'))
+                      rule: self.matches(r'(?i)^\s*@(hourly|daily|midnight|weekly|monthly|yearly|annually)\s*$') || (self.matches(r'(?i)^\s*\S+(\s+\S+){4}\s*$') && self.matches(r'(?i)^\s*(0*([1-5]?[0-9]))?([-*?,](0*([1-5]?[0-9]))?|/0*[1-9][0-9]*)*\s+(0*(1?[0-9]|2[0-3]))?([-*?,](0*(1?[0-9]|2[0-3]))?|/0*[1-9][0-9]*)*\s+(0*([1-9]|[12][0-9]|3[01]))?([-*?,LW](0*([1-9]|[12][0-9]|3[01]))?|/0*[1-9][0-9]*)*\s+(0*([1-9]|1[0-2]))?([-*?,A-Z](0*([1-9]|1[0-2]))?|/0*[1-9][0-9]*)*\s+(0*([0-7]))?([-*?,A-Z#+](0*([0-7]))?|/0*[1-9][0-9]*)*\s*$'))
                 required:
                 - destination
                 type: object
@@ -3173,6 +3221,20 @@ spec:
                     - Persistent
                     - Ephemeral
                     type: string
+                  updatePolicy:
+                    description: |-
+                      Former name of `storage.mismatchPolicy`. It stays in effect in a stored object, and can't be set. What happens to a member's volumes if they have another class or size than the spec, and cannot
+                      be expanded. Keep: they stay. Replace: one member at a time gets new volumes and copies the
+                      leader's data, which needs at least three voters. Claims that were never bound are always
+                      replaced. Defaults to Keep.
+                    enum:
+                    - Keep
+                    - Replace
+                    type: string
+                    x-kubernetes-validations:
+                    - message: rename storage.updatePolicy to storage.mismatchPolicy
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() && self == oldSelf.value()
                 type: object
               tls:
                 description: Encryption of connections. By default, the operator issues and renews the certificates.

@@ -25,7 +25,7 @@ RUN ["install", "-d", "-o", "10001", "-g", "0", "-m", "0770", "/volume/data", "/
 
 FROM scratch AS base
 # `cargo xtask manifest` copies the version from Cargo.toml.
-LABEL org.opencontainers.image.version="0.1.0" \
+LABEL org.opencontainers.image.version="0.2.0" \
       org.opencontainers.image.licenses="Apache-2.0"
 WORKDIR /
 

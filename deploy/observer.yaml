@@ -30,7 +30,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: observer
-          image: ensemble.dev/zabra:0.1.0
+          image: ensemble.dev/zabra:0.2.0
           command: [/zabra, observe]
           args:
             - zookeeper:2181

@@ -15,7 +15,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -27,7 +27,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: zookeeperclusters.zookeeper.ensemble.dev
 spec:
   group: zookeeper.ensemble.dev
@@ -245,6 +245,60 @@ spec:
                     required:
                     - keytabRef
                     - realm
+                    type: object
+                  maxNamespaceBytes:
+                    description: |-
+                      Former name of `auth.namespaceQuota.bytes`. It stays in effect in a stored object, and can't be set. Size of all nodes, including those of deleted ZooKeeperUsers. Defaults to an equal share of a
+                      quarter of the memory limit in `pod.resources`, or else of the memory request.
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: rename auth.maxNamespaceBytes to auth.namespaceQuota.bytes
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() && self == oldSelf.value()
+                  maxUserQuota:
+                    description: |-
+                      Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
+                      quota. A team can create more users, so only `namespaceQuota` protects the other teams. A change
+                      restarts no member. Defaults to none.
+                    nullable: true
+                    properties:
+                      bytes:
+                        description: |-
+                          Size of all nodes with their paths and access lists, such as 100Mi. Defaults to the limit of
+                          the namespace.
+                        nullable: true
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero,
+                            such as 10Gi
+                          rule: 'type(self) == int ? self > 0 : isQuantity(self) &&
+                            quantity(self).isGreaterThan(quantity(''0''))'
+                      bytesPerSecond:
+                        description: |-
+                          Bytes of requests and of replies to reads, per second and member, such as 10Mi. Defaults to no
+                          limit.
+                        nullable: true
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero,
+                            such as 10Gi
+                          rule: 'type(self) == int ? self > 0 : isQuantity(self) &&
+                            quantity(self).isGreaterThan(quantity(''0''))'
+                      nodes:
+                        description: Number of nodes, including the user's own node.
+                          Defaults to no limit.
+                        format: int64
+                        minimum: 1
+                        nullable: true
+                        type: integer
+                      requestsPerSecond:
+                        description: Requests that each member accepts per second.
+                          Defaults to no limit.
+                        format: int64
+                        minimum: 1
+                        nullable: true
+                        type: integer
                     type: object
                   namespaceQuota:
                     description: |-
@@ -557,12 +611,8 @@ spec:
                     x-kubernetes-validations:
                     - message: write backup.schedule as minute, hour, day, month and
                         weekday, such as "0 3 * * *"
-                      rule: self.matches('^@(hourly|daily|weekly|monthly|yearly|annually)$')
-                        || (self.matches('^ *[^ ]+( +[^ ]+){4} *$') && self.matches('^
-                        *([0-5]?[0-9])?([-*?,]([0-5]?[0-9])?|/0*[1-9][0-9]*)* +([01]?[0-9]|2[0-3])?([-*?,]([01]?[0-9]|2[0-3])?|/0*[1-9][0-9]*)*
-                        +(0?[1-9]|[12][0-9]|3[01])?([-*?,LWlw](0?[1-9]|[12][0-9]|3[01])?|/0*[1-9][0-9]*)*
-                        +(0?[1-9]|1[0-2])?([-*?,A-Za-z](0?[1-9]|1[0-2])?|/0*[1-9][0-9]*)*
-                        +(0?[0-7])?([-*?,A-Za-z#+](0?[0-7])?|/0*[1-9][0-9]*)* *$'))
+                      rule: self.matches(r'(?i)^\s*@(hourly|daily|midnight|weekly|monthly|yearly|annually)\s*$')
+                        || (self.matches(r'(?i)^\s*\S+(\s+\S+){4}\s*$') && self.matches(r'(?i)^\s*(0*([1-5]?[0-9]))?([-*?,](0*([1-5]?[0-9]))?|/0*[1-9][0-9]*)*\s+(0*(1?[0-9]|2[0-3]))?([-*?,](0*(1?[0-9]|2[0-3]))?|/0*[1-9][0-9]*)*\s+(0*([1-9]|[12][0-9]|3[01]))?([-*?,LW](0*([1-9]|[12][0-9]|3[01]))?|/0*[1-9][0-9]*)*\s+(0*([1-9]|1[0-2]))?([-*?,A-Z](0*([1-9]|1[0-2]))?|/0*[1-9][0-9]*)*\s+(0*([0-7]))?([-*?,A-Z#+](0*([0-7]))?|/0*[1-9][0-9]*)*\s*$'))
                 required:
                 - destination
                 type: object
@@ -4578,6 +4628,20 @@ spec:
                     - Persistent
                     - Ephemeral
                     type: string
+                  updatePolicy:
+                    description: |-
+                      Former name of `storage.mismatchPolicy`. It stays in effect in a stored object, and can't be set. What happens to a member's volumes if they have another class or size than the spec, and cannot
+                      be expanded. Keep: they stay. Replace: one member at a time gets new volumes and copies the
+                      leader's data, which needs at least three voters. Claims that were never bound are always
+                      replaced. Defaults to Keep.
+                    enum:
+                    - Keep
+                    - Replace
+                    type: string
+                    x-kubernetes-validations:
+                    - message: rename storage.updatePolicy to storage.mismatchPolicy
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() && self == oldSelf.value()
                 type: object
               tls:
                 description: Encryption of connections. By default, the operator issues
@@ -5222,7 +5286,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: zookeeperusers.zookeeper.ensemble.dev
 spec:
   group: zookeeper.ensemble.dev
@@ -5360,7 +5424,7 @@ spec:
               quota:
                 description: |-
                   Limits for the user's nodes and requests. A change restarts no member. The cluster's
-                  `spec.auth.namespaceQuota` applies too. Defaults to none.
+                  `spec.auth.namespaceQuota` and `maxUserQuota` apply too. Defaults to none.
                 nullable: true
                 properties:
                   bytes:
@@ -5499,7 +5563,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: zookeeperbackups.zookeeper.ensemble.dev
 spec:
   group: zookeeper.ensemble.dev
@@ -5753,7 +5817,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
   - apiGroups: [zookeeper.ensemble.dev]
     resources: [zookeeperusers]
@@ -5854,7 +5918,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: [zookeeper.ensemble.dev]
@@ -5869,7 +5933,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [zookeeper.ensemble.dev]
@@ -5884,7 +5948,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -5904,7 +5968,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -5923,7 +5987,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -5942,7 +6006,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   replicas: 1
   selector:
@@ -5956,7 +6020,7 @@ spec:
         app.kubernetes.io/component: operator
         app.kubernetes.io/instance: zabra-operator
         app.kubernetes.io/name: zabra-operator
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
     spec:
       serviceAccountName: "zabra-operator"
       terminationGracePeriodSeconds: 30
@@ -5966,7 +6030,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: "ensemble.dev/zabra-operator:0.1.0"
+          image: "ensemble.dev/zabra-operator:0.2.0"
           imagePullPolicy: IfNotPresent
           command: [/zabra-operator, run]
           # After a failure, the pod's status contains the end of the log.
@@ -5985,7 +6049,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['app.kubernetes.io/name']
             - name: DEFAULT_SERVER_IMAGE
-              value: "ensemble.dev/zabra:0.1.0"
+              value: "ensemble.dev/zabra:0.2.0"
             - name: CLUSTER_DOMAIN
               value: "cluster.local"
             - name: MAX_CONCURRENT_UPDATES
@@ -6041,7 +6105,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: config.zookeeper.ensemble.dev
 spec:
   matchConditions:
@@ -6189,7 +6253,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: objects.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -6325,7 +6389,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: rights.zookeeperclusters.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -6618,7 +6682,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: rights.zookeeperusers.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -6681,7 +6745,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: rights.zookeeperbackups.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -6734,7 +6798,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: rights.pravega.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -6844,7 +6908,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: config.zookeeper.ensemble.dev
 spec:
   policyName: config.zookeeper.ensemble.dev
@@ -6861,7 +6925,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: objects.zookeeper.ensemble.dev
 spec:
   policyName: objects.zookeeper.ensemble.dev
@@ -6878,7 +6942,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: rights.zookeeperclusters.zookeeper.ensemble.dev
 spec:
   policyName: rights.zookeeperclusters.zookeeper.ensemble.dev
@@ -6895,7 +6959,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: rights.zookeeperusers.zookeeper.ensemble.dev
 spec:
   policyName: rights.zookeeperusers.zookeeper.ensemble.dev
@@ -6912,7 +6976,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: zabra-operator
     app.kubernetes.io/name: zabra-operator
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: rights.zookeeperbackups.zookeeper.ensemble.dev
 spec:
   policyName: rights.zookeeperbackups.zookeeper.ensemble.dev

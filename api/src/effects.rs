@@ -201,7 +201,7 @@ impl Specs<'_> {
             }
             ["tls", "members", ..] | ["tls", "clients", "plaintext"] => true,
             ["replicas" | "logLevel" | "overrides" | "services" | "networkPolicy" | "tls", ..]
-            | ["auth", "superuser" | "namespaceQuota", ..]
+            | ["auth", "superuser" | "namespaceQuota" | "maxUserQuota", ..]
             | ["auth", "kerberos", "keytabRef" | "serviceName" | "namespacePrincipals", ..]
             | ["backup", "schedule" | "retention", ..] => false,
             _ => true,

@@ -4,6 +4,7 @@
 //! the [`reference`](fn@reference) of its fields. `rights` has what the author of each field needs.
 //! [`reasons`] has those of conditions and Events. [`effects`] says which changes restart members.
 //! [`settings`] checks `spec.config`, and [`survey`] derives the plan of an adoption.
+//! [`migration`] reads what earlier releases have stored.
 //!
 //! The operator and the plugin share this crate. It does no I/O.
 
@@ -16,6 +17,7 @@ pub mod compatibility;
 mod conventions;
 pub mod effects;
 pub mod kerberos;
+pub mod migration;
 pub mod names;
 mod policy;
 pub mod protections;
@@ -49,6 +51,7 @@ pub fn definition<K: CustomResourceExt>() -> CustomResourceDefinition {
     for schema in
         versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut())
     {
+        migration::keep_former_fields(schema);
         conventions::apply("", schema);
     }
     definition

@@ -135,6 +135,8 @@ named_enum! {
         KeytabUnavailable,
         /// The spec cannot be carried out.
         InvalidSpec,
+        /// The operator cannot read something that it has stored.
+        StoredDataUnreadable,
         /// A reconciliation failed.
         ReconcileFailed,
         /// A new ensemble cannot restore an archive, or may not start beside its own.
@@ -271,6 +273,8 @@ named_enum! {
         ArchiveGrowing,
         /// The operator may not read the ZooKeeperUsers of a namespace.
         NamespaceUnreadable,
+        /// The operator cannot parse a ZooKeeperUser.
+        UserUnreadable,
         /// The operator cannot create or correct the nodes of ZooKeeperUsers.
         SharedNodesUnverified,
         /// A shared ensemble serves clients without a login.

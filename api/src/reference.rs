@@ -1,6 +1,6 @@
 //! The fields of the resource as a Markdown page.
 
-use crate::{ZooKeeperCluster, definition};
+use crate::{ZooKeeperCluster, definition, migration};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSONSchemaProps, JSONSchemaPropsOrArray,
 };
@@ -47,6 +47,9 @@ pub fn reference() -> String {
 fn add_fields(page: &mut String, path: &str, schema: &JSONSchemaProps) {
     for (name, field) in schema.properties.iter().flatten() {
         let path = format!("{path}.{name}");
+        if migration::is_former_field(&path) {
+            continue;
+        }
         let foreign =
             KUBERNETES_TYPES.iter().find(|(field, _)| **field == path).map(|(_, name)| *name);
         let items = match &field.items {

@@ -536,26 +536,24 @@ pub(crate) fn volume_size_is_valid() -> Rule {
 pub const SCHEDULE: &str =
     "write backup.schedule as minute, hour, day, month and weekday, such as \"0 3 * * *\"";
 
-/// Checks the number of fields, and the ranges of their numbers. The operator checks the rest.
+/// Checks the number of fields, and the ranges of their numbers. The operator's parser checks the rest, and
+/// this rule accepts all that the parser does: any case, any white space, and leading zeros.
 pub(crate) fn schedule_is_valid() -> Rule {
     let fields = [
-        ("[0-5]?[0-9]", ""),
-        ("[01]?[0-9]|2[0-3]", ""),
-        ("0?[1-9]|[12][0-9]|3[01]", "LWlw"),
-        ("0?[1-9]|1[0-2]", "A-Za-z"),
-        ("0?[0-7]", "A-Za-z#+"),
+        ("[1-5]?[0-9]", ""),
+        ("1?[0-9]|2[0-3]", ""),
+        ("[1-9]|[12][0-9]|3[01]", "LW"),
+        ("[1-9]|1[0-2]", "A-Z"),
+        ("[0-7]", "A-Z#+"),
     ];
     // A step after a slash can have any size.
-    let fields = fields
-        .map(|(number, letters)| format!("({number})?([-*?,{letters}]({number})?|/0*[1-9][0-9]*)*"))
-        .join(" +");
-    rule(
-        format!(
-            "self.matches('^@(hourly|daily|weekly|monthly|yearly|annually)$') || \
-             (self.matches('^ *[^ ]+( +[^ ]+){{4}} *$') && self.matches('^ *{fields} *$'))"
-        ),
-        SCHEDULE,
-    )
+    let fields = fields.map(|(number, letters)| {
+        format!("(0*({number}))?([-*?,{letters}](0*({number}))?|/0*[1-9][0-9]*)*")
+    });
+    let matches = |pattern: &str| format!(r"self.matches(r'(?i)^\s*{pattern}\s*$')");
+    let nickname = matches("@(hourly|daily|midnight|weekly|monthly|yearly|annually)");
+    let (has_five, are_in_range) = (matches(r"\S+(\s+\S+){4}"), matches(&fields.join(r"\s+")));
+    rule(format!("{nickname} || ({has_five} && {are_in_range})"), SCHEDULE)
 }
 
 pub(crate) fn alias_port_is_free() -> Rule {

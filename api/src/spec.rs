@@ -12,9 +12,9 @@ use crate::backup::{Backup, RestoreFrom};
 use crate::common::{Metadata, NameRef, SecretKeyRef, any_object};
 use crate::compatibility::Compatibility;
 use crate::kerberos::Kerberos;
-use crate::rules;
 use crate::status::ZooKeeperClusterStatus;
-use crate::user::NamespaceQuota;
+use crate::user::{NamespaceQuota, UserQuota};
+use crate::{migration, rules};
 use k8s_openapi::api::core::v1::{
     Affinity, LocalObjectReference, ResourceRequirements, Toleration, TopologySpreadConstraint,
 };
@@ -179,7 +179,7 @@ custom_resource! {
         pub overrides: Option<Overrides>,
 
         /// Volumes of the members.
-        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(default, deserialize_with = "migration::storage", skip_serializing_if = "Option::is_none")]
         pub storage: Option<Storage>,
 
         /// Continuous archive of snapshots and transactions, from which any moment can be restored.
@@ -219,7 +219,7 @@ custom_resource! {
         pub network_policy: Option<NetworkPolicyOptions>,
 
         /// Authentication of clients.
-        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(default, deserialize_with = "migration::auth", skip_serializing_if = "Option::is_none")]
         pub auth: Option<Auth>,
 
         /// Encryption of connections. By default, the operator issues and renews the certificates.
@@ -600,6 +600,11 @@ pub struct Auth {
     /// member. Defaults to equal shares of memory and disk, without rates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace_quota: Option<NamespaceQuota>,
+    /// Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
+    /// quota. A team can create more users, so only `namespaceQuota` protects the other teams. A change
+    /// restarts no member. Defaults to none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_user_quota: Option<UserQuota>,
     /// Serves only clients that have logged in by Kerberos, as one of the users or as the
     /// superuser. A change restarts the members one at a time. Defaults to false.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -69,7 +69,7 @@ custom_resource! {
         #[serde(skip_serializing_if = "Option::is_none")]
         pub metadata: Option<Metadata>,
         /// Limits for the user's nodes and requests. A change restarts no member. The cluster's
-        /// `spec.auth.namespaceQuota` applies too. Defaults to none.
+        /// `spec.auth.namespaceQuota` and `maxUserQuota` apply too. Defaults to none.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub quota: Option<UserQuota>,
         /// Nodes of this user that other users may use, if their access lists allow it too. Defaults to

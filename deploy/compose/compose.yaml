@@ -5,7 +5,7 @@
 # Clients on this machine connect to localhost:2181, localhost:2182 and localhost:2183. To let other machines
 # connect, remove `127.0.0.1:` from the ports. docs/start/compose.md explains how to add and remove members.
 x-member: &member
-  image: ${ZABRA_IMAGE:-ensemble.dev/zabra:0.1.0}
+  image: ${ZABRA_IMAGE:-ensemble.dev/zabra:0.2.0}
   restart: unless-stopped
   stop_grace_period: 30s
   networks: [zabra]

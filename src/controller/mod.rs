@@ -227,6 +227,11 @@ impl Operator {
                 self.report_status(resource, &mut last, &Outcome::Incomplete(&error)).await?;
                 Ok(CHECK_INTERVAL)
             }
+            Err(ReconcileError::Observe(error @ ObserveError::Unreadable { .. })) => {
+                let message = error.to_string();
+                self.report_status(resource, &mut last, &Outcome::Unreadable(&message)).await?;
+                Ok(CHECK_INTERVAL)
+            }
             Err(error) if error.is_namespace_terminating() => {
                 self.ignore_terminating_cluster(resource, key);
                 Ok(CHECK_INTERVAL)

@@ -63,7 +63,7 @@ impl Operator {
         }
         Ok(match result.map_err(|problem| problem.reason) {
             Err(UserReason::WaitingForCluster | UserReason::RequestFailed) => RETRY_INTERVAL,
-            Err(UserReason::SecretExists) => SECRET_INTERVAL,
+            Err(UserReason::SecretExists | UserReason::InvalidField) => SECRET_INTERVAL,
             Ok(_) | Err(_) => CHECK_INTERVAL,
         })
     }

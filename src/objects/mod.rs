@@ -33,8 +33,9 @@ pub(crate) use network_policy::NetworkAccess;
 pub(crate) use pod::{INIT_CONTAINER, READY_PATH, smallest_memory_bytes};
 pub(crate) use rendered::RenderedConfig;
 pub(crate) use secrets::{
-    ADOPTION_FILE, LoginVersions, adoption_secret, connection_entries, is_known_login, known_users,
-    stored_member_logins, superuser_secret, tenants_update, users_version,
+    ADOPTION_FILE, LoginVersions, USERS_FILE, VERSIONS_FILE, adoption_secret, connection_entries,
+    is_known_login, known_users, stored_member_logins, superuser_secret, tenants_update,
+    users_version,
 };
 pub use secrets::{ConnectionEntries, Password, text_files};
 pub(crate) use services::expand_placeholders;

@@ -20,11 +20,11 @@ use zk_protocol::tenant::Tenant;
 /// The file in the members' Secret with the superuser's digest.
 pub(super) const DIGEST_FILE: &str = "superDigest";
 /// The file in the members' Secret with the users' passwords.
-pub(super) const USERS_FILE: &str = "users";
+pub(crate) const USERS_FILE: &str = "users";
 /// The file in the members' Secret with their logins to each other.
 pub(super) const MEMBER_LOGINS_FILE: &str = "members-jaas.conf";
 /// The file in the members' Secret with the [`LoginVersions`] of a shared ensemble.
-const VERSIONS_FILE: &str = "loginVersions";
+pub(crate) const VERSIONS_FILE: &str = "loginVersions";
 
 /// The versions of the users' file in which logins last changed. Nobody waits for the newest version,
 /// because a tenant can change the file all the time.

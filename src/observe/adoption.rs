@@ -1,12 +1,13 @@
 //! Reads the record of an adoption, and the objects of its source.
 
 use super::own_objects::split_by_owner;
+use super::stored::parse_secret;
 use super::{ObserveError, get_existing, live_object, read_error, read_object};
 use crate::crd::survey::{
     Adopter, LISTED_KINDS, LiveObject, Record, SourceKind, SourceObjects, SourceRef, named_objects,
     selects_pods, survey,
 };
-use crate::objects::{ADOPTION_FILE, Kind, text_files};
+use crate::objects::{ADOPTION_FILE, Kind};
 use crate::plan::adoption::ObservedAdoption;
 use crate::plan::ownership::foreign_owner;
 use crate::spec::{RequestedCluster, is_object_name};
@@ -34,15 +35,7 @@ pub(crate) async fn observe_adoption(
     let secret: Option<Secret> = get_existing(client, cluster, &name, "Secret").await?.pop();
     let stored: Option<Record> = match &secret {
         Some(secret) if foreign_owner(cluster, &secret.metadata).is_some() => None,
-        Some(secret) => {
-            text_files(secret).get(ADOPTION_FILE).and_then(|text| serde_json::from_str(text).ok())
-        }
-        // The ConfigMap has all that the pods need.
-        None => {
-            let config_map = read_object(client, cluster, Kind::ConfigMap).await?;
-            let rendered = split_by_owner(cluster, config_map)?.0.config.rendered;
-            rendered.and_then(|rendered| rendered.inheritance().cloned()).map(Record::new)
-        }
+        own => read_record(client, cluster, own.as_ref()).await?,
     };
 
     let objects = match &stored {
@@ -57,12 +50,33 @@ pub(crate) async fn observe_adoption(
     let (record, obstacles) = match stored {
         Some(record) => (record, Vec::new()),
         None if secret.is_some() => Record::refused(format!(
-            "the {} is damaged, or was not created for this cluster: delete that Secret",
+            "the {} has no record, or was not created for this cluster: delete that Secret",
             Kind::AdoptionSecret.describe(cluster)
         )),
         None => survey(adopter, &objects),
     };
     Ok(ObservedAdoption { record, has_begun, secret, obstacles, objects })
+}
+
+/// The record in the cluster's own Secret. Without one, the ConfigMap has all that the pods need.
+async fn read_record(
+    client: &Client,
+    cluster: &RequestedCluster,
+    secret: Option<&Secret>,
+) -> Result<Option<Record>, ObserveError> {
+    // The record can have passwords, and serde's messages quote values.
+    let parse = |text: &str| {
+        Record::parse(text).map_err(|_| "it is no record of an adoption that this release knows")
+    };
+    let stored = secret.map_or(Ok(None), |secret| parse_secret(secret, ADOPTION_FILE, parse));
+    let stored = stored.map_err(|error| error.in_object(Kind::AdoptionSecret.describe(cluster)))?;
+    if stored.is_some() {
+        return Ok(stored);
+    }
+
+    let config_map = read_object(client, cluster, Kind::ConfigMap).await?;
+    let rendered = split_by_owner(cluster, config_map)?.0.config.rendered;
+    Ok(rendered.and_then(|rendered| rendered.inheritance().cloned()).map(Record::new))
 }
 
 /// Reads the StatefulSet with the cluster's name, and the objects that belong to it. `recorded` is

@@ -15,6 +15,7 @@ mod request;
 mod secrets;
 mod shared_nodes;
 mod shared_users;
+mod stored;
 mod zones;
 
 pub(crate) use adoption::{read_config_maps, read_is_ephemeral};
@@ -82,6 +83,20 @@ pub enum ObserveError {
         what: String,
         /// The API server's error.
         source: Box<kube::Error>,
+    },
+    /// The operator would replace what counts as missing, so it changes nothing instead.
+    #[error(
+        "cannot read `{key}` in the {what}: {problem}. No change of the spec or of a user takes effect \
+         meanwhile. If a later release has written it, install that release. Otherwise restore it, or \
+         remove `{key}`, which gives up what it has recorded"
+    )]
+    Unreadable {
+        /// The object.
+        what: String,
+        /// The key of its data, or the annotation.
+        key: String,
+        /// What is wrong with the value.
+        problem: String,
     },
     /// The spec cannot be carried out.
     #[error(transparent)]

@@ -1,13 +1,14 @@
 //! Finds the cluster's own objects, and converts them to the planner's views.
 
-use super::{ObserveError, read_error};
+use super::ObserveError;
+use super::stored::{self, Unreadable};
 use crate::crd::names::{
     ANNOTATION_CONFIG_HASH, ANNOTATION_HAND_OVER, ANNOTATION_REBOOTSTRAP, ANNOTATION_RESTARTING,
     ANNOTATION_TEMPLATE_HASH, SERVER_CONTAINER,
 };
 use crate::objects::{
     BOOTSTRAP_FILE, FORMED_FILE, Kind, READY_PATH, RECOVERY_FILE, RENDERED_FILE, RenderedConfig,
-    ZOO_CFG_FILE, peer_login_in, peer_tls_in, text_files, to_json,
+    ZOO_CFG_FILE, peer_login_in, peer_tls_in, to_json,
 };
 use crate::plan::membership::Membership;
 use crate::plan::own_objects::{
@@ -39,16 +40,15 @@ pub(super) fn split_by_owner(
     for (kind, object) in objects {
         match foreign_owner_of_kind(cluster, kind, &object.metadata) {
             Some(owner) => drop(foreign.insert(kind, owner)),
-            None => add(&mut own, kind, object).map_err(|error| {
-                read_error(kind.describe(cluster))(kube::Error::SerdeError(error))
-            })?,
+            None => add(&mut own, kind, object)
+                .map_err(|error| error.in_object(kind.describe(cluster)))?,
         }
     }
     Ok((own, foreign))
 }
 
 /// Stores an object in `own`, together with the planner's view of it if its kind has one.
-fn add(own: &mut OwnObjects, kind: Kind, object: LiveObject) -> Result<(), serde_json::Error> {
+fn add(own: &mut OwnObjects, kind: Kind, object: LiveObject) -> Result<(), Unreadable> {
     let json = &object.json;
     let secret = || Secret::deserialize(json);
     if matches!(kind, Kind::SuperuserSecret | Kind::AuthoritySecret | Kind::CertificateSecret) {
@@ -56,12 +56,12 @@ fn add(own: &mut OwnObjects, kind: Kind, object: LiveObject) -> Result<(), serde
     }
     match kind {
         Kind::StatefulSet(role) => {
-            own.stateful_sets.insert(role, stateful_set(StatefulSet::deserialize(json)?));
+            own.stateful_sets.insert(role, stateful_set(StatefulSet::deserialize(json)?)?);
         }
-        Kind::ConfigMap => own.config = stored_config(ConfigMap::deserialize(json)?),
-        Kind::AuthoritySecret => own.certificates.authorities = text_files(&secret()?),
-        Kind::CertificateSecret => own.certificates.members = text_files(&secret()?),
-        Kind::AuthSecret => own.auth_secret = Some(secret()?),
+        Kind::ConfigMap => own.config = stored_config(ConfigMap::deserialize(json)?)?,
+        Kind::AuthoritySecret => own.certificates.authorities = stored::authorities(&secret()?)?,
+        Kind::CertificateSecret => own.certificates.members = stored::certificates(&secret()?)?,
+        Kind::AuthSecret => own.auth_secret = Some(stored::auth_secret(secret()?)?),
         Kind::BindingSecret => own.binding_secret = Some(secret()?),
         Kind::ClientService | Kind::MemberService(..) => {
             own.services.insert(kind, service(Service::deserialize(json)?));
@@ -86,7 +86,9 @@ fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a String> {
     metadata.annotations.as_ref()?.get(key)
 }
 
-fn stateful_set(StatefulSet { metadata, spec, status }: StatefulSet) -> StatefulSetView {
+fn stateful_set(
+    StatefulSet { metadata, spec, status }: StatefulSet,
+) -> Result<StatefulSetView, Unreadable> {
     let (spec, status) = (spec.unwrap_or_default(), status.unwrap_or_default());
     let pod_template = spec.template.clone();
     let pod_metadata = spec.template.metadata.unwrap_or_default();
@@ -97,11 +99,16 @@ fn stateful_set(StatefulSet { metadata, spec, status }: StatefulSet) -> Stateful
     let is_observed =
         metadata.generation.is_some() && status.observed_generation >= metadata.generation;
     let announcement = |key| {
-        let (uid, at) = annotation(&metadata, key)?.split_once(' ')?;
-        Some(Announcement { pod_uid: uid.to_owned(), at: at.parse().ok()? })
+        stored::parse(metadata.annotations.as_ref(), key, |text| {
+            let (uid, at) = text
+                .split_once(' ')
+                .and_then(|(uid, at)| Some((uid, at.parse().ok()?)))
+                .ok_or("it is no UID with a time")?;
+            Ok::<_, &str>(Announcement { pod_uid: uid.to_owned(), at })
+        })
     };
     let template_hash = annotation(&pod_metadata, ANNOTATION_TEMPLATE_HASH).cloned();
-    StatefulSetView {
+    Ok(StatefulSetView {
         changed: last_change(&metadata),
         replicas: spec.replicas.and_then(|count| u8::try_from(count).ok()),
         is_observed,
@@ -113,26 +120,31 @@ fn stateful_set(StatefulSet { metadata, spec, status }: StatefulSet) -> Stateful
         pod_template,
         claim_templates: spec.volume_claim_templates.unwrap_or_default(),
         is_rebootstrapping: annotation(&metadata, ANNOTATION_REBOOTSTRAP).is_some(),
-        last_restart: announcement(ANNOTATION_RESTARTING),
-        last_hand_over: announcement(ANNOTATION_HAND_OVER),
+        last_restart: announcement(ANNOTATION_RESTARTING)?,
+        last_hand_over: announcement(ANNOTATION_HAND_OVER)?,
         uid: metadata.uid.unwrap_or_default(),
         resource_version: metadata.resource_version.unwrap_or_default(),
-    }
+    })
 }
 
-fn stored_config(config_map: ConfigMap) -> StoredConfig {
-    let files = config_map.data.unwrap_or_default();
-    let file = |name| files.get(name).map(String::as_str);
+fn stored_config(config_map: ConfigMap) -> Result<StoredConfig, Unreadable> {
+    let files = config_map.data.as_ref();
+    let file = |name: &str| files?.get(name).map(String::as_str);
     let empty_disk_voters = file(BOOTSTRAP_FILE).unwrap_or_default();
-    StoredConfig {
-        membership: file(ZOO_CFG_FILE).and_then(Membership::parse),
+    Ok(StoredConfig {
+        membership: stored::parse(files, ZOO_CFG_FILE, |text| {
+            Membership::parse(text).ok_or("it has no valid list of servers")
+        })?,
         peer_tls: file(ZOO_CFG_FILE).map(peer_tls_in),
         peer_login: file(ZOO_CFG_FILE).map(peer_login_in),
         changed: last_change(&config_map.metadata),
         had_quorum: file(FORMED_FILE).is_some(),
-        rendered: file(RENDERED_FILE).and_then(RenderedConfig::parse),
-        recovery: file(RECOVERY_FILE).and_then(|text| Recovery::parse(text, empty_disk_voters)),
-    }
+        rendered: stored::parse(files, RENDERED_FILE, RenderedConfig::parse)?,
+        recovery: stored::parse(files, RECOVERY_FILE, |text| {
+            Recovery::parse(text, empty_disk_voters)
+                .ok_or("it is no consent with a time, or `bootstrap` beside it lists no servers")
+        })?,
+    })
 }
 
 fn service(Service { spec, status, .. }: Service) -> ServiceView {

@@ -21,6 +21,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams, ObjectMeta};
 use kube::{Client, Resource, ResourceExt};
 use serde::Deserialize;
+use zk_protocol::tenant::Tenant;
 
 /// How many ZooKeeperUsers are listed at once. A team can pad each to 1.5 MB.
 pub(crate) const USERS_PAGE_SIZE: u32 = 10;
@@ -82,16 +83,23 @@ pub(crate) async fn read_shared_users(
     let mut shared = SharedUsers { known, ..SharedUsers::default() };
     // In turn, so that only one page is in memory.
     for namespace in &cluster.user_namespaces {
-        shared.resources.insert(namespace.clone(), list_users(client, namespace).await?);
+        let users = list_users(client, namespace).await?;
+        let unparsed = users.iter().flatten().filter(|user| user.resource.is_none());
+        shared
+            .unparsed
+            .extend(unparsed.map(|user| Tenant { namespace, name: &user.name_any() }.to_string()));
+        let resources =
+            users.map(|users| users.into_iter().filter_map(|user| user.resource).collect());
+        shared.resources.insert(namespace.clone(), resources);
     }
     Ok(shared)
 }
 
-/// The ZooKeeperUsers that this release can read. None if the operator does not watch the namespace.
+/// The ZooKeeperUsers of a namespace. None if the operator does not watch the namespace.
 async fn list_users(
     client: &Client,
     namespace: &str,
-) -> Result<Option<Vec<ZooKeeperUser>>, ObserveError> {
+) -> Result<Option<Vec<UserSummary>>, ObserveError> {
     let users: Api<UserSummary> = Api::namespaced(client.clone(), namespace);
     let (mut all, mut params) = (Vec::new(), ListParams::default().limit(USERS_PAGE_SIZE));
     loop {
@@ -101,7 +109,7 @@ async fn list_users(
             Err(kube::Error::Api(status)) if status.code == 403 => return Ok(None),
             page => page.map_err(read_error(format!("the ZooKeeperUsers in {namespace}")))?,
         };
-        all.extend(page.items.into_iter().filter_map(|user| user.resource));
+        all.extend(page.items);
         params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
         if params.continue_token.is_none() {
             return Ok(Some(all));

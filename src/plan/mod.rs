@@ -548,16 +548,14 @@ fn change_members(
     }
 
     let is_resizing = in_place::is_resizing(observed, plan);
-    let is_rollout_stopped = plan.unsupported.as_ref().is_some_and(|version| version.stops_rollout);
-    let Plan { ensemble, roster, stale, replaced, recovery, answers, blocked_by, .. } = plan;
+    let Plan { ensemble, roster, stale, replaced, answers, blocked_by, .. } = plan;
     let endangers_data =
         |member: &ClusterMember| adoption::endangers_data(requested, observed, ensemble, member);
     let next = rollout::next(
         RestartContext { cluster: requested, observed, answers, ensemble, roster, stale, replaced },
         |member| {
-            let may_roll = !is_rollout_stopped || needs_repair(observed, recovery.as_ref(), member);
             let waits_for_resize = is_resizing && is_ready(observed, &member.pod);
-            may_roll && !waits_for_resize && !endangers_data(member)
+            !waits_for_resize && !endangers_data(member)
         },
         blocked_by,
     );
@@ -646,13 +644,6 @@ fn remaining_step(
     } else {
         addresses::unlist_client_ports(cluster, observed, &plan.ensemble).unwrap_or(Action::Nothing)
     }
-}
-
-/// Whether the member cannot run, or gets a vote in a recovery of the quorum.
-fn needs_repair(observed: &Observed, recovery: Option<&Recovery>, member: &ClusterMember) -> bool {
-    let pod = observed.pods.get(&member.pod);
-    pod.is_some_and(|pod| matches!(pod.container, observed::ContainerView::Stuck { .. }))
-        || recovery.is_some_and(|recovery| recovery.voting.contains(&member.id))
 }
 
 /// The Certificate for cert-manager, if it has to be written or deleted. This comes last, because

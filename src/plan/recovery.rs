@@ -146,12 +146,11 @@ impl Recovery {
     /// Reads that text, and the ConfigMap's list of the members that may vote with empty disks.
     pub(crate) fn parse(text: &str, empty_disk_voters: &str) -> Option<Self> {
         let (consent, since) = text.trim_end().split_once('\n')?;
-        let ids = empty_disk_voters.trim().split(',');
-        Some(Self {
-            consent: consent.to_owned(),
-            since: since.parse().ok()?,
-            voting: ids.filter_map(|id| id.parse().ok().map(ServerId)).collect(),
-        })
+        let voting = match empty_disk_voters.trim() {
+            "" | "true" | "false" => Vec::new(),
+            ids => ids.split(',').map(|id| id.parse().ok().map(ServerId)).collect::<Option<_>>()?,
+        };
+        Some(Self { consent: consent.to_owned(), since: since.parse().ok()?, voting })
     }
 }
 

@@ -71,6 +71,8 @@ fn login(namespace: &str, name: &str, owner: Option<String>) -> ValidUser {
 pub(crate) struct SharedUsers {
     /// Those of each namespace that the cluster's spec allows. None: the operator may not read them.
     pub resources: BTreeMap<String, Option<Vec<ZooKeeperUser>>>,
+    /// The tenants whose resources this release cannot parse.
+    pub unparsed: BTreeSet<String>,
     /// The names of all users in the members' Secret, also those without a password now.
     pub known: BTreeSet<String>,
 }
@@ -96,7 +98,8 @@ impl SharedUsers {
         resources.sort_by_key(|resource| (resource.creation_timestamp(), resource.name_any()));
         let unreadable = self.known.iter().filter_map(|known| {
             let Tenant { namespace, name } = Tenant::of_user(known)?;
-            let is_unreadable = self.resources.get(namespace)?.is_none();
+            let is_unreadable =
+                self.resources.get(namespace)?.is_none() || self.unparsed.contains(known);
             (is_unreadable && is_object_name(name)).then(|| login(namespace, name, None))
         });
         let (mut logins, new): (Vec<_>, Vec<_>) = resources
@@ -321,6 +324,13 @@ pub(crate) fn secret_to_write(
             grant.user.secret
         );
         return Err(UserProblem::new(UserReason::SecretExists, message));
+    }
+    if let UserPassword::Unusable(why) = observed.password {
+        let message = format!(
+            "the password in the Secret {} is unusable, because {why}: correct it, or delete the Secret to get a new one",
+            grant.user.secret
+        );
+        return Err(UserProblem::new(UserReason::InvalidField, message));
     }
     desired.existing = Some(ObjectVersion::of(&existing.metadata));
     let body = desired.body.as_ref();

@@ -56,7 +56,8 @@ impl UserNodes {
             }
         }
 
-        let quota = cluster.namespace_quota;
+        let most = &cluster.tenant_limits;
+        let quota = most.namespace;
         let namespace = NamespaceQuota {
             bytes: quota.bytes.or_else(|| default_namespace_bytes(cluster)),
             log_bytes_per_day: quota
@@ -64,7 +65,15 @@ impl UserNodes {
                 .or_else(|| default_log_bytes_per_day(cluster)),
             ..quota
         };
-        let settings = TenantSettings { namespace, grants, principals, ..own };
+        let settings = TenantSettings {
+            nodes: lower(own.nodes, most.nodes),
+            bytes: lower(own.bytes, most.bytes),
+            requests_per_second: lower(own.requests_per_second, most.requests_per_second),
+            bytes_per_second: lower(own.bytes_per_second, most.bytes_per_second),
+            namespace,
+            grants,
+            principals,
+        };
         let (namespace, name) = (tenant.namespace.to_owned(), tenant.name.to_owned());
         (Self { namespace, name, settings }, mistakes)
     }
@@ -101,6 +110,11 @@ impl UserNodes {
         });
         entries.collect()
     }
+}
+
+/// The lower of two limits. None is no limit.
+fn lower<T: Ord>(one: Option<T>, other: Option<T>) -> Option<T> {
+    one.into_iter().chain(other).min()
 }
 
 /// Converts a grant of the spec. None if the server would refuse the grant, or an ACL that names

@@ -3,9 +3,10 @@
 //! Versions are those of this project's releases. They come from the image's tag, or from the part
 //! after the dash in a member's report: `3.9.5-0.1.0` has the protocol's version and ours.
 
-use super::observed::{Observed, ReportError};
+use super::observed::Observed;
 use crate::spec::RequestedCluster;
 use std::fmt;
+use zk_protocol::server_list::Role;
 
 /// A version `major.minor.patch`.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -46,9 +47,6 @@ pub(crate) struct UnsupportedVersion {
     pub image: String,
     /// Whether the request comes from the spec, and not from this release of the operator.
     pub by_spec: bool,
-    /// Whether the spec returns to a version that some members may still run. A restart would upgrade
-    /// them, too, which cannot be undone.
-    pub stops_rollout: bool,
 }
 
 impl fmt::Display for UnsupportedVersion {
@@ -60,29 +58,24 @@ impl fmt::Display for UnsupportedVersion {
             "this release of the operator installs"
         };
         let advice = if to < from {
-            "an older server may not read what a newer one wrote: restore a backup into a new cluster"
+            "a server reads only what the next release has written: restore a backup into a new cluster"
         } else {
-            "go through every minor version in between"
+            "go through every minor version in between, or stop the ensemble with replicas: 0 first"
         };
         write!(
             formatter,
             "{who} version {to} while {from} runs, so {image} stays: {advice}, or set \
              the annotation {}={to} to change the version anyway",
             crate::crd::names::ANNOTATION_ALLOW_VERSION
-        )?;
-        if self.stops_rollout {
-            write!(
-                formatter,
-                ". The rolling restart has stopped until spec.image is {image} again"
-            )?;
-        }
-        Ok(())
+        )
     }
 }
 
-/// Patch versions may change in both directions, minor versions only to the next one.
-fn is_supported(from: Version, to: Version) -> bool {
-    from.0 == to.0 && (to.1 == from.1 || to.1 == from.1 + 1)
+/// Members of neighbouring minor versions work together, in both directions. Every later version
+/// opens the stored data, so a stopped ensemble may also skip versions.
+fn is_supported(from: Version, to: Version, is_stopped: bool) -> bool {
+    let are_neighbours = from.0 == to.0 && from.1.abs_diff(to.1) <= 1;
+    are_neighbours || (is_stopped && to > from)
 }
 
 /// The requested version, if it may not follow the running one.
@@ -101,27 +94,19 @@ pub(crate) fn unsupported(
         return None;
     }
 
-    // The members' reports have the running version. Without them the StatefulSet's image counts.
-    let mut running = observed
-        .reports
-        .values()
-        .flatten()
-        .filter_map(|report| parse(report.version.rsplit_once('-')?.1));
-    // During a rolling restart, both running versions have to allow the change.
-    let serving = running.clone().max_by_key(|from| (!is_supported(*from, to), *from));
-    let from = serving.or_else(|| of_image(image))?;
-
-    // A member that does not answer may still have the old version.
-    let has_silent_member =
-        observed.reports.values().any(|report| matches!(report, Err(ReportError::Unreachable(_))));
-    (!is_supported(from, to)).then(|| UnsupportedVersion {
+    let is_stopped =
+        observed.pods.is_empty() && observed.objects.pod_count(Role::Participant) == Some(0);
+    // During a rolling restart, both running versions have to allow the change. The StatefulSet's image
+    // stands for the members that do not report theirs.
+    let reports = observed.reports.values().flatten();
+    let running = reports.filter_map(|report| parse(report.version.rsplit_once('-')?.1));
+    let mut versions = running.chain(of_image(image));
+    let from = versions.find(|from| !is_supported(*from, to, is_stopped))?;
+    Some(UnsupportedVersion {
         from,
         to,
         image: image.to_owned(),
         by_spec: cluster.spec.image.is_some(),
-        stops_rollout: cluster.spec.image.is_some()
-            && to < from
-            && (has_silent_member || running.any(|old| is_supported(old, to))),
     })
 }
 
@@ -145,17 +130,19 @@ mod tests {
     }
 
     #[test]
-    fn patch_versions_may_go_up_and_down_and_minor_versions_one_step_up() {
-        for (from, to, supported) in [
-            ("0.2.0", "0.2.7", true),
-            ("0.2.7", "0.2.0", true),
-            ("0.2.7", "0.3.0", true),
-            ("0.3.0", "0.2.9", false),
-            ("0.2.0", "0.4.0", false),
-            ("0.9.0", "1.0.0", false),
+    fn running_members_move_by_one_minor_version_and_stopped_ones_up_by_any_number() {
+        for (from, to, while_running, while_stopped) in [
+            ("0.2.0", "0.2.7", true, true),
+            ("0.2.7", "0.2.0", true, true),
+            ("0.2.7", "0.3.0", true, true),
+            ("0.3.0", "0.2.9", true, true),
+            ("0.2.0", "0.4.0", false, true),
+            ("0.4.0", "0.2.0", false, false),
+            ("0.9.0", "1.0.0", false, true),
         ] {
             let [old, new] = [from, to].map(|text| parse(text).expect("a version"));
-            assert_eq!(is_supported(old, new), supported, "{from} to {to}");
+            let found = [false, true].map(|is_stopped| is_supported(old, new, is_stopped));
+            assert_eq!(found, [while_running, while_stopped], "{from} to {to}");
         }
     }
 }

@@ -60,7 +60,7 @@ use std::ops::Deref;
 use zk_admin_api::in_api_group;
 use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::server_list::Role;
-use zk_protocol::tenant::NamespaceQuota;
+use zk_protocol::tenant::TenantSettings;
 
 /// The default key of a password in a Secret.
 const PASSWORD_KEY: &str = "password";
@@ -253,8 +253,8 @@ pub struct ValidCluster {
     pub kerberos: Option<ValidKerberos>,
     /// The namespaces whose ZooKeeperUsers get a login.
     pub user_namespaces: BTreeSet<String>,
-    /// The limits that the owner has set for each of them.
-    pub namespace_quota: NamespaceQuota,
+    /// The owner's limits for each ZooKeeperUser, and for its namespace.
+    pub tenant_limits: TenantSettings,
     /// How long the certificates of members and users are valid.
     pub certificate_lifetime: SignedDuration,
     /// Where the members' certificate for connections of clients comes from.
@@ -364,7 +364,7 @@ impl ValidCluster {
         let auth = spec.auth.clone().unwrap_or_default();
         let client_tls = spec.tls.clone().and_then(|tls| tls.clients).unwrap_or_default();
         let users = users(&namespace, &name, &auth)?;
-        let namespace_quota = sharing::parse(&auth)?;
+        let tenant_limits = sharing::parse(&auth)?;
         check_references(&auth, &client_tls)?;
         let metadata = overrides::parse_common_metadata(spec.metadata.clone().unwrap_or_default())?;
         let overrides = spec.overrides.clone().unwrap_or_default();
@@ -398,7 +398,7 @@ impl ValidCluster {
             users,
             kerberos: auth.kerberos.map(kerberos::parse).transpose()?,
             user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
-            namespace_quota,
+            tenant_limits,
             certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
             client_certificate: client_certificate(spec, &client_tls)?,
             plaintext: client_tls.plaintext.unwrap_or_default(),

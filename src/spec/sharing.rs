@@ -9,18 +9,19 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use std::num::NonZeroU64;
 use zk_protocol::tenant::{NamespaceQuota, Tenant, TenantSettings};
 
-/// Checks that the ensemble can be shared, and returns the owner's limits for each namespace.
-pub(super) fn parse(auth: &Auth) -> Result<NamespaceQuota, InvalidSpec> {
+/// Checks that the ensemble can be shared, and returns the owner's limits for each user and its namespace.
+pub(super) fn parse(auth: &Auth) -> Result<TenantSettings, InvalidSpec> {
     let is_shared = auth.user_namespaces.iter().any(|namespaces| !namespaces.is_empty());
     if is_shared && auth.users.iter().flatten().any(|user| Tenant::of_user(&user.name).is_some()) {
         return Err(invalid(NO_TENANT_NAMES));
     }
 
-    let (quota, mut mistakes) = (auth.namespace_quota.clone().unwrap_or_default(), Vec::new());
+    let (mut limits, mut mistakes) = parse_quota("auth.maxUserQuota", auth.max_user_quota.as_ref());
+    let quota = auth.namespace_quota.clone().unwrap_or_default();
     let mut size = |name: &str, size: Option<Quantity>| {
         parse_size(&format!("auth.namespaceQuota.{name}"), &size?.0, &mut mistakes)
     };
-    let limits = NamespaceQuota {
+    limits.namespace = NamespaceQuota {
         bytes: size("bytes", quota.bytes),
         requests_per_second: rate(quota.requests_per_second),
         bytes_per_second: rate(size("bytesPerSecond", quota.bytes_per_second)),

@@ -46,6 +46,8 @@ pub(crate) enum Outcome<'a> {
     Invalid(&'a InvalidSpec),
     /// The spec needs a backup that may still be completed.
     Incomplete(&'a InvalidSpec),
+    /// Something that the operator has stored cannot be read.
+    Unreadable(&'a str),
     /// A read failed, with this message.
     Unobserved(&'a str),
     /// A write failed, with this message.
@@ -78,6 +80,7 @@ impl<'a> Outcome<'a> {
     pub(crate) fn unobserved_reason(&self) -> Option<Reason> {
         match self {
             Outcome::Invalid(_) | Outcome::Incomplete(_) => Some(Reason::InvalidSpec),
+            Outcome::Unreadable(_) => Some(Reason::StoredDataUnreadable),
             Outcome::Unobserved(_) => Some(Reason::ReconcileFailed),
             Outcome::Failed(_)
             | Outcome::Refused(_)
@@ -100,6 +103,7 @@ pub(crate) fn status(
         }
         Outcome::Invalid(_)
         | Outcome::Incomplete(_)
+        | Outcome::Unreadable(_)
         | Outcome::Unobserved(_)
         | Outcome::Failed(_)
         | Outcome::Refused(_) => previous.cloned().unwrap_or_default(),
@@ -128,11 +132,15 @@ pub(crate) fn status(
                 condition_state("Degraded", true, Reason::InvalidSpec.with(&sentence)),
             ]
         }
-        Outcome::Unobserved(sentence) | Outcome::Failed(sentence) | Outcome::Refused(sentence) => {
+        Outcome::Unreadable(sentence)
+        | Outcome::Unobserved(sentence)
+        | Outcome::Failed(sentence)
+        | Outcome::Refused(sentence) => {
+            let reason = outcome.unobserved_reason().unwrap_or(Reason::ReconcileFailed);
             vec![
                 // The members may serve all the same.
-                condition_state("Ready", None, Reason::ReconcileFailed.with(*sentence)),
-                condition_state("Degraded", true, Reason::ReconcileFailed.with(*sentence)),
+                condition_state("Ready", None, reason.with(*sentence)),
+                condition_state("Degraded", true, reason.with(*sentence)),
             ]
         }
     };
@@ -159,6 +167,7 @@ pub(crate) fn status(
         }
         Outcome::Invalid(_)
         | Outcome::Incomplete(_)
+        | Outcome::Unreadable(_)
         | Outcome::Refused(_)
         | Outcome::Planned(..) => generation,
     };

@@ -49,6 +49,7 @@ pub(super) fn by_spec(
 ) -> Option<Explanation> {
     match outcome {
         Outcome::Invalid(error) => Some(Reason::InvalidSpec.with(error.to_string())),
+        Outcome::Unreadable(message) => Some(Reason::StoredDataUnreadable.with(*message)),
         Outcome::Refused(message) => Some(Reason::ReconcileFailed.with(*message)),
         // A refusal stays until the retry's result is known.
         Outcome::Retried(..) => {

@@ -6,6 +6,7 @@ use crate::crd::spec::VolumeMismatchPolicy;
 use crate::crd::status::Warning;
 use crate::objects::{Kind, known_users};
 use crate::plan::bootstrap::older_claims;
+use crate::plan::shared_users::SharedUsers;
 use crate::plan::storage::stalled_expansion;
 use crate::plan::{Action, Observed, Plan, has_foreign_discovery};
 use crate::reasons::WarningReason;
@@ -194,6 +195,14 @@ fn setting_warnings(
             unreadable.join(", ")
         );
         all.push((WarningReason::NamespaceUnreadable, message));
+    }
+    let SharedUsers { unparsed, known, .. } = &observed.shared_users;
+    for tenant in unparsed.intersection(known) {
+        let message = format!(
+            "this release cannot read the ZooKeeperUser of {tenant}: its login stays with the owner's limits, \
+             and without its grants. The operator's log has the error"
+        );
+        all.push((WarningReason::UserUnreadable, message));
     }
     let missing = observed.reports.values().flatten().flat_map(|report| &report.settings.missing);
     for setting in BTreeSet::from_iter(missing) {

@@ -127,7 +127,6 @@ async fn while_a_cluster_is_paused_only_status_is_written_and_afterwards_all_cha
 #[tokio::test]
 async fn an_unsupported_version_change_is_refused_until_an_annotation_allows_it() {
     let mut cluster = TestCluster::ready(json!({"replicas": 3, "image": image("0.1.0")})).await;
-    cluster.state().ensemble.upgraded = [1].into();
     cluster.set("image", image("0.3.0"));
     cluster.run(10).await;
     cluster.assert_degraded("UnsupportedVersionChange");
@@ -148,45 +147,33 @@ async fn an_unsupported_version_change_is_refused_until_an_annotation_allows_it(
     assert_eq!(pod["containers"][0]["image"], image("0.3.0"));
 }
 
-/// The spec has returned to the old version after the first followers restarted with the new one.
-async fn with_stopped_upgrade(upgraded: &[u8]) -> TestCluster {
-    let cluster = TestCluster::ready(json!({"replicas": 3, "image": image("0.1.0")})).await;
-    cluster.set("image", image("0.2.0"));
-    while cluster.restarts().len() < upgraded.len() {
-        cluster.run(1).await;
+#[tokio::test]
+async fn an_upgrade_is_taken_back_half_way_or_after_its_end() {
+    for upgraded in [1, 3] {
+        let mut cluster = TestCluster::ready(json!({"replicas": 3, "image": image("0.1.0")})).await;
+        cluster.set("image", image("0.2.0"));
+        while cluster.restarts().len() < upgraded {
+            cluster.run(1).await;
+        }
+        cluster.set("image", image("0.1.0"));
+        cluster.settle_ready().await;
+        cluster.assert_restarts(2 * upgraded);
+        assert_eq!(cluster.status().version.as_deref(), Some("3.9.5-0.1.0"));
     }
-    cluster.state().ensemble.upgraded = upgraded.iter().copied().collect();
-    cluster.set("image", image("0.1.0"));
-    cluster.run(15).await;
-    cluster.assert_degraded("UnsupportedVersionChange");
-    cluster.assert_restarts(upgraded.len());
-    cluster
 }
 
 #[tokio::test]
-async fn a_refused_return_to_the_old_version_stops_the_upgrade() {
-    let mut cluster = with_stopped_upgrade(&[1, 2]).await;
-    // No report shows the old version while its last member does not answer.
-    cluster.state().ensemble.leader = Some(1);
-    cluster.state().unreachable = [3].into();
-    cluster.run(3).await;
-    cluster.assert_restarts(2);
-    cluster.state().unreachable.clear();
-    cluster.set("image", image("0.2.0"));
+async fn a_stopped_ensemble_may_skip_versions_upwards_only() {
+    let mut cluster = TestCluster::ready(json!({"replicas": 3, "image": image("0.3.0")})).await;
+    cluster.set_spec(json!({"replicas": 0, "image": image("0.1.0")}));
+    cluster.run(10).await;
+    assert!(cluster.assert_degraded("UnsupportedVersionChange").contains("restore a backup"));
+    cluster.set("image", image("0.7.0"));
+    cluster.settle().await;
+    cluster.set("replicas", json!(3));
     cluster.settle_ready().await;
-    cluster.assert_restarts(3);
-}
-
-#[tokio::test]
-async fn a_recovery_during_a_stopped_upgrade_restarts_only_the_member_that_gets_a_vote() {
-    let cluster = with_stopped_upgrade(&[2]).await;
-    cluster.state().lose_quorum(&[1, 2]);
-    cluster.run(3).await;
-    let consent = cluster.requested_consent().expect("a request for consent");
-    cluster.annotate("recover-quorum", &consent);
-    cluster.run(6).await;
-    cluster.assert_restarts(2);
-    assert!(cluster.restarts()[1].starts_with("demo-0 "));
+    assert_eq!(cluster.status().version.as_deref(), Some("3.9.5-0.7.0"));
+    cluster.assert_restarts(0);
 }
 
 #[tokio::test]

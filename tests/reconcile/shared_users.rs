@@ -551,3 +551,30 @@ async fn a_user_stands_only_for_the_principals_that_the_owner_allows_its_namespa
     cluster.run(1).await;
     assert!(cluster.assert_degraded("InvalidSpec").contains("both team-a and team-b"));
 }
+
+#[tokio::test]
+async fn a_user_that_becomes_unreadable_keeps_its_login_within_the_owners_limits() {
+    let mut cluster = shared_cluster().await;
+    cluster.edit(|resource| resource["spec"]["auth"]["maxUserQuota"] = json!({"nodes": 500}));
+    provide_login(&mut cluster).await;
+    assert_eq!(settings(&cluster).nodes, Some(100));
+
+    cluster.edit_object(USER, |user| user["spec"]["quota"]["nodes"] = json!("of a later release"));
+    cluster.touch();
+    cluster.settle_ready().await;
+    assert!(has_login(&cluster));
+    assert_eq!(settings(&cluster).nodes, Some(500));
+    assert!(cluster.warning("UserUnreadable").is_some_and(|text| text.contains("team-a.orders")));
+}
+
+#[tokio::test]
+async fn an_unusable_password_is_reported_and_not_replaced() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    cluster.edit_object(SECRET, |secret| {
+        secret["data"]["password"] = json!(STANDARD.encode("typed\n"))
+    });
+    let (reason, message) = reconcile_user(&cluster).await;
+    assert!(reason == "InvalidField" && message.contains("line break"), "{message}");
+    assert_eq!(secret(&cluster, "password"), "typed\n");
+}

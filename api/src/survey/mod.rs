@@ -55,22 +55,39 @@ impl Adopter<'_> {
 }
 
 /// The content of the Secret `<name>-adoption`. Every later release must parse it.
+///
+/// The operator writes it again, and would drop a field that it does not know. So such a field makes the record
+/// unreadable, and a new field must be omitted while it is unset.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Record {
     /// What the cluster keeps.
     pub inheritance: Inheritance,
     /// The source's StatefulSet at the approval. Null: there is no way back.
+    #[serde(default)]
     pub stateful_set: Value,
     /// The plan's text.
+    #[serde(default)]
     pub plan: String,
     /// The managers that write by themselves, each with the way to stop it.
+    #[serde(default)]
     pub managers: Vec<String>,
     /// The changes to the source's objects.
+    #[serde(default)]
     pub edits: Vec<Edit>,
 }
 
 impl Record {
+    /// Reads the text that any release has stored.
+    ///
+    /// # Errors
+    /// It is damaged, or a later release has written it.
+    pub fn parse(text: &str) -> Result<Self, serde_json::Error> {
+        let mut stored = serde_json::from_str(text)?;
+        crate::migration::adoption_record(&mut stored);
+        serde_json::from_value(stored)
+    }
+
     /// A record without a way back.
     pub fn new(inheritance: Inheritance) -> Self {
         Self { inheritance, ..Self::default() }
@@ -86,7 +103,7 @@ impl Record {
 
 /// What an adopted cluster keeps of its source. It is stored, so every later release must parse it.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Inheritance {
     /// The values of the fields that the spec does not set.
     pub defaults: Box<ZooKeeperClusterSpec>,
@@ -108,7 +125,7 @@ impl Inheritance {
 
 /// The settings that members need as long as Apache's server may run beside or after them.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct WayBack {
     /// The id of the plan.
     pub plan_id: String,
@@ -129,7 +146,7 @@ pub struct WayBack {
 
 /// How the source's members use TLS with each other.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct InheritedMemberTls {
     /// How far they use it.
     pub level: ProtectionLevel,
@@ -143,7 +160,7 @@ pub struct InheritedMemberTls {
 
 /// How the source's members log in to each other.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct MemberLogins {
     /// How far they use logins.
     pub level: ProtectionLevel,

@@ -134,7 +134,7 @@ spec:
               quota:
                 description: |-
                   Limits for the user's nodes and requests. A change restarts no member. The cluster's
-                  `spec.auth.namespaceQuota` applies too. Defaults to none.
+                  `spec.auth.namespaceQuota` and `maxUserQuota` apply too. Defaults to none.
                 nullable: true
                 properties:
                   bytes:

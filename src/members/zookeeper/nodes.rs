@@ -105,7 +105,7 @@ async fn delete_if_empty(session: &Session, path: &str) -> Result<(), RequestErr
     }
 }
 
-/// The settings that apply to a tenant. `None` if they or its subtree are missing.
+/// The settings that apply to a tenant. `None` until the cluster's pass has written them and its subtree.
 ///
 /// # Errors
 /// The ensemble refused a request.
@@ -115,7 +115,7 @@ pub async fn read_settings(
 ) -> Result<Option<TenantSettings>, EnsembleError> {
     let root = if_exists(session.stat(&tenant.path()).await)?;
     let settings = if_exists(session.data(&tenant.settings_path()).await)?;
-    Ok(root.and(settings).and_then(|(data, _)| TenantSettings::parse(&data?)))
+    Ok(root.and(settings).and_then(|(data, _)| TenantSettings::parse_stored(&data?).ok()))
 }
 
 /// Turns the error `NO_NODE` into `Ok(None)`.

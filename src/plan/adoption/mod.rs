@@ -312,7 +312,7 @@ impl<'a> Adoption<'a> {
     fn is_set_interim(self) -> bool {
         let is_original =
             self.set()["metadata"]["uid"] == self.record.stateful_set["metadata"]["uid"];
-        !is_original && self.frozen_at().is_some()
+        !is_original && self.set()["metadata"]["annotations"][ANNOTATION_FROZEN_AT].is_string()
     }
 
     fn has_own_set(self) -> bool {

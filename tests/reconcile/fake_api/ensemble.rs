@@ -63,8 +63,6 @@ pub(crate) struct Ensemble {
     pub(crate) ahead: BTreeSet<u8>,
     /// The number of empty transactions.
     pub(crate) padding: i64,
-    /// Members that report version 0.2.0 instead of 0.1.0.
-    pub(crate) upgraded: BTreeSet<u8>,
     /// Whether the preStop hooks keep the members of deleted pods running.
     pub(crate) delays_shutdowns: bool,
     /// The zoo.cfg that each member started with.
@@ -187,7 +185,7 @@ impl State {
         // Kubernetes keeps a deleted claim as long as its pod.
         self.objects.retain(|path, object| {
             !path.contains("claims/")
-                || object["metadata"]["finalizers"].is_null()
+                || object["metadata"]["deletionTimestamp"].is_null()
                 || pods.contains(&index_of(path))
         });
         self.run_stateful_set(STATEFUL_SET, 0);
@@ -564,7 +562,7 @@ impl State {
             role: own_role.into(),
             serving: serves,
             leader_id: leader.map(reported),
-            version: format!("3.9.5-0.{}.0", if ensemble.upgraded.contains(&id) { 2 } else { 1 }),
+            version: format!("3.9.5-{}", self.version(id)),
             last_zxid: Zxid(zxid),
             config_version: Zxid(ensemble.version),
             config: if let (Some(forged), true) = (&ensemble.forged_config, leader == Some(id)) {
@@ -613,6 +611,14 @@ impl State {
             }),
             ..MemberReport::default()
         })
+    }
+
+    /// The tag of the member's image, if that is a version.
+    fn version(&self, id: u8) -> &str {
+        let image =
+            self.objects[&pod_path(u64::from(id) - 1)]["spec"]["containers"][0]["image"].as_str();
+        let tag = image.and_then(|image| image.rsplit(':').next());
+        tag.filter(|tag| tag.starts_with("0.")).unwrap_or("0.1.0")
     }
 
     fn answer_as_apache(&self, ip: &str, word: &str) -> Result<String, ReportError> {

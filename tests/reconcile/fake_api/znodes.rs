@@ -12,7 +12,7 @@ impl State {
         if !self.znodes.contains_key(&tenant.path()) {
             return None;
         }
-        TenantSettings::parse(&self.znodes.get(&tenant.settings_path())?.data)
+        TenantSettings::parse(&self.znodes.get(&tenant.settings_path())?.data).ok()
     }
 
     /// The number of tenants that have settings.

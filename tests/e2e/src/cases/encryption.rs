@@ -78,7 +78,7 @@ pub(super) fn save_authorities(suite: &Suite) -> Outcome<PathBuf> {
 }
 
 /// Writes a value with TLS to a new node, and returns whether it crossed the network in plaintext.
-pub(super) fn is_write_readable(suite: &Suite, ensemble: &Ensemble, node: &str) -> Outcome<bool> {
+fn is_write_readable(suite: &Suite, ensemble: &Ensemble, node: &str) -> Outcome<bool> {
     let file = save_authorities(suite)?;
     let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
     let capture = Capture::start(&suite.environment, directory.path())?;

@@ -59,6 +59,8 @@ const INVALID: &str = r#"
 {"replicas": 3, "pod": {"resources": {"limits": {"memory": "1GB"}}}} => spec.pod.resources.limits.memory
 {"replicas": 3, "backup": {"destination": {"url": "s3://a"}, "schedule": "99 99 * * *"}} => write backup.schedule as minute
 {"replicas": 3, "backup": {"destination": {"url": "s3://a"}, "schedule": "nightly"}} => write backup.schedule as minute
+{"replicas": 3, "auth": {"maxNamespaceBytes": "5Mi"}} => rename auth.maxNamespaceBytes to auth.namespaceQuota.bytes
+{"replicas": 3, "storage": {"updatePolicy": "Replace"}} => rename storage.updatePolicy to storage.mismatchPolicy
 {"replicas": 3, "services": {"client": {"loadBalancerSourceRanges": ["nonsense"]}}} => must be of type cidr
 {"replicas": 3, "metadata": {"labels": {"a b": "c"}}} => write the keys and values of metadata.labels
 {"replicas": 3, "pod": {"labels": {"team": "a b"}}} => write the keys and values of pod.labels
@@ -128,6 +130,13 @@ fn create_invalid(kube: &Kube) -> Outcome {
         ensure(error.contains(message), || {
             format!("the error for {resource} does not contain '{message}': {error}")
         })?;
+    }
+    for schedule in ["@midnight", " @DAILY\n", "000 03\t* * mon-fri\n"] {
+        let backup = json!({"destination": {"url": "s3://a"}, "schedule": schedule});
+        kube.run_with_input(
+            &CREATE,
+            &manifest("valid", &json!({"replicas": 3, "backup": backup})).to_string(),
+        )?;
     }
     let config =
         json!({"tickTime": "3000", "snapCount": 5, "skipACL": "No", "audit.enable": false});
