@@ -160,3 +160,37 @@ fn every_link_leads_somewhere() {
     }
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
+
+/// The sample of the newest format shows what a release really writes.
+#[test]
+fn the_list_of_stored_data_has_every_annotation_and_every_file_of_the_newest_sample() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let read = |file: &str| fs::read_to_string(root.join(file)).unwrap();
+    let pages = read("docs/inside/stored-data.md") + &read("docs/reference/annotations.md");
+    let names = read("api/src/names.rs");
+    let definitions = names
+        .split("pub const ")
+        .filter(|text| text.starts_with("ANNOTATION_") || text.starts_with("LABEL_"));
+    let values = definitions.filter_map(|text| text.split('"').nth(1));
+    let mut stored = Vec::from_iter(
+        values
+            .filter(|value| !value.contains('/') && *value != "controller-revision-hash")
+            .map(str::to_owned),
+    );
+
+    let newest = (1..).map(|format| root.join(format!("tests/releases/format-{format}/machine")));
+    let newest = newest.take_while(|dir| dir.exists()).last().unwrap();
+    let mut unread =
+        Vec::from(["member-1", "observer", "restored", "archive"].map(|dir| newest.join(dir)));
+    while let Some(path) = unread.pop() {
+        let name = path.file_name().unwrap().to_str().unwrap();
+        if path.is_dir() {
+            unread.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+        } else if !name.contains(|letter: char| letter.is_ascii_digit()) {
+            stored.push(name.to_owned());
+        }
+    }
+    assert!(stored.len() > 40, "{stored:?}");
+    stored.retain(|name| !pages.contains(&format!("{name}`")));
+    assert_eq!(stored, [""; 0]);
+}
