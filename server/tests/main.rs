@@ -16,6 +16,7 @@ mod java_swaps_disks;
 mod java_tree;
 mod keeper_twin;
 mod many_sessions;
+mod releases;
 mod security;
 mod tools;
 mod tree_properties;

@@ -63,13 +63,13 @@ pub(crate) fn post(member: &Server, command: &str) -> u16 {
 }
 
 /// Creates a node in a session of its own, and returns the session's last zxid.
-fn create(member: &Server, path: &str) -> Zxid {
+pub(crate) fn create(member: &Server, path: &str) -> Zxid {
     let mut client = Client::connect(member.client, &Connect::default()).unwrap();
     assert_eq!(client.create(path, b"", 0).unwrap(), code::OK);
     Zxid(client.ask(op::CLOSE_SESSION, b"").unwrap().zxid)
 }
 
-fn zxid_of(position: &Value) -> Option<Zxid> {
+pub(crate) fn zxid_of(position: &Value) -> Option<Zxid> {
     let digits = position["zxid"].as_str()?.strip_prefix("0x")?;
     i64::from_str_radix(digits, 16).ok().map(Zxid)
 }

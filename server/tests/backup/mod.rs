@@ -1,7 +1,7 @@
 //! Archives and restores with real servers. `S3_SERVER` is the path of `s3s-fs`, and
 //! `ZOOKEEPER_CLASSPATH` has Apache's server.
 
-mod archiver;
+pub(crate) mod archiver;
 mod damage;
 mod data_dirs;
 mod meaning;

@@ -1,7 +1,7 @@
 //! Ensembles of server processes, tested with the `zookeeper-client` crate.
 
 mod backup;
-mod clients;
+pub(crate) mod clients;
 mod commands;
 mod damaged_disks;
 mod full_disk;

@@ -4,7 +4,7 @@
 //! With `SECURITY_JAVA_CLASSPATH` the same tests run against Apache ZooKeeper's server, to check that
 //! they expect what Java does. They leave out what only ours supports.
 
-mod access;
+pub(crate) mod access;
 mod admin;
 mod audit;
 mod certificates;

@@ -1,0 +1,128 @@
+//! Stored data that cannot be read is reported by its name.
+
+use super::{ARCHIVE, PROGRAM, init_restored, releases, run, with_samples};
+use crate::backup::archiver::{create_archived, wait_for_status};
+use harness::{Ensemble, Observer};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const GARBAGE: [&[u8]; 3] = [b"", b"\x01garbage\n", b"\xff\xfe"];
+
+/// The last release's samples.
+fn samples() -> Ensemble {
+    let ensemble = with_samples(releases().last().unwrap());
+    super::forget_membership(&ensemble);
+    ensemble
+}
+
+fn files_below(dir: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
+}
+
+/// Replaces a file by each kind of garbage in turn, and passes its name to `check`.
+fn for_each_damage(file: &str, check: impl Fn(&mut Ensemble, &str)) {
+    for garbage in GARBAGE {
+        println!("{file}: {}", garbage.escape_ascii());
+        let mut ensemble = samples();
+        fs::write(ensemble.dir().join(file), garbage).unwrap();
+        check(&mut ensemble, file.rsplit('/').next().unwrap());
+    }
+}
+
+#[test]
+fn a_member_names_each_small_file_that_it_cannot_read() {
+    for file in [
+        "data/myid",
+        "data/cluster-id",
+        "data/archive-active",
+        "data/zoo.cfg.dynamic.next",
+        "data/version-2/acceptedEpoch",
+        "data/version-2/currentEpoch",
+        "data/version-2/expectedLogDirId",
+        "log/version-2/ownLogDirId",
+        "log/version-2/durableZxid",
+    ] {
+        for_each_damage(&format!("member-1/{file}"), |ensemble, name| {
+            ensemble.members[0].start().unwrap();
+            ensemble.members[0].wait_for_line(&[name]).unwrap();
+        });
+    }
+}
+
+#[test]
+fn init_names_each_record_that_it_cannot_read() {
+    for_each_damage("restored/restored-from", |ensemble, name| {
+        init_restored(PROGRAM, ensemble.dir(), "file:///other", "").expect(1, name).unwrap();
+    });
+    for_each_damage("member-1/data/adoption-id", |ensemble, name| {
+        let init = "init member-1/zoo.cfg --id 1 --adopt p-1";
+        run(PROGRAM, ensemble.dir(), init).expect(1, name).unwrap();
+    });
+}
+
+#[test]
+fn init_stores_no_id_that_a_member_could_not_read() {
+    let ensemble = super::configure(PROGRAM.as_ref(), "S");
+    let dir = ensemble.dir();
+    fs::write(dir.join("empty"), "\n").unwrap();
+    for (option, code) in [("--cluster-id=", 2), ("--adopt=\t", 2), ("--adopt-file=empty", 1)] {
+        let init = format!("init member-1/zoo.cfg --id 1 {option}");
+        run(PROGRAM, dir, &init).expect(code, "one line of text").unwrap();
+    }
+    assert!(
+        ["cluster-id", "adoption-id"]
+            .iter()
+            .all(|name| !dir.join("member-1/data").join(name).exists())
+    );
+}
+
+#[test]
+fn a_member_that_cannot_read_its_proof_goes_on_archiving() {
+    for_each_damage("member-1/data/version-2/archive-id", |ensemble, name| {
+        ensemble.start_all().unwrap();
+        ensemble.members[0].wait_for_line(&[name]).unwrap();
+        create_archived(&ensemble.members[0], "/app/new");
+    });
+}
+
+#[test]
+fn an_observer_replaces_no_file_that_it_cannot_read() {
+    for file in ["observer.json", "zoo.cfg", "data/observation.json"] {
+        for_each_damage(&format!("observer/{file}"), |ensemble, name| {
+            let path = ensemble.dir().join("observer").join(file);
+            let garbage = fs::read(&path).unwrap();
+            let observer = Observer::new(PROGRAM.as_ref(), ensemble);
+            observer.run_once(&[]).unwrap().expect(1, name).unwrap();
+            assert_eq!(fs::read(path).unwrap(), garbage);
+        });
+    }
+}
+
+#[test]
+fn a_verification_names_each_object_of_an_archive_that_it_cannot_read() {
+    let ensemble = samples();
+    let dir = ensemble.dir();
+    for (archive, arguments) in [("archive", ARCHIVE), ("imported", "file://DIR/imported")] {
+        for path in files_below(&dir.join(archive)) {
+            let intact = fs::read(&path).unwrap();
+            fs::write(&path, GARBAGE[1]).unwrap();
+            let output = run(PROGRAM, dir, &format!("archive verify {arguments}"));
+            let name = path.file_name().unwrap().to_str().unwrap();
+            assert!(output.code != 0 && output.text.contains(name), "{name}: {output:?}");
+            fs::write(path, intact).unwrap();
+        }
+    }
+}
+
+#[test]
+fn an_archiver_reports_the_damaged_inventory_that_it_replaces() {
+    let mut ensemble = samples();
+    let objects = files_below(&ensemble.dir().join("archive"));
+    let inventory = objects.iter().find(|path| path.ends_with("inventory.json"));
+    fs::write(inventory.unwrap(), GARBAGE[1]).unwrap();
+    ensemble.start_all().unwrap();
+    wait_for_status(&ensemble.members[0], |status| {
+        status["verification"]["error"].to_string().contains("inventory.json")
+    });
+}
