@@ -40,6 +40,7 @@ const TEST_VARIABLES: &[&str] = &[
     "MERGE_",
     "NEXTEST_",
     "PROPTEST_",
+    "RECORD_RELEASE",
     "SIMULATION_",
     "ZABRA_DISK_",
     "ZOOKEEPER_CLASSPATH",

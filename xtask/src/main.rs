@@ -21,6 +21,7 @@ mod release;
 mod simulate;
 mod test;
 mod up;
+mod upgrades;
 
 use std::env;
 use std::ffi::OsString;

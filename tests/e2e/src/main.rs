@@ -38,7 +38,10 @@ fn main() -> ExitCode {
     if std::env::var_os("E2E_SHORT").is_none() {
         cases.extend(cases::OTHERS);
     }
-    cases.extend(std::env::var_os("E2E_PREVIOUS").map(|_| cases::UPGRADE));
+    let is_upgrade = std::env::var_os("UPGRADE_STEPS").is_some();
+    if is_upgrade {
+        cases = vec![cases::UPGRADE];
+    }
     let (schedule, trials) = schedule::schedule(&cases, &arguments);
     let run = |trials| harness::suite::run(&arguments, "root and Kubernetes", trials);
     if !harness::suite::is_requested(&arguments) {
@@ -50,7 +53,7 @@ fn main() -> ExitCode {
     }
     let suites = Environment::read().and_then(|environment| {
         let first = Suite::new(&environment, "")?;
-        if !schedule.contains(cases::INSTALL) {
+        if !schedule.contains(cases::INSTALL) && !is_upgrade {
             // The cluster may have the operator of `cargo xtask up`, whose images have another tag.
             operator::install(&first.kube, &environment)?;
         }

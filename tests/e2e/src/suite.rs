@@ -52,12 +52,15 @@ pub(crate) struct Suite {
 
 impl Suite {
     pub(crate) fn new(environment: &Environment, suffix: &str) -> Outcome<Self> {
-        let namespace = format!("e2e-{}{suffix}", process::id());
+        Self::in_namespace(environment, &format!("e2e-{}{suffix}", process::id()))
+    }
+
+    pub(crate) fn in_namespace(environment: &Environment, namespace: &str) -> Outcome<Self> {
         let directory =
             tempfile::Builder::new().prefix("e2e-").tempdir().map_err(|error| error.to_string())?;
         Ok(Self {
             environment: environment.clone(),
-            kube: Kube::new(environment, &namespace),
+            kube: Kube::new(environment, namespace),
             idle: None,
             changed_password: None,
             directory,

@@ -15,7 +15,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 use fs_err as fs;
 use local_cluster::prerequisites::{Prerequisite, debian, ensure_installed};
@@ -95,13 +95,8 @@ pub(crate) fn release(
         );
     }
     version::update_copies(&project.root, true)?;
-    let changelog = fs::read_to_string(project.root.join("CHANGELOG.md"))?;
-    let unreleased =
-        if options.tag.is_none() { notes::changes(&changelog, "Unreleased") } else { None };
-    let changes = notes::changes(&changelog, VERSION)
-        .or(unreleased)
-        .with_context(|| format!("CHANGELOG.md has no section for {VERSION}"))?;
-    let changes = notes::resolve_links(changes, options.source_url.as_deref());
+    let changes = crate::upgrades::changelog::of_this_version(&project.root)?;
+    let changes = notes::resolve_links(changes.trim(), options.source_url.as_deref());
     let evidence = crate::evidence::summary(&project.root)?;
 
     ensure_installed(project, progress, &PREREQUISITES)?;

@@ -74,14 +74,6 @@ fn verification(signer: Signer<'_>, plain_http: bool, images: &[ReleasedImage]) 
     )
 }
 
-/// The section of a changelog about a version.
-pub(super) fn changes<'a>(changelog: &'a str, version: &str) -> Option<&'a str> {
-    let heading = format!("## {version}");
-    let (_, rest) = changelog.split_once(&heading)?;
-    let (_, section) = rest.split_once('\n')?;
-    Some(section.split("\n## ").next().unwrap_or(section).trim())
-}
-
 /// Makes relative links start at `source_url`. Without it, they become text.
 pub(super) fn resolve_links(markdown: &str, source_url: Option<&str>) -> String {
     let mut parts = markdown.split("](");
@@ -103,14 +95,6 @@ pub(super) fn resolve_links(markdown: &str, source_url: Option<&str>) -> String 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_changes_of_a_version_end_before_the_next_version() {
-        let changelog = "# Changelog\n\n## 0.2.0, May\n\nNew.\n\n## 0.1.0\n\nOld.\n";
-        assert_eq!(changes(changelog, "0.2.0"), Some("New."));
-        assert_eq!(changes(changelog, "0.1.0"), Some("Old."));
-        assert_eq!(changes(changelog, "0.3.0"), None);
-    }
 
     #[test]
     fn the_notes_have_no_relative_links() {

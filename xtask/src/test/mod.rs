@@ -4,6 +4,7 @@ mod next_dialect;
 mod nextest;
 mod report;
 mod stages;
+mod upgrades;
 
 use std::thread;
 use std::time::Instant;
@@ -64,6 +65,8 @@ enum Stage {
     Download,
     /// Check the lints
     Clippy,
+    /// Check that no documented name of the last release has vanished without a word in the changelog
+    Surface,
     /// The tests of `cargo test`, with the simulated consensus and real ensembles
     Unit,
     /// Two minutes of seeds in the simulation of the whole server
@@ -92,6 +95,10 @@ enum Stage {
     Backup,
     /// Roll an ensemble to a build with one more capability, and back
     Dialect,
+    /// Roll an ensemble from the last release to this build, and back
+    Upgrade,
+    /// Upgrade the last release's chart under running ensembles, and roll it back
+    OperatorUpgrade,
     /// The test suites of the clients kazoo, go-zookeeper and Curator
     Suites,
     /// Curator's recipes, the C client, ClickHouse and the examples, while leaders are killed
@@ -135,12 +142,26 @@ const PHASES: [&[Lane]; 3] = {
         &[(0, &[Sessions, Simulation, Suites])],
         &[
             // Kubernetes has the shortest timeouts.
-            (0, &[Pages, Compose, Release, Up, E2e, Down]),
-            (5, &[Unit, Disks, Histories, Interop, Backup, Dialect, Applications, CargoTest]),
+            (0, &[Pages, Compose, Release, OperatorUpgrade, Up, E2e, Down]),
+            (
+                5,
+                &[
+                    Unit,
+                    Disks,
+                    Histories,
+                    Interop,
+                    Backup,
+                    Dialect,
+                    Upgrade,
+                    Applications,
+                    CargoTest,
+                ],
+            ),
             // These use the CPU all the time.
             (
                 10,
                 &[
+                    Surface,
                     Clippy,
                     Helm,
                     Merge,
@@ -163,7 +184,7 @@ impl Stage {
     fn form(self) -> Form {
         use Stage::*;
         match self {
-            Fmt | Build | Clippy | Unit => Form::Fast,
+            Fmt | Build | Clippy | Surface | Unit => Form::Fast,
             Download | Simulation | Disks | Interop | Histories | Conformance | Merge | Helm
             | Up | E2e => Form::Short,
             _ => Form::Full,
@@ -176,14 +197,19 @@ impl Stage {
         match self {
             E2e => &[Build, Up],
             Unit | Simulation | Disks | Interop | Histories | Conformance | Merge | Up
-            | Sessions | Backup | Dialect | Applications => &[Build],
+            | Sessions | Backup | Dialect | Applications | Surface | Upgrade | OperatorUpgrade => {
+                &[Build]
+            }
             _ => &[],
         }
     }
 
     fn needs_root(self) -> bool {
         use Stage::*;
-        matches!(self, Disks | Histories | Up | E2e | Pages | Compose | Release | Down)
+        matches!(
+            self,
+            Disks | Histories | Up | E2e | Pages | Compose | Release | OperatorUpgrade | Down
+        )
     }
 
     fn name(self) -> String {
@@ -196,7 +222,8 @@ impl TestOptions {
         let is_needed = |by: &Stage| *by == stage || by.needs().contains(&stage);
         let is_included = match (stage, self.only.is_empty()) {
             (Stage::Down, _) if !self.only.contains(&stage) => {
-                let with_cluster = [Stage::Pages, Stage::Release, Stage::Up, Stage::E2e];
+                let with_cluster =
+                    [Stage::Pages, Stage::Release, Stage::OperatorUpgrade, Stage::Up, Stage::E2e];
                 !self.keep && with_cluster.into_iter().any(|other| self.selects(other))
             }
             (_, true) => stage.form() <= self.form,

@@ -59,9 +59,9 @@ pub(super) fn report(outcomes: &[Outcome], total: Duration) -> String {
             Verdict::Skipped(reason) => (&mut skipped, format!("skipped: {reason}")),
         };
         *count += 1;
-        let _ = writeln!(text, "{:<13}{result}", outcome.stage.name());
+        let _ = writeln!(text, "{:<17}{result}", outcome.stage.name());
     }
-    let _ = writeln!(text, "{:<20}{:>8.1} s\n", "total", total.as_secs_f32());
+    let _ = writeln!(text, "{:<24}{:>8.1} s\n", "total", total.as_secs_f32());
     let stages = format!("{passed} passed, {failed} failed, {skipped} skipped");
     text + &format!("{test_count} tests passed; stages: {stages}\n")
 }

@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
-use fs_err as fs;
 use local_cluster::prerequisites::{self, GO, Prerequisite, debian};
 use local_cluster::progress::{Progress, Step};
 use local_cluster::project::Project;
 use local_cluster::tools::Tools;
 use local_cluster::{Cluster, command};
 
-use super::{Form, Stage, next_dialect, nextest};
+use super::{Form, Stage, next_dialect, nextest, upgrades};
 use crate::names::{VERSION, server_image};
 use crate::programs::{ACTIONLINT, CARGO_DENY, COSIGN, MDBOOK, Program, S3_SERVER, ZIZMOR};
 use crate::up::EXAMPLE;
+use crate::upgrades::surface;
 use crate::{
     argocd, bench, cargo, cert_manager, chart, fuzz, image, java, macos, pages, python, release,
     simulate,
@@ -90,6 +90,7 @@ impl Session<'_> {
                 let mut clippy = self.cargo(&["clippy", "--workspace", "--all-targets"]);
                 cargo::build(clippy.args(["--locked", "--", "-D", "warnings"]), log, step)
             }
+            Stage::Surface => surface::check(&project.root, &self.built("")),
             Stage::Unit => run(self.tests("all()")?),
             Stage::CargoTest => {
                 let mut tests = self.cargo(&["test", "--locked"]);
@@ -123,6 +124,8 @@ impl Session<'_> {
                 tests.env("ZABRA_NEXT_SERVER", next_dialect::build(project, progress, log, step)?);
                 run(tests)
             }
+            Stage::Upgrade => self.upgrade_on_machines(log, step),
+            Stage::OperatorUpgrade => self.upgrade_on_kubernetes(log),
             Stage::Histories => run(self.histories(log)?),
             Stage::Suites => self.suites(log, step),
             Stage::Applications => {
@@ -171,7 +174,7 @@ impl Session<'_> {
     }
 
     /// Another task in a new process, so that its output goes to the log of the stage.
-    fn xtask(&self, arguments: &[&str]) -> Result<Command> {
+    pub(super) fn xtask(&self, arguments: &[&str]) -> Result<Command> {
         let program = env::current_exe().context("find this program")?;
         let mut command = Command::new(program);
         command
@@ -182,7 +185,7 @@ impl Session<'_> {
         Ok(command)
     }
 
-    fn run_xtask(&self, arguments: &[&str], log: &Path) -> Result<()> {
+    pub(super) fn run_xtask(&self, arguments: &[&str], log: &Path) -> Result<()> {
         command::run_logged(&mut self.xtask(arguments)?, log)
     }
 
@@ -191,7 +194,7 @@ impl Session<'_> {
     }
 
     /// A file that [`Stage::Build`] has built.
-    fn built(&self, name: &str) -> PathBuf {
+    pub(super) fn built(&self, name: &str) -> PathBuf {
         self.project.target.join("debug").join(name)
     }
 
@@ -217,7 +220,7 @@ impl Session<'_> {
         Ok(tests)
     }
 
-    fn ignored_tests(&self, filter: &str) -> Result<Command> {
+    pub(super) fn ignored_tests(&self, filter: &str) -> Result<Command> {
         let mut tests = self.tests(filter)?;
         tests.arg("--run-ignored=only");
         Ok(tests)
@@ -278,6 +281,7 @@ impl Session<'_> {
             SESSIONS,
             BACKUP,
             DIALECT,
+            upgrades::TESTS,
             HISTORIES,
             CONFORMANCE,
             MERGE,
@@ -459,14 +463,14 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn e2e(&self, log: &Path) -> Result<()> {
+    /// The command that runs the end-to-end cases on the cluster.
+    pub(super) fn e2e_command(&self) -> Result<Command> {
         let Session { project, progress, .. } = *self;
         let cluster = Cluster::find(project, self.instance)?;
         let mut tests = Command::new(nextest::program(project, "e2e::e2e")?);
         self.configure(&mut tests);
         tests
             .args(["--ignored", "--nocapture"])
-            .args(env::var_os("E2E_ONLY"))
             .env("CARGO_MANIFEST_DIR", project.root.join("tests/e2e"))
             .env("E2E_KUBECONFIG", cluster.kubeconfig())
             .env("E2E_KUBECTL", cluster.tool("kubectl"))
@@ -479,6 +483,13 @@ impl Session<'_> {
             // For `$E2E_XTASK --instance $E2E_INSTANCE node stop 2`.
             .env("E2E_XTASK", env::current_exe().context("find this program")?)
             .env("E2E_INSTANCE", self.instance);
+        Ok(tests)
+    }
+
+    fn e2e(&self, log: &Path) -> Result<()> {
+        let Session { project, progress, .. } = *self;
+        let mut tests = self.e2e_command()?;
+        tests.args(env::var_os("E2E_ONLY"));
         if self.form >= Form::Full {
             self.ensure_installed(&[
                 debian("tcpdump", "tcpdump"),
@@ -506,27 +517,6 @@ impl Session<'_> {
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)
                 .env("ZABRA_SERVER", image::build_server(project, progress)?);
         }
-        if let Ok(revision) = env::var("E2E_PREVIOUS") {
-            let previous = self.check_out(&revision)?;
-            let images = image::build(&previous, self.progress)?;
-            cluster.import_images(&images.tar)?;
-            // Both archives have the version as a tag, and the last import gets it.
-            cluster.import_images(&image::build(self.project, self.progress)?.tar)?;
-            let [server, _] = images.references();
-            tests.env("E2E_PREVIOUS_IMAGE", server).env("E2E_PREVIOUS_PROJECT", previous.root);
-        }
         command::run_logged(&mut tests, log)
-    }
-
-    /// Copies a revision of this repository into the build directory.
-    fn check_out(&self, revision: &str) -> Result<Project> {
-        let git = |arguments: &[&str]| command::git(&self.project.root, arguments);
-        let commit = git(&["rev-parse", "--verify", revision])?;
-        let root = self.project.target.join("previous").join(commit.trim());
-        fs::create_dir_all(&root)?;
-        let archive = root.with_extension("tar");
-        git(&["archive", &format!("--output={}", archive.display()), revision])?;
-        tar::Archive::new(fs::File::open(archive)?).unpack(&root)?;
-        Ok(Project { target: root.join("target"), root, ..self.project.clone() })
     }
 }

@@ -237,8 +237,8 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
     ),
 ];
 
-/// Runs only if `E2E_PREVIOUS` names the Git revision of another build.
+/// The only case on its cluster, on which it installs the last release first.
 pub(crate) const UPGRADE: (&str, Case) = (
-    "an_ensemble_of_the_previous_build_is_upgraded_and_downgraded_while_writes_continue",
+    "an_upgrade_from_the_last_release_and_a_return_lose_no_write_no_session_no_login_and_no_limit",
     Alone(upgrade::run),
 );

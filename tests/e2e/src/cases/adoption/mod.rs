@@ -1,7 +1,7 @@
 //! Adopts running ensembles of Apache's server, while a writer and 200 sessions use the source's Service.
 
 mod page;
-mod source;
+pub(super) mod source;
 
 use super::users;
 use crate::crash_proxy::{CrashPoint, CrashProxy};

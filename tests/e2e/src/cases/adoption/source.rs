@@ -20,7 +20,7 @@ pub(super) const OBSERVER: &str = "zabra-observer";
 const PRAVEGA_RESOURCE: &str = "zookeeperclusters.zookeeper.pravega.io";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Source {
+pub(crate) enum Source {
     /// With logins and metrics.
     Bitnami,
     /// The same with TLS for clients and members, and with logins between members.
@@ -33,6 +33,8 @@ pub(super) enum Source {
     BitnamiOnClaim,
     Pinot,
     Pravega,
+    /// The same with the name that the samples of releases have.
+    PravegaAsDemo,
     /// pravega's layout without volumes, and with a long name.
     Solr,
 }
@@ -52,6 +54,7 @@ impl Source {
         match self {
             Self::Pinot => "pinot-zookeeper",
             Self::Pravega => PRAVEGA_NAME,
+            Self::PravegaAsDemo => crate::ensemble::NAME,
             Self::Solr => "product-catalogue-search-spain-solrcloud-zookeeper",
             _ => "zookeeper",
         }
@@ -74,18 +77,18 @@ impl Source {
     }
 
     pub(super) fn is_pravega(self) -> bool {
-        matches!(self, Self::Pravega | Self::Solr)
+        matches!(self, Self::Pravega | Self::PravegaAsDemo | Self::Solr)
     }
 
     /// Creates the source's objects.
-    pub(super) fn install(self, suite: &Suite) -> Outcome {
+    pub(crate) fn install(self, suite: &Suite) -> Outcome {
         let (file, release, claims): (_, _, &[&str]) = match self {
             Self::Bitnami | Self::BitnamiSecured | Self::BitnamiMutual | Self::BitnamiAlone => {
                 ("bitnami", "3.9.3", &["data"])
             }
             Self::BitnamiOnClaim => ("bitnami", "3.9.3", &[]),
             Self::Pinot => ("pinot", "3.9.3", &["data", "datalog"]),
-            Self::Pravega => ("pravega", "3.7.1", &["data"]),
+            Self::Pravega | Self::PravegaAsDemo => ("pravega", "3.7.1", &["data"]),
             Self::Solr => ("pravega", "3.7.1", &[]),
         };
         suite.xtask(&["load-apache", release])?;
@@ -117,7 +120,7 @@ impl Source {
             Self::BitnamiAlone => install_release(suite, "zookeeper", &with_defaults(&manifest)),
             Self::BitnamiOnClaim => install_on_claim(suite, &with_defaults(&manifest)),
             Self::Pinot => install_release(suite, "pinot", &manifest),
-            Self::Pravega | Self::Solr => {
+            Self::Pravega | Self::PravegaAsDemo | Self::Solr => {
                 self.install_with_owner(suite, &manifest.replace(PRAVEGA_NAME, self.name()))
             }
         }
@@ -146,7 +149,7 @@ impl Source {
     }
 
     /// Removes pravega's finalizer, which would keep the namespace for ever.
-    pub(super) fn release(self, suite: &Suite) -> Outcome {
+    pub(crate) fn release(self, suite: &Suite) -> Outcome {
         if !self.is_pravega() {
             return Ok(());
         }
