@@ -132,9 +132,7 @@ fn stored_config(config_map: ConfigMap) -> Result<StoredConfig, Unreadable> {
     let file = |name: &str| files?.get(name).map(String::as_str);
     let empty_disk_voters = file(BOOTSTRAP_FILE).unwrap_or_default();
     Ok(StoredConfig {
-        membership: stored::parse(files, ZOO_CFG_FILE, |text| {
-            Membership::parse(text).ok_or("it has no valid list of servers")
-        })?,
+        membership: stored::parse(files, ZOO_CFG_FILE, listed_members)?.flatten(),
         peer_tls: file(ZOO_CFG_FILE).map(peer_tls_in),
         peer_login: file(ZOO_CFG_FILE).map(peer_login_in),
         changed: last_change(&config_map.metadata),
@@ -145,6 +143,16 @@ fn stored_config(config_map: ConfigMap) -> Result<StoredConfig, Unreadable> {
                 .ok_or("it is no consent with a time, or `bootstrap` beside it lists no servers")
         })?,
     })
+}
+
+/// The members in the operator's zoo.cfg. An ensemble that was stopped before its first quorum has none.
+fn listed_members(zoo_cfg: &str) -> Result<Option<Membership>, &'static str> {
+    let has = |start: &str| zoo_cfg.lines().any(|line| line.starts_with(start));
+    match Membership::parse(zoo_cfg) {
+        None if has("server.") => Err("its list of servers is invalid"),
+        None if !has("dataDir=") => Err("it has no dataDir"),
+        members => Ok(members),
+    }
 }
 
 fn service(Service { spec, status, .. }: Service) -> ServiceView {

@@ -366,6 +366,24 @@ async fn an_ensemble_that_formed_unobserved_and_was_stopped_starts_with_its_old_
     run_history(&mut new_cluster(5, 0), &events).await;
 }
 
+/// Its zoo.cfg lists no server meanwhile.
+#[tokio::test]
+async fn an_ensemble_that_was_stopped_before_its_first_quorum_starts() {
+    use Event::{ChangeTemplate, Pod, Reconcile, Scale, Tick};
+    let pass = |age, writes| Reconcile { age, writes };
+    let mut events =
+        vec![Scale(0, 2), pass(1, None), pass(0, None), pass(1, Some(2)), pass(1, Some(2))];
+    events.extend([
+        Scale(0, 0),
+        pass(0, Some(2)),
+        Pod(PodEvent::Delete, 99),
+        ChangeTemplate { works: true },
+    ]);
+    events.extend([pass(4, Some(1)), pass(2, Some(2)), pass(1, None), pass(1, None), Scale(3, 2)]);
+    events.extend([pass(0, None), Scale(2, 1), pass(1, None), pass(0, None), Tick(9)]);
+    run_history(&mut new_cluster(1, 0), &events).await;
+}
+
 /// The operator crashes between the deletions of a claim and of its pod.
 #[tokio::test]
 async fn a_voter_whose_claim_is_being_deleted_does_not_count_for_the_next_replacement() {

@@ -86,7 +86,7 @@ fn no_ensemble_starts_empty_beside_an_archive_that_has_data_or_is_unreadable() {
     let copy = configured(bucket.path());
     fails(&copy.members[0].dir, &REBUILD.replace("demo", "staging"), "another name or namespace");
     fs::remove_file(history(bucket.path()).join("inventory.json")).unwrap();
-    fails(dir, REBUILD, "inventory is missing");
+    fails(dir, REBUILD, "no intact inventory.json");
 }
 
 #[test]

@@ -186,6 +186,7 @@ impl State {
         self.objects.retain(|path, object| {
             !path.contains("claims/")
                 || object["metadata"]["deletionTimestamp"].is_null()
+                || object["metadata"]["finalizers"].is_null()
                 || pods.contains(&index_of(path))
         });
         self.run_stateful_set(STATEFUL_SET, 0);

@@ -6,7 +6,6 @@
 
 use crate::error::StorageError;
 use crate::files;
-use std::io;
 use std::path::Path;
 use zk_protocol::ids::{Epoch, Zxid};
 
