@@ -388,6 +388,8 @@ impl Objects {
                     markers.extend(Object::parse(name, 0));
                 } else if let Some(object) = Object::parse(&name, meta.size) {
                     catalog.insert(object);
+                } else {
+                    catalog.unknown.insert(name);
                 }
             })?;
         }

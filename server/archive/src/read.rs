@@ -116,8 +116,8 @@ impl Archive {
         &self.catalog
     }
 
-    /// The session journals that can name the authors of the transactions between two times. Each
-    /// is downloaded when the iterator reaches it.
+    /// The session journals that can name the authors of the transactions between two times, with
+    /// their names. Each is downloaded when the iterator reaches it.
     ///
     /// # Errors
     /// [`ArchiveError::Storage`].
@@ -125,7 +125,7 @@ impl Archive {
         &self,
         since: WallMs,
         until: WallMs,
-    ) -> Result<impl ExactSizeIterator<Item = Result<Vec<u8>>>> {
+    ) -> Result<impl ExactSizeIterator<Item = Result<(String, Vec<u8>)>>> {
         const CLOCK_MARGIN_MS: i64 = 3_600_000;
         let entry_age_max_ms = JOURNAL_RENEWAL_INTERVAL.as_millis() as i64 + CLOCK_MARGIN_MS;
         let mut journals = self.objects.list_journals()?;
@@ -136,7 +136,10 @@ impl Archive {
                 && journal.uploaded.0 >= since.0.saturating_sub(entry_age_max_ms)
         });
         let names = journals.into_keys();
-        Ok(names.map(|name| Ok(unless_damaged(self.objects.get_small(&name))?.unwrap_or_default())))
+        Ok(names.map(|name| {
+            let lines = unless_damaged(self.objects.get_small(&name))?;
+            Ok((name, lines.unwrap_or_default()))
+        }))
     }
 }
 

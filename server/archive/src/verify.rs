@@ -53,6 +53,15 @@ impl Archive {
         all
     }
 
+    /// A warning for each object among the snapshots and logs whose name this release can't read.
+    pub fn unknown_objects(&self) -> impl Iterator<Item = String> {
+        let problem = "has an unknown name, so it is not verified, restored or deleted";
+        self.catalog
+            .unknown
+            .iter()
+            .map(|name| self.lost(&name.escape_debug().to_string(), problem).to_string())
+    }
+
     /// Downloads and decodes objects without building a tree, and returns the error of each bad one.
     /// Damaged objects then count as missing in the catalog. Ends early only if the storage stops
     /// answering. `progress` gets the bytes that are done, and their total.

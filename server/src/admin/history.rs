@@ -263,13 +263,24 @@ pub(super) fn read_journal(
 ) -> Outcome {
     let Query(query) = Query::<JournalQuery>::try_from_uri(uri)?;
     let sessions: HashSet<_> = query.sessions.split(',').collect();
-    let send_lines = |file: &[u8]| {
-        for line in String::from_utf8_lossy(file).lines() {
-            // A crash may have left half a line.
-            let entry = serde_json::from_str::<JournalEntry>(line);
-            if entry.is_ok_and(|entry| sessions.contains(entry.session.as_str())) {
-                sink.send(&Item::Session(line.to_owned()));
+    let send_lines = |name: &str, file: &[u8]| {
+        let mut damaged = 0;
+        for line in String::from_utf8_lossy(file).split_inclusive('\n') {
+            match serde_json::from_str::<JournalEntry>(line) {
+                Ok(entry) if sessions.contains(entry.session.as_str()) => {
+                    sink.send(&Item::Session(line.trim_end().to_owned()));
+                }
+                Ok(_) => {}
+                // A crash may have left half a line.
+                Err(_) => damaged += usize::from(line.ends_with('\n')),
             }
+        }
+        if damaged > 0 {
+            tracing::warn!(
+                name,
+                damaged,
+                "can't read lines of a session journal, so authors are missing"
+            );
         }
     };
     if query.archive {
@@ -277,16 +288,17 @@ pub(super) fn read_journal(
         let files = archive.read_sessions(WallMs(query.since), WallMs(query.until))?;
         let total = files.len() as f64;
         for (done, file) in files.enumerate() {
-            send_lines(&file?);
+            let (name, lines) = file?;
+            send_lines(&name, &lines);
             sink.report("reading session journals", done as f64 / total)?;
         }
         return Ok(());
     }
     let journal = context.frontend.journal.as_ref().ok_or("the server has no disk")?;
     for path in journal.files()? {
-        match fs::read(path) {
+        match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            file => send_lines(&file?),
+            file => send_lines(&path.to_string_lossy(), &file?),
         }
     }
     Ok(())

@@ -173,6 +173,7 @@ impl Input {
                 for damage in archive.listed_damage(scope) {
                     warnings.add(damage.to_string());
                 }
+                archive.unknown_objects().for_each(|unknown| warnings.add(unknown));
                 if let Some(doubt) = self.expectation.check(&archive)? {
                     warnings.add(doubt);
                 }
@@ -346,7 +347,7 @@ impl Verify {
     fn run(self, out: &mut dyn Write) -> Result<Verdict, PrintError> {
         let mut archive = Archive::open(&self.access.at(self.url))?;
         let doubt = self.expectation.check(&archive)?;
-        doubt.iter().cloned().for_each(warn);
+        doubt.iter().cloned().chain(archive.unknown_objects()).for_each(warn);
         let scope = if self.latest { Scope::Newest } else { Scope::All };
         let mut errors = archive.listed_damage(scope);
         let (mut progress, mut bytes) = (None, 0);

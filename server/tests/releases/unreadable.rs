@@ -2,6 +2,7 @@
 
 use super::{ARCHIVE, PROGRAM, init_restored, releases, run, with_samples};
 use crate::backup::archiver::{create_archived, wait_for_status};
+use harness::http::SUPERUSER;
 use harness::{Ensemble, Observer};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -125,4 +126,33 @@ fn an_archiver_reports_the_damaged_inventory_that_it_replaces() {
     wait_for_status(&ensemble.members[0], |status| {
         status["verification"]["error"].to_string().contains("inventory.json")
     });
+}
+
+#[test]
+fn the_tools_name_an_object_of_an_archive_whose_name_they_cannot_read() {
+    let ensemble = samples();
+    let dir = ensemble.dir();
+    let objects = files_below(&dir.join("archive"));
+    let snapshot = objects.iter().find(|path| path.parent().unwrap().ends_with("snapshots"));
+    fs::write(snapshot.unwrap().with_file_name("later.zstd"), "").unwrap();
+    for command in ["verify", "list"] {
+        let output = run(PROGRAM, dir, &format!("archive {command} {ARCHIVE}"));
+        assert!(output.text.contains("snapshots/later.zstd has an unknown name"), "{output:?}");
+    }
+    run(PROGRAM, dir, &format!("archive verify {ARCHIVE}")).expect(0, "").unwrap();
+}
+
+#[test]
+fn a_member_names_a_session_journal_that_it_cannot_read() {
+    let mut ensemble = samples();
+    let journal = files_below(&ensemble.dir().join("member-1/data/sessions")).remove(0);
+    fs::write(&journal, GARBAGE[1]).unwrap();
+    ensemble.start_all().unwrap();
+    let member = &ensemble.members[0];
+    let page = "/commands/session_journal?since=0&until=0&sessions=0x1&archive=false";
+    assert_eq!(
+        member.admin_request("GET", page).authorization(SUPERUSER).send().unwrap().status,
+        200
+    );
+    member.wait_for_line(&[journal.to_str().unwrap(), "authors are missing"]).unwrap();
 }

@@ -128,6 +128,15 @@ fn members_listen_only_on_loopback_and_only_the_user_can_read_the_password() {
 }
 
 #[test]
+fn a_damaged_record_of_a_running_dev_leads_to_no_other_server() {
+    let user = Developer::new();
+    let _dev = start_dev(user.dev());
+    fs::write(user.state("dev.json"), "{").unwrap();
+    let (code, _, errors) = run(&mut user.zk("shell ls /"));
+    assert!(code == 2 && errors.contains("dev.json"), "{code}: {errors}");
+}
+
+#[test]
 fn a_port_in_use_is_reported_before_a_member_starts() {
     let user = Developer::new();
     let port = user.port + PORTS - 1;

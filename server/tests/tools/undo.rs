@@ -423,7 +423,7 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
     let is_archived = || {
         let archive = Archive::open(&location).unwrap();
         let mut files = archive.read_sessions(now(), now()).unwrap();
-        let has_client = files.any(|file| file.unwrap().ends_with(b"\n"));
+        let has_client = files.any(|file| file.unwrap().1.ends_with(b"\n"));
         has_client && archive.catalog().highest_zxid().0 >= deleted.zxid
     };
     wait_until("the uploads", PATIENCE, is_archived).unwrap();

@@ -83,7 +83,8 @@ impl Target {
         if self.kubernetes().is_none() && self.observer.is_none() && !self.is_superuser() {
             target.deselect(&["--user", "--password-file"]);
             target.selection.retain(|word| word != "--digest");
-            let uses_dev = target.selection.is_empty() && DevEnsemble::find().is_some();
+            let uses_dev =
+                target.selection.is_empty() && matches!(DevEnsemble::find(), Ok(Some(_)));
             if !uses_dev {
                 target.selection.extend(["--user", SUPERUSER].map(str::to_owned));
             }

@@ -3,6 +3,7 @@
 //! The record is valid only while `dev` holds the lock of its file. The kernel releases the lock
 //! when `dev` ends, so a remaining file never leads a tool to another server on the same ports.
 
+use super::TargetError;
 use crate::state_dir::{create_state_dir, open_private, state_dir};
 use serde::{Deserialize, Serialize};
 use std::fs::{File, TryLockError};
@@ -32,11 +33,16 @@ impl DevEnsemble {
     /// Where all members listen.
     pub const HOST: &str = "127.0.0.1";
 
-    /// The ensemble of this user's running `dev`.
-    pub(super) fn find() -> Option<Self> {
-        let file = File::open(state_dir().ok()?.join(FILE)).ok()?;
-        is_claimed(&file).then_some(())?;
-        serde_json::from_str(&io::read_to_string(file).ok()?).ok()
+    /// The ensemble of this user's running `dev`. Its damaged record is an error, because the command would go to
+    /// another server otherwise.
+    pub(super) fn find() -> Result<Option<Self>, TargetError> {
+        let path = state_dir().ok().map(|dir| dir.join(FILE));
+        let file = path.as_ref().and_then(|path| File::open(path).ok()).filter(is_claimed);
+        let read = |(path, file)| {
+            serde_json::from_reader(io::BufReader::new(file))
+                .map_err(|error| TargetError::DevRecord(path, error))
+        };
+        path.zip(file).map(read).transpose()
     }
 
     /// Writes and locks the record. Fails if another `dev` holds the lock. Tools find this ensemble
@@ -61,7 +67,7 @@ impl DevEnsemble {
 
     /// Fails if `dev` has stopped since this ensemble was found.
     pub(super) fn ensure_running(&self) -> io::Result<()> {
-        if Self::find().is_some_and(|current| current.password == self.password) {
+        if matches!(Self::find(), Ok(Some(current)) if current.password == self.password) {
             return Ok(());
         }
         let text = "`dev` has stopped, and another program has its port";

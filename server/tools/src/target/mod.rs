@@ -64,6 +64,8 @@ pub enum TargetError {
     PasswordFile(PathBuf, io::Error),
     #[error("can't read {}: {}; --observer takes the directory of `zabra observe`, and needs the same Unix user", .0.display(), .1)]
     NoObserver(PathBuf, io::Error),
+    #[error("can't read {}: {}; restart `zabra dev`, or use --server", .0.display(), .1)]
+    DevRecord(PathBuf, serde_json::Error),
     #[error("the observer of {} does not run; start it again with `zabra observe`", .0.display())]
     ObserverStopped(PathBuf),
     #[error("{0} refuses the superuser's login; check the user and the password")]
@@ -96,6 +98,7 @@ impl TargetError {
             Self::Tls(_)
             | Self::NoPassword
             | Self::PasswordFile(..)
+            | Self::DevRecord(..)
             | Self::PasswordNeedsTls(_) => Exit::Usage,
             Self::NotSuperuser(_)
             | Self::Unproven(_)

@@ -99,7 +99,7 @@ impl<T: ClientTls + 'static, M: FindMember> Location for AddressOptions<T, M> {
             self.admin = vec![MemberAddress::at(ObserverRecord::HOST, observer.admin_port, false)];
         }
 
-        let local = self.default_to_local();
+        let local = self.find_local()?.and_then(|local| self.default_to(local));
         // A person who names a user does not mean the local superuser.
         let local = if self.client.user.is_none() { local } else { None };
         let login =
@@ -125,14 +125,17 @@ impl<T: ClientTls + 'static, M: FindMember> AddressOptions<T, M> {
         words
     }
 
-    /// Sets `--server` and `--admin` to the addresses of `dev` or the installed member, and returns
-    /// which one it found. `None` if there is neither, or if an option describes other servers.
-    fn default_to_local(&mut self) -> Option<Local> {
+    /// `dev` or the installed member. `None` if there is neither, or if an option describes other servers.
+    fn find_local(&self) -> Result<Option<Local>, TargetError> {
         let has_tls = self.client.tls || self.client.cacert.is_some() || self.client.cert.is_some();
         if self.server.is_some() || !self.admin.is_empty() || has_tls {
-            return None;
+            return Ok(None);
         }
-        let local = DevEnsemble::find().map(Local::Dev).or_else(|| M::find().map(Local::Member))?;
+        Ok(DevEnsemble::find()?.map(Local::Dev).or_else(|| M::find().map(Local::Member)))
+    }
+
+    /// Sets `--server` and `--admin` to the addresses of `local`.
+    fn default_to(&mut self, local: Local) -> Option<Local> {
         let (name, servers, admins) = match &local {
             Local::Dev(dev) => (
                 "the ensemble of `dev`",
