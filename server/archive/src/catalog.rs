@@ -96,7 +96,7 @@ pub struct Catalog {
     pub(crate) segments: BTreeSet<Object>,
     /// Objects that failed a verification, and lost snapshots. No restore uses them.
     pub damaged: BTreeSet<Object>,
-    /// The names among them that describe no object.
+    /// The listed names that describe neither a snapshot nor a segment.
     pub(crate) unknown: BTreeSet<String>,
     /// At this time, the ensemble had no later transaction than this one.
     pub(crate) heartbeat: Option<Position>,

@@ -577,7 +577,7 @@ mod tests {
         let stored = fs::read(dir.path().join(objects.path("a"))).unwrap();
         let is_accepted = |name, len| {
             fs::write(dir.path().join(objects.path(name)), &stored[..len]).unwrap();
-            objects.get_small(name).is_ok()
+            unless_damaged(objects.get_small(name)).unwrap().is_some()
         };
         assert!(is_accepted("a", stored.len()));
         assert!(!is_accepted("b", stored.len()));
