@@ -577,4 +577,9 @@ async fn an_unusable_password_is_reported_and_not_replaced() {
     let (reason, message) = reconcile_user(&cluster).await;
     assert!(reason == "InvalidField" && message.contains("line break"), "{message}");
     assert_eq!(secret(&cluster, "password"), "typed\n");
+
+    // The operator does not watch Secrets, so only its next pass sees a correction.
+    let resource: ZooKeeperUser = serde_json::from_value(cluster.object(USER)).expect("a user");
+    let delay = cluster.operator.reconcile_user(&resource).await.expect("a pass");
+    assert!(delay.as_secs() <= 30, "{delay:?}");
 }

@@ -402,3 +402,16 @@ fn check_log(config: &ServerConfig, image: Image) -> Result<()> {
         _ => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_that_cannot_be_listed_does_not_count_as_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        assert!(!has_file(dir.path(), "").unwrap());
+        symlink(VERSION_DIR, dir.path().join(VERSION_DIR)).unwrap();
+        assert!(has_file(dir.path(), "").unwrap_err().to_string().contains(VERSION_DIR));
+    }
+}

@@ -102,7 +102,26 @@ fn an_archive_in_use_is_not_taken_over_without_a_person_even_after_its_writer_st
 
     drop(old);
     fails(dir, REBUILD, "was seen to write");
-    fs::remove_file(dir.join("data/archive-in-use")).unwrap();
+    let marker = dir.join("data/archive-in-use");
+    for garbage in [&b""[..], b"\x01garbage", b"\xff\xfe"] {
+        fs::write(&marker, garbage).unwrap();
+        fails(dir, REBUILD, "was seen to write");
+    }
+    fs::remove_file(marker).unwrap();
+    assert!(succeeds(dir, REBUILD).contains("restored"));
+}
+
+#[test]
+fn an_archive_with_a_damaged_heartbeat_is_not_taken_over_without_a_person() {
+    let bucket = harness::scratch().unwrap();
+    create_archived(&started(bucket.path()).members[0], "/data");
+    let heartbeat = history(bucket.path()).join("heartbeat.json");
+    fs::write(&heartbeat, "garbage").unwrap();
+    let new = configured(bucket.path());
+    let dir = &new.members[0].dir;
+    fails(dir, REBUILD, "delete it if no ensemble writes this archive");
+
+    fs::remove_file(heartbeat).unwrap();
     assert!(succeeds(dir, REBUILD).contains("restored"));
 }
 

@@ -3,9 +3,16 @@
 use super::{ARCHIVE, PROGRAM, init_restored, releases, run, with_samples};
 use crate::backup::archiver::{create_archived, wait_for_status};
 use harness::http::SUPERUSER;
-use harness::{Ensemble, Observer};
+use harness::wire::code;
+use harness::{Client, Connect, Ensemble, Observer, Programs};
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
+use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
+use zk_storage::{SnapshotOptions, save_snapshot};
+use zk_tree::{Database, SECRET_NODE, Watches};
 
 const GARBAGE: [&[u8]; 3] = [b"", b"\x01garbage\n", b"\xff\xfe"];
 
@@ -19,6 +26,11 @@ fn samples() -> Ensemble {
 fn files_below(dir: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
+}
+
+/// Creates a file that not even root can read: a link to itself.
+fn create_unreadable(path: &Path) {
+    symlink(path.file_name().unwrap(), path).unwrap();
 }
 
 /// Replaces a file by each kind of garbage in turn, and passes its name to `check`.
@@ -155,4 +167,59 @@ fn a_member_names_a_session_journal_that_it_cannot_read() {
         200
     );
     member.wait_for_line(&[journal.to_str().unwrap(), "authors are missing"]).unwrap();
+}
+
+#[test]
+fn an_archiver_names_a_session_journal_that_it_cannot_read() {
+    let mut ensemble = samples();
+    ensemble.start_all().unwrap();
+    create_unreadable(&ensemble.dir().join("member-1/data/sessions/17.jsonl"));
+    wait_for_status(&ensemble.members[0], |status| status.to_string().contains("17.jsonl"));
+}
+
+#[test]
+fn a_member_does_not_start_if_it_cannot_tell_whether_its_disk_was_adopted() {
+    let mut ensemble = samples();
+    create_unreadable(&ensemble.dir().join("member-1/data/version-2/adopted"));
+    ensemble.members[0].start().unwrap();
+    ensemble.members[0].wait_for_line(&["can't read", "version-2/adopted"]).unwrap();
+}
+
+#[test]
+fn doctor_names_a_snapshot_and_a_directory_that_it_cannot_read() {
+    let ensemble = samples();
+    let dir = ensemble.dir();
+    create_unreadable(&dir.join("member-1/data/version-2/snapshot.1"));
+    let output = run(PROGRAM, dir, "doctor --data-dir member-1/data --data-log-dir member-1/log");
+    assert!(output.text.contains("version-2/snapshot.1:"), "{output:?}");
+
+    create_unreadable(&dir.join("version-2"));
+    run(PROGRAM, dir, "doctor --data-dir .").expect(1, "can't read").unwrap();
+}
+
+#[test]
+fn a_leader_does_not_replace_keys_of_session_passwords_that_it_cannot_read() {
+    let mut database = Database::new();
+    let (client_id, zxid) = (SessionId(0), Zxid(1));
+    let header = TxnHeader { client_id, cxid: Xid(0), zxid, time: WallMs(1), op: OpCode::CREATE };
+    let txn = Txn::Create {
+        path: SECRET_NODE.into(),
+        data: Some(b"\x09of a later release".into()),
+        acl: Vec::new().into(),
+        ephemeral: false,
+        parent_cversion: 0,
+    };
+    database.apply(&TxnEntry { header, txn, digest: None }, &mut Vec::new(), &mut Watches::new());
+
+    let programs = Programs::ours(PROGRAM);
+    let mut ensemble = Ensemble::configure(&programs, "S", "keyedPasswordsDelayMs=0\n").unwrap();
+    let snapshots = ensemble.members[0].dir.join("data/version-2");
+    fs::create_dir_all(&snapshots).unwrap();
+    save_snapshot(&snapshots, zxid, &database.freeze(), SnapshotOptions::default()).unwrap();
+    ensemble.start_all().unwrap();
+    let member = &ensemble.members[0];
+    let mut client = Client::connect(member.client, &Connect::default()).unwrap();
+    assert_eq!(client.create("/after", b"", 0).unwrap(), code::OK);
+    assert_eq!(member.find_log_with(SECRET_NODE.as_bytes()), None);
+    member.wait_for_line(&["can't read", SECRET_NODE]).unwrap();
 }

@@ -187,6 +187,12 @@ fn a_quota_is_enforced_and_leaves_no_nodes_when_deleted() {
         > ls /zookeeper/quota
         []",
     );
+    for node in ["zookeeper_limits", "zookeeper_stats"] {
+        let damage = format!("setquota -N 9 /a/b\nset /zookeeper/quota/a/b/{node} garbage");
+        assert_fails(script(&ensemble, &format!("{damage}\ncreate /a/b/e")), "MarshallingError");
+        assert_fails(script(&ensemble, "listquota /a/b"), node);
+        check(&ensemble, "> delquota /a/b");
+    }
     let masked = "addauth digest a:b\nsetAcl /zookeeper/quota auth::cdrw\nsetquota -n 1 /a";
     assert_exits(5, script(&ensemble, masked), "needs the permission `a`");
 }
@@ -424,6 +430,9 @@ fn a_terminal_has_completion_and_a_history_without_passwords() {
     terminal.send("sync\rversion\rquit\r");
     terminal.wait_for("CLI version");
     assert!(terminal.wait_for_exit().success());
+
+    fs::write(&history, b"\xff\n").unwrap();
+    Terminal::start(shell(&ensemble, ""), 200, 60).wait_for("zabra/history");
 }
 
 #[test]

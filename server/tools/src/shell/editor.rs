@@ -19,9 +19,10 @@ pub(super) type Editor = rustyline::Editor<Completion, FileHistory>;
 pub(super) fn new_editor() -> rustyline::Result<Editor> {
     let config = Config::builder().completion_type(CompletionType::List);
     let mut editor = Editor::with_config(config.max_history_size(HISTORY_LINES)?.build())?;
-    if let Some(file) = history_file() {
-        // There is none at the first start.
-        drop(editor.load_history(&file));
+    if let Some(file) = history_file().filter(|file| file.exists())
+        && let Err(error) = editor.load_history(&file)
+    {
+        eprintln!("warning: can't read {}: {error}", file.display());
     }
     Ok(editor)
 }

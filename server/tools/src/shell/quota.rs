@@ -26,6 +26,10 @@ fn changed(mut limits: StatsTrack, changes: [Option<i64>; 4]) -> Vec<u8> {
     limits.to_data().into_bytes()
 }
 
+fn no_quota<T>(path: &str) -> Outcome<T> {
+    refuse_as(Exit::NotFound, format!("{path} has no quota"))
+}
+
 impl Executor<'_> {
     /// The content and the version of a node with limits or counts. `None` if the node does not
     /// exist.
@@ -33,15 +37,16 @@ impl Executor<'_> {
         let Some((data, stat)) = unless(ErrorCode::NO_NODE, self.session.data(node).await)? else {
             return Ok(None);
         };
-        let counts = StatsTrack::parse(&data.unwrap_or_default());
-        Ok(Some((counts.unwrap_or_default(), stat.version)))
+        match StatsTrack::parse(&data.unwrap_or_default()) {
+            Some(counts) => Ok(Some((counts, stat.version))),
+            None => refuse(format!("can't read {node}: delete the quota, and set it again")),
+        }
     }
 
     /// The limits of the quota on `path`, and the version of their node. Fails if there is no
     /// quota.
     async fn read_limits(self, path: &str) -> Outcome<(StatsTrack, i32)> {
-        let limits = self.read_counts(&limit_path(path)).await?;
-        limits.map_or_else(|| refuse_as(Exit::NotFound, format!("{path} has no quota")), Ok)
+        self.read_counts(&limit_path(path)).await?.map_or_else(|| no_quota(path), Ok)
     }
 
     /// Changes the limits of a quota, or creates the quota's nodes. Refuses nested quotas.
@@ -114,14 +119,17 @@ impl Executor<'_> {
     /// ancestors.
     pub(super) async fn delete_quota(self, quota: DelQuota) -> Outcome {
         let (path, session) = (&quota.node.path, self.session);
-        let (node, (limits, version)) = (limit_path(path), self.read_limits(path).await?);
+        let node = limit_path(path);
         let selected = [quota.nodes, quota.bytes, quota.hard_nodes, quota.hard_bytes];
         if selected.contains(&true) {
+            let (limits, version) = self.read_limits(path).await?;
             let changes = selected.map(|is_removed| is_removed.then_some(NO_LIMIT));
             session.set_data(&node, Some(&changed(limits, changes)), version).await?;
             return Ok(());
         }
-        session.delete(&node, version).await?;
+        if unless(ErrorCode::NO_NODE, session.delete(&node, -1).await)?.is_none() {
+            return no_quota(path);
+        }
         unless(ErrorCode::NO_NODE, session.delete(&stat_path(path), -1).await)?;
         for parent in ancestors(&node).rev().take_while(|node| *node != QUOTA_ROOT) {
             unless(ErrorCode::NOT_EMPTY, session.delete(parent, -1).await)?;
