@@ -147,10 +147,11 @@ fn stored_config(config_map: ConfigMap) -> Result<StoredConfig, Unreadable> {
 
 /// The members in the operator's zoo.cfg. An ensemble that was stopped before its first quorum has none.
 fn listed_members(zoo_cfg: &str) -> Result<Option<Membership>, &'static str> {
-    let has = |start: &str| zoo_cfg.lines().any(|line| line.starts_with(start));
-    match Membership::parse(zoo_cfg) {
-        None if has("server.") => Err("its list of servers is invalid"),
-        None if !has("dataDir=") => Err("it has no dataDir"),
+    let lines = |start: &'static str| zoo_cfg.lines().filter(move |line| line.starts_with(start));
+    let servers = Vec::from_iter(lines("server."));
+    match Membership::parse(&servers.join("\n")) {
+        None if !servers.is_empty() => Err("its list of servers is invalid"),
+        None if lines("dataDir=").next().is_none() => Err("it has no dataDir"),
         members => Ok(members),
     }
 }

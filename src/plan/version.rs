@@ -25,12 +25,9 @@ fn parse(text: &str) -> Option<Version> {
     numbers.next().is_none().then_some(version)
 }
 
-/// The version in an image's tag. None if the tag is no version or the image has a digest.
+/// The version in an image's tag. None if the tag is no version.
 pub(crate) fn of_image(image: &str) -> Option<Version> {
-    let name = image.rsplit('/').next()?;
-    if name.contains('@') {
-        return None;
-    }
+    let name = image.split('@').next()?.rsplit('/').next()?;
     let (_, tag) = name.split_once(':')?;
     // Builds of one version, such as `0.1.0-4f2a`, have the same disk format.
     parse(tag.split('-').next()?)
@@ -123,6 +120,7 @@ mod tests {
             ("registry:5000/zookeeper", None),
             ("zookeeper:latest", None),
             ("zookeeper@sha256:00", None),
+            ("registry:5000/zabra:0.4.0@sha256:00", Some("0.4.0")),
         ] {
             let parsed = of_image(image).map(|version| version.to_string());
             assert_eq!(parsed.as_deref(), version, "{image}");

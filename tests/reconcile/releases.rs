@@ -264,3 +264,11 @@ async fn the_release_changes_no_pod_without_consent_if_it_refuses_the_stored_spe
     });
     update(&mut cluster).await;
 }
+
+#[tokio::test]
+async fn a_setting_that_is_named_like_the_memberships_version_is_not_taken_for_damage() {
+    let mut cluster = TestCluster::ready(json!({"replicas": 3})).await;
+    cluster.set("config", json!({"version": "3.9"}));
+    cluster.settle_ready().await;
+    assert!(cluster.config_file("zoo.cfg").contains("version=3.9"));
+}
