@@ -19,6 +19,12 @@ pub struct DynamicConfig {
     pub stem: Option<PathBuf>,
     /// The file that the ensemble was read from, unless that is zoo.cfg.
     pub file: Option<PathBuf>,
+    /// The members that the configuration lists, if it does not name `file` and that has others. The
+    /// data must not contradict `file` then.
+    pub superseded: Option<Ensemble>,
+    /// The stored first list that an edit of zoo.cfg has replaced. A server deletes it, because it would count
+    /// again with `reconfigEnabled`.
+    pub replaced: Option<PathBuf>,
     /// Whether this member's host is a wildcard, which implies `quorumListenOnAllIPs`. A rewritten
     /// zoo.cfg must set that key: the leader's list may have a host on which this member can't listen,
     /// as behind NAT.
@@ -59,8 +65,9 @@ section! {
     /// Where the ensemble is listed.
     pub(crate) struct DynamicKeys {
         /// File with the `server.N` lines, which `reconfig` replaces by newer ones. Use a name without
-        /// a version where zoo.cfg is read-only: the newest `<file>.<version>` is then used. Its
-        /// directory must be writable, or a restart loses the result of a `reconfig`.
+        /// a version where zoo.cfg is read-only: with `reconfigEnabled`, the newest `<file>.<version>` is
+        /// then used, unless the data contradicts it. Its directory must be writable, or a restart loses
+        /// the result of a `reconfig`.
         file: Option<PathBuf> = path("dynamicConfigFile").optional();
         /// Version of the ensemble that zoo.cfg lists, in hexadecimal.
         version: Option<String> = text("version", "").optional().default_text("0");
@@ -87,13 +94,13 @@ pub(crate) fn is_ensemble_key(key: &str) -> bool {
     key.starts_with("server.") || key.starts_with("group") || key.starts_with("weight")
 }
 
-/// Finds the newest ensemble. A `dynamicConfigFile` with a version in its name is used as it is:
-/// Java writes the new name into zoo.cfg at each reconfiguration. Without a version in its name,
-/// the newest `<file>.<version>` is used, and before the first reconfiguration the file itself or
-/// zoo.cfg's own list.
+/// Finds the ensemble. A `dynamicConfigFile` with a version in its name is used as it is: Java writes
+/// the new name into zoo.cfg at each reconfiguration. Without a version in its name, the file itself or
+/// zoo.cfg lists the members, unless a `<file>.<version>` [supersedes](may_supersede) that list.
 pub(crate) fn ensemble(
     settings: &mut RawSettings,
     file: Option<&Path>,
+    reconfig_enabled: bool,
     multi_address: bool,
 ) -> Result<Listed> {
     let mut inline: Vec<(String, Setting)> = Vec::new();
@@ -121,39 +128,80 @@ pub(crate) fn ensemble(
         let dynamic = DynamicConfig { stem, ..DynamicConfig::default() };
         // A reconfiguration can be proposed before any configuration was activated and named. A
         // crash during its activation leaves its versioned file, which zoo.cfg does not name yet.
-        let proposed = read_proposed(&dynamic, &seed, multi_address).map(|mut proposed| {
-            // An initial configuration with other members is from before an edit of zoo.cfg.
-            proposed.retain(|ensemble| {
-                Zxid(ensemble.version).counter() > 0 || ensemble.members == seed.members
-            });
-            proposed
-        });
+        let proposed = read_proposed(&dynamic, &seed, multi_address)
+            .map(|proposed| without_stale_initial(proposed, &seed));
         return Ok(Listed { ignored, ensemble: seed.clone(), proposed, seed, dynamic });
     };
 
     let names_version = DynamicConfig::version_of(&named).is_some();
-    let (stem, file) = if names_version {
-        (named.with_extension(""), Some(named))
-    } else {
-        // Without any list, reading the missing file reports the error.
-        let unversioned = (named.exists() || inline.is_empty()).then(|| named.clone());
-        let file = newest(&named)?.or(unversioned);
-        (named, file)
-    };
-    let ensemble = match (&file, inline.first()) {
-        (Some(path), Some((_, setting))) if names_version || *path == stem => {
+    let stem = if names_version { named.with_extension("") } else { named.clone() };
+    let stored = if names_version { None } else { newest(&stem)? };
+    // Without any list, reading the missing file reports the error.
+    let is_listed_in_file =
+        names_version || named.exists() || (inline.is_empty() && stored.is_none());
+    let mut read = |path: &Path| read(path, multi_address, &mut settings.warnings);
+    let listed = if is_listed_in_file { read(&named)? } else { seed.clone() };
+    let stored = stored.map(|path| Ok((read(&path)?, path))).transpose()?;
+
+    let mut dynamic = DynamicConfig { stem: Some(stem), ..DynamicConfig::default() };
+    let counts =
+        |stored: &Ensemble| may_supersede(stored, &listed, is_listed_in_file, reconfig_enabled);
+    let ensemble = match (stored, inline.first()) {
+        (Some((stored, path)), _) if counts(&stored) => {
+            dynamic.file = Some(path);
+            dynamic.superseded =
+                Some(listed).filter(|listed| listed.membership() != stored.membership());
+            stored
+        }
+        (_, Some((_, setting))) if is_listed_in_file => {
             return Err(setting.wrong(format!(
                 "{} lists members, too. An outdated list can elect a second leader: keep only the one that agrees with /zookeeper/config of the running members",
-                path.display()
+                named.display()
             )));
         }
-        (Some(path), _) => read(path, multi_address, &mut settings.warnings)?,
-        (None, _) => seed.clone(),
+        (stored, _) => {
+            let replaced = stored.filter(|(stored, _)| stored.members != listed.members);
+            dynamic.replaced = replaced.map(|(_, path)| path).filter(|_| !is_listed_in_file);
+            dynamic.file = is_listed_in_file.then_some(named);
+            listed
+        }
     };
 
-    let dynamic = DynamicConfig { stem: Some(stem), file, ..DynamicConfig::default() };
-    let proposed = read_proposed(&dynamic, &ensemble, multi_address);
+    let mut proposed = read_proposed(&dynamic, &ensemble, multi_address);
+    if is_listed_in_file {
+        proposed = proposed.map(|proposed| without_stale_initial(proposed, &ensemble));
+    }
     Ok(Listed { ignored: None, proposed, ensemble, seed, dynamic })
+}
+
+/// Whether a `reconfig` has made this ensemble. Otherwise it is the list that the first leader had in its
+/// configuration, with the start of that leader's epoch as its version.
+fn is_reconfigured(ensemble: &Ensemble) -> bool {
+    Zxid(ensemble.version).counter() > 0
+}
+
+/// Whether the newest `<stem>.<version>` counts in place of the `listed` members.
+///
+/// A file that zoo.cfg names is the only list for Apache's server, so the files beside it may be of any
+/// age. A list in zoo.cfg beside `dynamicConfigFile` has only the members to begin with, and may already
+/// have those that a `reconfig` is about to add.
+fn may_supersede(
+    stored: &Ensemble,
+    listed: &Ensemble,
+    is_listed_in_file: bool,
+    reconfig_enabled: bool,
+) -> bool {
+    if is_listed_in_file {
+        reconfig_enabled && (is_reconfigured(stored) || stored.members == listed.members)
+    } else {
+        reconfig_enabled || is_reconfigured(stored) || listed.members.is_empty()
+    }
+}
+
+/// Drops an initial configuration with other members than `listed`: it is from before an edit of the list.
+fn without_stale_initial(mut proposed: Vec<Ensemble>, listed: &Ensemble) -> Vec<Ensemble> {
+    proposed.retain(|ensemble| is_reconfigured(ensemble) || ensemble.members == listed.members);
+    proposed
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

@@ -82,6 +82,15 @@ pub enum EngineError {
         /// The other lines of that node.
         members: String,
     },
+    /// The newest dynamic file is not the one that the configuration names, and the data has not led to it.
+    #[error(
+        "{} lists other members than the configuration, and this server's data does not confirm it. The \
+         server does not start, because a leftover list can lead to a second leader. Compare it with \
+         /zookeeper/config of a running member. If it is left over, delete it and the older files of that \
+         name. If it is right, copy its lines into the configuration",
+        .0.display()
+    )]
+    UnconfirmedMembers(PathBuf),
     /// An unlisted observer can't read what it has recorded.
     #[error("{} is damaged: {source}; delete this file, and the observer starts a new record of its comparisons with the leader", file.display())]
     DamagedEvidence {

@@ -284,6 +284,7 @@ impl Engine {
 
         // Each later step reads the tree.
         self.flush()?;
+        self.record_lost_reconfiguration();
         self.write_config_node(None);
         self.disk.end_adoption()?;
         self.prepare_for_writes()?;

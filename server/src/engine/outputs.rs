@@ -5,6 +5,7 @@ use super::EngineError;
 use super::consensus::Mode;
 use super::lifecycle::State;
 use super::membership::Peers;
+use super::membership::read_config_node;
 use crate::engine::run_loop::Engine;
 use crate::peers::{Transfer, write_snapshot};
 use tracing::{info, warn};
@@ -214,6 +215,16 @@ impl Engine {
     pub(super) fn may_open_sessions(&self) -> bool {
         let has_lease = self.mode.member().is_none() || !self.sessions.is_lease_expired();
         has_lease && !self.sessions.is_behind()
+    }
+
+    /// After an accepted loss, the data may lack the transaction of the active configuration. A snapshot
+    /// then has to confirm that configuration for the next start.
+    pub(super) fn record_lost_reconfiguration(&mut self) {
+        let version = Zxid(self.status.read().config_version);
+        let in_data = read_config_node(&self.frontend.replica.read());
+        if version.counter() > 0 && in_data.is_some_and(|in_data| in_data.version < version) {
+            self.disk.request_snapshot();
+        }
     }
 
     /// Writes the `proposed`, or else the active configuration to its node. The tree from a leader

@@ -318,6 +318,9 @@ pub(super) async fn prepare(
         "database loaded"
     );
     check_list_against_data(config, &database, last_logged)?;
+    if let Some(Err(error)) = config.dynamic.replaced.as_deref().map(zk_storage::files::remove) {
+        warn!(%error, "delete this outdated list of members before you set reconfigEnabled");
+    }
 
     let observation =
         config.is_unlisted().then(|| EvidenceFile::new(&config.data_dir).read()).transpose()?;

@@ -6,6 +6,7 @@ mod commands;
 mod damaged_disks;
 mod full_disk;
 mod leave;
+mod leftover_lists;
 mod live_settings;
 mod logins;
 mod logs;

@@ -192,7 +192,8 @@ pub(crate) fn build(
     config.archive = ArchiveConfig::read(settings)?;
     config.audit = AuditConfig::read(settings)?;
 
-    let listed = dynamic::ensemble(settings, file, config.quorum.multi_address_enabled)?;
+    let multi_address = config.quorum.multi_address_enabled;
+    let listed = dynamic::ensemble(settings, file, config.reconfig_enabled, multi_address)?;
     config.ensemble = listed.ensemble;
     if config.reconfig_enabled {
         config.proposed_ensembles = listed.proposed?;
