@@ -46,6 +46,7 @@ fn recover(directories: &Directories) -> Recovered {
         commit_log_count: 500,
         commit_log_bytes_max: usize::MAX,
         db_autocreate: false,
+        root_users: Vec::new(),
         trust_empty_snapshot: false,
         extended_types: true,
         snapshot: SnapshotOptions::default(),

@@ -125,6 +125,7 @@ fn check_files(version_dir: &Path) {
         commit_log_count: 0,
         commit_log_bytes_max: usize::MAX,
         db_autocreate: false,
+        root_users: Vec::new(),
         trust_empty_snapshot: false,
         extended_types: true,
         snapshot: SnapshotOptions::default(),

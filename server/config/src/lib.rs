@@ -71,7 +71,7 @@ pub use peer_auth::PeerAuthConfig;
 pub use quorum::QuorumConfig;
 pub use reference::reference;
 pub use reload::Reloaded;
-pub use server::{IdNeed, ServerConfig, read_config};
+pub use server::{EmptyDisk, IdNeed, ServerConfig, read_config};
 pub use settings::ConfigSource;
 pub use settings::{is_secret, masked, without_prefix};
 pub use storage::{Compression, ContainerConfig, PurgeConfig, StorageConfig};

@@ -3,7 +3,7 @@
 use crate::apache::Substitute;
 use crate::error::ConfigError;
 use crate::key::{
-    COUNT_MAX, choice, eighth_of_memory, flag, fraction, hours, kibibytes, number, protection,
+    COUNT_MAX, choice, computed, eighth_of_memory, flag, fraction, hours, kibibytes, number, protection,
     section, yes_no,
 };
 use crate::settings::RawSettings;
@@ -73,9 +73,12 @@ section! {
             });
         /// Creates missing data directories.
         datadir_autocreate: bool = flag("datadir.autocreate", true);
-        /// Treats an empty disk as an empty database. If false, a member on an empty disk has no vote
-        /// until a leader has synchronised it, unless the file `initialize` exists.
-        db_autocreate: bool = flag("db.autocreate", true);
+        /// Whether a member votes with an empty disk. By default it does once all voters run and are
+        /// empty. true: always, as Apache's server does, which can lose acknowledged writes. false: only
+        /// at a start with the file `initialize`, and a standalone server waits for that too.
+        db_autocreate: Option<bool> = flag("db.autocreate", true).optional();
+        /// The users who alone may use the root of a new tree. Empty: everybody may.
+        root_users: Vec<String> = computed(Vec::new());
         /// Bytes to keep free on each volume, but at most a tenth of it. If a quorum lacks them,
         /// writes that add data are refused. 0: free space neither refuses writes nor deletes files
         /// before the disk is full.

@@ -58,7 +58,7 @@ fn a_plain_standalone_configuration_has_javas_defaults() {
     assert_eq!(config.storage.snap_count, None);
     assert_eq!(config.storage.snap_size_limit_bytes, 4 << 30);
     assert_eq!(config.storage.txn_log_size_limit_bytes, 0);
-    assert!(config.storage.force_sync && config.storage.db_autocreate);
+    assert!(config.storage.force_sync && config.storage.db_autocreate.is_none());
     assert_eq!(config.purge.snap_retain_count, 3);
     assert!(config.purge.purge_interval.is_zero());
     assert_eq!(config.admin.port, 8080);

@@ -1,4 +1,4 @@
-//! `zabra accept-loss`: accepts the loss of transactions on a damaged disk.
+//! `zabra accept-loss`: accepts the loss of transactions on a damaged or empty disk.
 
 use super::disk::DataDirs;
 use super::{Exit, fail};
@@ -11,7 +11,8 @@ use zk_storage::accept_loss_after;
 pub(super) struct AcceptLoss {
     #[command(flatten)]
     data_dirs: DataDirs,
-    /// The last transaction to keep, as a hexadecimal zxid. The server's error message names it.
+    /// The last transaction to keep, as a hexadecimal zxid, or 0x0 for an empty disk. The server's message
+    /// names it.
     #[arg(long, value_name = "ZXID", value_parser = zk_tools::arguments::zxid)]
     after: Zxid,
 }

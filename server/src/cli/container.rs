@@ -15,15 +15,9 @@ use zk_config::{
     CONFLUENT_DATA_DIR, ConfigError, Environment, Generated, IdNeed, Image, ServerConfig,
     VariableError, check_scripts, generate, read_config,
 };
-use zk_protocol::client::{Acl, Id, OpCode, Perms};
-use zk_protocol::ids::{ServerId, SessionId, WallMs, Xid, Zxid};
+use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::Ensemble;
-use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
-use zk_storage::{
-    LOCK_FILE, SnapshotOptions, StorageError, VERSION_DIR, files, has_lock_file, save_snapshot,
-    write_myid,
-};
-use zk_tree::{Database, Watches};
+use zk_storage::{LOCK_FILE, StorageError, VERSION_DIR, files, has_lock_file, write_myid};
 
 /// The directories of zoo.cfg in the official image, in Bitnami's, and in those that unpack Apache's release.
 const CONFIG_DIRS: [&str; 5] = [
@@ -143,8 +137,9 @@ impl Setup {
         }
     }
 
-    /// Creates missing files. As root, it does not return: the program restarts as another user.
-    fn prepare(&self) -> Result<()> {
+    /// Creates missing files, and returns the users who alone may use the root of a new tree. As root, it
+    /// does not return: the program restarts as another user.
+    fn prepare(&self) -> Result<Vec<String>> {
         if let Some(generated) = &self.generated {
             create_dir(&generated.data_dir)?;
             write_if_changed(&self.file, &generated.text())?;
@@ -159,14 +154,16 @@ impl Setup {
         check_log(&config, self.image)?;
         let first_start = self.image.first_start(&self.environment)?;
         self.write_id(&config, first_start.server_id.as_deref())?;
-        restrict_new_tree(&config, &first_start.root_users)?;
         if let Some(generated) = &self.generated {
             warn_of_reconfig(&config, &generated.servers.join("\n"));
         }
         if let Some(file) = config.auth.super_password_file.as_ref().filter(|file| !file.exists()) {
             create_password(file, self.owner()).map_err(ContainerError::io("create", file))?;
         }
-        if rustix::process::geteuid().is_root() { self.leave_root(&config) } else { Ok(()) }
+        if rustix::process::geteuid().is_root() {
+            self.leave_root(&config)?;
+        }
+        Ok(first_start.root_users)
     }
 
     /// Gives the server's files to its user, and restarts the program as that user.
@@ -250,13 +247,12 @@ impl Container {
             for dir in setup.file.parent().into_iter().chain(dirs) {
                 check_scripts(dir, &setup.define)?;
             }
-            setup.prepare()?;
-            Ok(setup)
+            Ok((setup.prepare()?, setup))
         });
         match prepared {
-            Ok(Setup { file, define, .. }) => {
-                Run { config: Some(file), define, exit_with_stdin: false, logging: self.logging }
-                    .execute()
+            Ok((root_users, Setup { file, define, .. })) => {
+                let (config, logging) = (Some(file), self.logging);
+                Run { config, define, exit_with_stdin: false, root_users, logging }.execute()
             }
             Err(error) => match error {
                 ContainerError::Config(_)
@@ -267,40 +263,6 @@ impl Container {
             },
         }
     }
-}
-
-/// Gives a disk that has never had data a first snapshot whose root only `users` may use, as
-/// Bitnami's first start does. All members write the same one.
-fn restrict_new_tree(config: &ServerConfig, users: &[String]) -> Result<()> {
-    let is_new = !has_file(&config.data_dir, "")? && !has_file(&config.data_log_dir, "")?;
-    if users.is_empty() || !is_new || !config.storage.db_autocreate {
-        return Ok(());
-    }
-
-    let acl: Vec<_> =
-        users.iter().map(|user| Acl { perms: Perms::ALL, id: Id::new("sasl", user) }).collect();
-    let mut database = Database::with_extended_types(config.container.extended_types_enabled);
-    for path in ["/", "/zookeeper", "/zookeeper/quota"] {
-        let header = TxnHeader {
-            client_id: SessionId(0),
-            cxid: Xid(0),
-            zxid: Zxid::ZERO,
-            time: WallMs(0),
-            op: OpCode::SET_ACL,
-        };
-        // Digests cover the version and not the list, so they reveal a member whose root is open.
-        let txn = Txn::SetAcl { path: path.into(), acl: acl.as_slice().into(), version: 1 };
-        let entry = TxnEntry { header, txn, digest: None };
-        database.apply(&entry, &mut Vec::new(), &mut Watches::default());
-    }
-    let dir = config.data_dir.join(VERSION_DIR);
-    create_dir(&dir)?;
-    // Otherwise the next start would miss the log of another image beside this snapshot.
-    let lock = config.data_dir.join(LOCK_FILE);
-    let created = fs::OpenOptions::new().append(true).create(true).open(&lock);
-    created.map_err(ContainerError::io("create", &lock))?;
-    save_snapshot(&dir, Zxid::ZERO, &database.freeze(), SnapshotOptions::of(&config.storage))?;
-    Ok(())
 }
 
 /// Creates a file with a random password, unless it exists by then. Members that share the file may

@@ -76,7 +76,7 @@ enum Command {
     Init(init::Init),
     /// Wait until this member can stop without its ensemble losing the quorum.
     Leave(leave::Leave),
-    /// Accept the loss of damaged transactions, so that a server can use the rest of its data.
+    /// Accept the loss of transactions, so that a server votes with a damaged or empty disk.
     AcceptLoss(accept_loss::AcceptLoss),
     /// List, verify, restore or create an archive of snapshots and transactions.
     #[command(subcommand)]

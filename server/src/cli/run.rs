@@ -31,6 +31,9 @@ pub(super) struct Run {
     /// Exit when standard input closes, so that a member of `dev` never outlives it.
     #[arg(long, hide = true)]
     pub(super) exit_with_stdin: bool,
+    /// The users who alone may use the root of a new tree.
+    #[arg(skip)]
+    pub(super) root_users: Vec<String>,
     #[command(flatten)]
     pub(super) logging: Logging,
 }
@@ -105,6 +108,7 @@ impl Run {
             Ok(config) => config,
             Err(error) => return fail(Exit::Usage, error),
         };
+        config.storage.root_users = self.root_users;
         if let Err(error) = open_files::adjust_limits(&mut config.client) {
             return fail(Exit::Usage, error);
         }

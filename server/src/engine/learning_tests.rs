@@ -162,7 +162,7 @@ fn write_disk(dir: &Path, leader_port: u16, end: Zxid) -> std::path::PathBuf {
     save_snapshot(&version, end, &frozen, SnapshotOptions::default()).unwrap();
     let ports = harness::free_ports(6);
     let text = format!(
-        "dataDir={}\ninitLimit=10\nsyncLimit=5\nreconfigEnabled=true\n\
+        "dataDir={}\ninitLimit=10\nsyncLimit=5\nreconfigEnabled=true\ndb.autocreate=true\n\
          server.1=127.0.0.1:{}:{}\nserver.2=127.0.0.1:{leader_port}:{}\nserver.3=127.0.0.1:{}:{}\n",
         dir.display(),
         ports[0],

@@ -30,7 +30,7 @@
 //! 5. `hold`: the clients' connections and their writes when the leader is lost. `drain`: when this
 //!    server stops.
 //! 6. `replace`: truncations, and snapshots that replace the tree.
-//! 7. `slow_disk` and `recovery`: a slow, full or damaged disk.
+//! 7. `slow_disk`, `recovery` and `empty_disk`: a slow, full, damaged or empty disk.
 //! 8. `digests`: a tree that differs from the other members'.
 //! 9. `unlisted`: an observer that the ensemble does not list.
 //!
@@ -45,6 +45,7 @@ mod delayed_messages;
 mod dialects;
 mod digests;
 mod drain;
+mod empty_disk;
 mod error;
 mod events;
 mod hold;

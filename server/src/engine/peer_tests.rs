@@ -92,6 +92,8 @@ fn event_channel() -> (PeerSink, mpsc::Receiver<PeerEvent>) {
 fn config(dir: &Path, ports: &[u16], more: &[(&str, &str)]) -> ServerConfig {
     let mut settings = [
         ("dataDir", dir.display().to_string()),
+        // The other members are stand-ins that vote at once.
+        ("db.autocreate", "true".to_owned()),
         ("tickTime", "60000".to_owned()),
         ("initLimit", "10".to_owned()),
         ("syncLimit", "10".to_owned()),

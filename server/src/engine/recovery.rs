@@ -22,7 +22,6 @@ use std::time::{Duration, Instant};
 use tracing::{error, info, warn};
 use zk_metrics::METRICS;
 use zk_storage::{Damage, DiskEvent, StorageError};
-use zk_zab::Zab;
 
 /// How often a standalone server checks whether the loss was accepted.
 const LOSS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -132,7 +131,7 @@ impl Engine {
 
     /// Discards the state in memory, reads the disk and starts an election, as after a restart.
     fn rejoin_from_disk(&mut self, reason: &str) -> Result<(), EngineError> {
-        warn!(reason, "reading the disk again, as after a restart");
+        info!(reason, "reading the disk again, as after a restart");
         self.start_recovery("the member is reading its disk again".to_owned());
         self.reload_disk()
     }
@@ -170,9 +169,10 @@ impl Engine {
                 let durable = content.durable.ok_or(EngineError::EngineStopped)?;
                 let mut settings = member.zab.settings();
                 self.outputs.extend(member.peers.store.restore(&mut settings));
-                member.zab = Zab::new(settings, durable, now, &mut self.outputs);
+                member.zab.restart(settings, durable, now, &mut self.outputs);
             }
         }
+        self.empty_disk_wait = None;
         self.report_damage();
         Ok(())
     }
@@ -196,7 +196,7 @@ impl Engine {
     /// Lets a damaged member vote after an administrator accepted the loss. It must read its disk
     /// again for that.
     pub(super) fn reload_if_loss_accepted(&self) -> Result<(), EngineError> {
-        if self.disk.is_loss_accepted() {
+        if self.disk.damage().is_some() && self.disk.is_loss_accepted() {
             let reason = "an administrator accepted the loss of damaged transactions";
             return Err(EngineError::ReloadDisk(reason));
         }

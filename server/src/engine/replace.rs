@@ -16,7 +16,7 @@ use tracing::{info, warn};
 use zk_protocol::ids::Zxid;
 use zk_storage::{StorageError, Truncation};
 use zk_tree::Database;
-use zk_zab::Input;
+use zk_zab::{Input, Zab};
 
 /// Whether the tree in memory is this server's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +76,8 @@ impl Engine {
         let LeaderSnapshot { database, file, .. } = snapshot;
         info!(%zxid, nodes = database.tree.node_count(), "installing the leader's snapshot");
         let was_damaged = self.disk.damage().is_some();
-        self.disk.install_snapshot(zxid, file)?;
+        let epoch = self.mode.zab().map(Zab::accepted_epoch).unwrap_or_default();
+        self.disk.install_snapshot(zxid, epoch, file)?;
         self.delayed_messages.add_pending_file();
         self.digests.record_installed_snapshot();
         self.set_tree(*database);

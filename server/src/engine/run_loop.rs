@@ -17,6 +17,7 @@ use super::shortages::Shortages;
 use super::slow_disk::SlowDisk;
 use super::syncs::SyncOrigin;
 use super::unlisted::Unlisted;
+use super::empty_disk::EmptyDiskWait;
 use super::writes::Writes;
 use super::{EngineError, EngineEvent, settings};
 use crate::peers::PeerEvent;
@@ -59,6 +60,7 @@ pub(super) struct Engine {
     pub(super) config_changes: watch::Receiver<ServerConfig>,
     pub(super) full_disk_backoff: FullDiskBackoff,
     pub(super) slow_disk: SlowDisk,
+    pub(super) empty_disk_wait: Option<EmptyDiskWait>,
     pub(super) digests: Digests,
     /// `None` for a member of the ensemble.
     pub(super) unlisted: Option<Unlisted>,
@@ -172,6 +174,7 @@ impl Engine {
         self.resume_if_fenced()?;
         self.begin_read_only_if_due()?;
         self.reload_if_loss_accepted()?;
+        self.check_empty_disk()?;
 
         let has_half_tick_passed = self.sessions.pass_time(self.state.is_synchronised());
         self.renew_leases()?;

@@ -377,6 +377,7 @@ pub(super) async fn prepare(
         config_changes,
         full_disk_backoff: FullDiskBackoff::new(),
         slow_disk: SlowDisk::default(),
+        empty_disk_wait: None,
         digests: Digests::default(),
         unlisted: observation.map(|observation| Unlisted::new(config, observation)),
         writes: Writes::new(Preparer::new(settings::preparer_settings(config))),

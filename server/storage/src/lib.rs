@@ -8,10 +8,10 @@
 //!
 //! | module | content |
 //! | --- | --- |
-//! | [`files`] | the directories, and the small files in them: epochs, ids, markers, configurations. `migration` has the names of format 1 |
+//! | [`files`] | the directories, and the small files in them: epochs, ids, markers, configurations. `migration` has the names of format 1. `quarantine` keeps damaged, replaced and given-up files |
 //! | [`log`] | the transaction log: its format, appends, reads, truncation |
-//! | [`snapshot`] | snapshot files. `truncate` deletes those that a leader's history lacks |
-//! | `recovery` | reads a disk at the start, and tells damage from a torn write. `quarantine` keeps damaged and replaced files. `adoption` takes over Apache's |
+//! | [`snapshot`] | snapshot files. `truncate` quarantines those that a leader's history lacks |
+//! | `recovery` | reads a disk at the start, and tells damage from a torn write. `adoption` takes over Apache's |
 //! | [`retention`] | deletes old snapshots and logs, keeps free space, and finds damaged files |
 //! | `move_log` | moves the log to a new dataLogDir |
 //! | `disk` | [`Disk`]: the disk of a running server, with the threads that write to it |
@@ -56,6 +56,7 @@ pub use files::identity::{
     is_valid_id, read_cluster_id, remove_initialize_marker, write_cluster_id,
     write_initialize_marker, write_myid,
 };
+pub use files::quarantine::delete_quarantined;
 pub use files::{LOCK_FILE, VERSION_DIR, list_logs};
 pub use log::{
     LogOptions, LogReader, TornTail, TxnLog, copy_log_start, follows, read_log, read_log_file,
@@ -63,7 +64,6 @@ pub use log::{
 };
 pub use move_log::move_log;
 pub use recovery::adoption::{adopt, check_no_nested_data};
-pub use recovery::quarantine::delete_quarantined;
 pub use recovery::{Damage, RecoverOptions, Recovered, check_log_dir, inspect, recover_with};
 pub use retention::{Purged, purge};
 pub use snapshot::{

@@ -7,9 +7,9 @@
 use crate::error::StorageError;
 use crate::files;
 use crate::files::directories::Directories;
+use crate::files::quarantine::{add_to_quarantine, delete_quarantined};
 use crate::log::watermark::WATERMARK_FILE;
 use crate::recovery::log_dir_id::{self, EXPECTED_ID_FILE};
-use crate::recovery::quarantine::{add_to_quarantine, delete_quarantined};
 use crate::retention::{check_kept_snapshot, purge};
 use std::fs::File;
 use std::io;

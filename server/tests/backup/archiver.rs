@@ -318,6 +318,7 @@ fn a_member_that_returns_after_a_recovery_does_not_continue_the_archive() {
     emptied.kill();
     archiver.kill();
     fs::remove_dir_all(emptied.dir.join("data/version-2")).unwrap();
+    fs::write(emptied.dir.join("data/initialize"), "").unwrap();
     stale.start().unwrap();
     emptied.start().unwrap();
     stale.wait_until_it_serves().unwrap();

@@ -154,7 +154,7 @@ async fn a_member_gets_a_log_volume_loses_it_and_gets_the_stale_one_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_returns_with_an_abandoned_history_does_not_replace_later_writes() {
-    let mut ensemble = start("SSS", SMALL_LOGS);
+    let mut ensemble = start("SSS", &format!("db.autocreate=true\n{SMALL_LOGS}"));
     let mut write_with = async |running: [usize; 2], path, emptied: Option<usize>| {
         ensemble.members.iter_mut().for_each(Server::kill);
         if let Some(emptied) = emptied {

@@ -4,6 +4,7 @@ mod backup;
 pub(crate) mod clients;
 mod commands;
 mod damaged_disks;
+mod empty_disks;
 mod full_disk;
 mod leave;
 mod leftover_lists;

@@ -27,6 +27,9 @@ impl Ensemble {
     ///
     /// `config` has lines for every `zoo.cfg`. They take the place of the defaults below, and `DIR`
     /// in them stands for the server's directory.
+    ///
+    /// Unless `config` has `db.autocreate`, Zabra's members get the file `initialize`. So a test may start
+    /// only some of them.
     pub fn configure(programs: &Programs, layout: &str, config: &str) -> Outcome<Self> {
         let dir = scratch().map_err(|error| format!("can't create a directory: {error}"))?;
         Self::configure_in(dir, programs, layout, config)
@@ -70,6 +73,12 @@ impl Ensemble {
         let mut ensemble = Self::configure(programs, layout, config)?;
         ensemble.start_all()?;
         Ok(ensemble)
+    }
+
+    /// Deletes the files `initialize`, so that the first start is that of a user who knows nothing of them.
+    pub fn remove_initialize_files(&self) -> Outcome {
+        let mut ours = self.members.iter().filter(|member| !member.is_java());
+        ours.try_for_each(|member| fs::remove_file(member.dir.join("data/initialize")).context(member))
     }
 
     /// Starts the servers that do not run, and waits until all serve.
@@ -252,6 +261,9 @@ impl Server {
         }
         fs::create_dir_all(&data)?;
         fs::write(data.join("myid"), format!("{}\n", self.id))?;
+        if !self.is_java() && !servers.is_empty() && !config.contains("db.autocreate") {
+            fs::write(data.join("initialize"), "")?;
+        }
         fs::write(self.dir.join("zoo.cfg"), text)
     }
 }

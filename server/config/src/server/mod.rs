@@ -102,6 +102,34 @@ section! {
     }
 }
 
+/// What a server does with an empty disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EmptyDisk {
+    /// It starts with an empty tree.
+    Votes,
+    /// It does so once all other voters are known to be empty. Otherwise it waits for a leader's data.
+    VotesIfAllAreEmpty,
+    /// It waits for a leader's data.
+    Waits,
+}
+
+impl ServerConfig {
+    /// What this server does with an empty disk, unless it finds the file `initialize`.
+    #[must_use]
+    pub fn empty_disk(&self) -> EmptyDisk {
+        let is_alone = || self.ensemble.voters().all(|voter| Some(voter.id) == self.server_id);
+        match self.storage.db_autocreate {
+            Some(true) => EmptyDisk::Votes,
+            Some(false) => EmptyDisk::Waits,
+            None if !self.is_distributed() => EmptyDisk::Votes,
+            // The stored list is that of an ensemble with data, and may lack some of its members.
+            None if self.dynamic.superseded.is_some() => EmptyDisk::Waits,
+            None if is_alone() => EmptyDisk::Votes,
+            None => EmptyDisk::VotesIfAllAreEmpty,
+        }
+    }
+}
+
 /// Whether the caller of [`read_config`] needs this server's id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdNeed {

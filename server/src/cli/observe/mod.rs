@@ -145,7 +145,8 @@ impl Observe {
             (HostPort::new(ObserverRecord::HOST, self.admin_port), self.introduction());
         std::thread::spawn(move || block_on(announce(&admin, &introduction)));
         let config = Some(directory.config_file());
-        Run { config, define: Vec::new(), exit_with_stdin: false, logging: self.logging }.execute()
+        let (define, root_users) = Default::default();
+        Run { config, define, exit_with_stdin: false, root_users, logging: self.logging }.execute()
     }
 
     /// Surveys the ensemble and writes the observer's files. The directory stays locked until the

@@ -3,17 +3,17 @@
 use super::log_thread::LogThread;
 use super::snapshots::Snapshots;
 use super::{Disk, DiskSink};
-use crate::files::identity::has_initialize_marker;
+use crate::files::identity::{has_initialize_marker, write_initialize_marker};
 use crate::files::{self, sync_dir};
 use crate::log::sync_and_evict_log;
-use crate::recovery::{adoption, recover_epochs, take_over_from_java};
+use crate::recovery::{adoption, first_tree, recover_epochs, take_over_from_java};
 use crate::retention::log_step_bytes;
 use crate::{
     Damage, Directories, LogOptions, RecoverOptions, Recovered, StorageError, TxnLog, recover_with,
 };
 use std::sync::Arc;
 use std::time::Instant;
-use zk_config::ServerConfig;
+use zk_config::{EmptyDisk, ServerConfig};
 use zk_metrics::METRICS;
 use zk_protocol::ids::Zxid;
 use zk_tree::Database;
@@ -80,9 +80,15 @@ impl Disk {
         self.damage.as_ref()
     }
 
-    /// Whether an administrator has accepted the loss. It takes effect with [`Disk::reopen`].
+    /// Whether an administrator has accepted that a damaged or empty disk lacks transactions. It takes
+    /// effect with [`Disk::reopen`].
     pub fn is_loss_accepted(&self) -> bool {
-        self.damage.is_some() && has_initialize_marker(&self.directories)
+        has_initialize_marker(&self.directories)
+    }
+
+    /// Lets an empty disk vote, from [`Disk::reopen`] on.
+    pub fn accept_empty(&self) -> Result<(), StorageError> {
+        write_initialize_marker(self.directories.data_dir(), self.directories.log_dir())
     }
 }
 
@@ -92,7 +98,10 @@ pub(super) fn lock_directories(config: &ServerConfig) -> Result<Directories, Sto
 
 fn recover(directories: &Directories, config: &ServerConfig) -> Result<Recovered, StorageError> {
     let started = Instant::now();
-    let options = RecoverOptions::of(&config.storage, config.container.extended_types_enabled);
+    let options = RecoverOptions {
+        db_autocreate: config.empty_disk() == EmptyDisk::Votes,
+        ..RecoverOptions::of(&config.storage, config.container.extended_types_enabled)
+    };
     recover_with(directories, &options).inspect(|_| METRICS.dbinittime.add_ms_since(started))
 }
 
@@ -112,7 +121,13 @@ fn read(
     }
 
     take_over_from_java(directories, config.is_distributed())?;
+    let must_prove =
+        config.empty_disk() == EmptyDisk::VotesIfAllAreEmpty && !has_initialize_marker(directories);
     let mut recovered = recover(directories, config)?;
+    if must_prove && first_tree::is_unused(directories, &recovered)? {
+        first_tree::remove(directories)?;
+        recovered = recover(directories, config)?;
+    }
     let mut epochs = None;
     if config.is_distributed() {
         let (known, files) = recover_epochs(directories, config, recovered)?;

@@ -3,16 +3,16 @@
 
 use super::Disk;
 use crate::files;
+use crate::files::quarantine::{add_to_quarantine, link_into_quarantine};
 use crate::recovery::adoption;
-use crate::recovery::quarantine::{
-    add_to_quarantine, link_into_quarantine, list_history_except, quarantine_files,
-};
+use crate::recovery::quarantine::{link_newest_history, list_history_except, quarantine_files};
 use crate::{Damage, StorageError, TxnLog, UnpublishedSnapshot};
 use std::mem;
 use std::sync::Arc;
 use tracing::{info, warn};
-use zk_protocol::ids::Zxid;
+use zk_protocol::ids::{Epoch, Zxid};
 use zk_tree::FrozenDatabase;
+use zk_zab::FORGOTTEN_EPOCHS_MAX;
 
 /// The result of [`Disk::truncate`].
 pub enum Truncation {
@@ -69,9 +69,11 @@ impl Disk {
     /// Installs the leader's snapshot on the log thread. Transactions after the snapshot were never
     /// committed, and are deleted once it is in place. The old files are quarantined if the disk is
     /// damaged or [wants the snapshot](Disk::wants_snapshot). [`super::DiskEvent::Written`] follows.
+    /// `epoch` is the leader's.
     pub fn install_snapshot(
         &mut self,
         zxid: Zxid,
+        epoch: Epoch,
         snapshot: UnpublishedSnapshot,
     ) -> Result<(), StorageError> {
         let is_damaged = self.damage.take().is_some();
@@ -85,6 +87,19 @@ impl Disk {
                 // A snapshot of the old tree can have the same name.
                 snapshots.wait_for_writer();
                 link_into_quarantine(snapshot.path());
+            }
+
+            let end = log.last_durable();
+            // A leader skips epochs if an empty disk has voted, and so does a restore. It counts from its
+            // own epoch, which may be lower than ours.
+            let may_be_lost =
+                end > Zxid::ZERO && epoch.0 > end.epoch().0 + FORGOTTEN_EPOCHS_MAX / 2;
+            if may_be_lost && end <= zxid && !is_damaged && !is_wanted {
+                link_newest_history(&directories)?;
+                warn!(
+                    %end,
+                    "the leader's history may lack transactions of this member; version-2/damaged keeps this member's newest snapshot and logs"
+                );
             }
 
             let installed = snapshot.publish()?;
@@ -103,7 +118,7 @@ impl Disk {
                     "the leader's snapshot has replaced this member's files; the old ones are in version-2/damaged, and you may delete them"
                 );
             }
-            snapshots.delete_newer(zxid)?;
+            snapshots.quarantine_newer(zxid)?;
             notify();
             Ok(())
         };
@@ -124,7 +139,7 @@ impl Disk {
 mod tests {
     use super::*;
     use crate::disk::open::lock_directories;
-    use crate::recovery::quarantine::QUARANTINE_DIR;
+    use crate::files::quarantine::QUARANTINE_DIR;
     use crate::retention::{DiskStatus, MonitoredMember, WantedFiles};
     use crate::snapshot::list_snapshots;
     use crate::{DiskEvent, SnapshotOptions, save_snapshot};
@@ -212,7 +227,7 @@ mod tests {
         let (tree, mut file) = (tree_at(9), disk.snapshot_dir().create(Zxid(9)).unwrap());
         tree.write_snapshot(&mut file).unwrap();
         disk.distrust_tree();
-        disk.install_snapshot(Zxid(9), file.complete(tree.digest()).unwrap()).unwrap();
+        disk.install_snapshot(Zxid(9), Epoch(0), file.complete(tree.digest()).unwrap()).unwrap();
         is_written.recv().unwrap();
 
         let kept_aside = list_snapshots(&dir.join(QUARANTINE_DIR)).unwrap();

@@ -152,6 +152,11 @@ pub(crate) fn lower_current(dir: &Path, end: Zxid) -> Result<(), StorageError> {
     }
 }
 
+/// Whether a member of an ensemble has ever used the directory.
+pub(crate) fn exist(dir: &Path) -> Result<bool, StorageError> {
+    Ok(files::exists(&dir.join(ACCEPTED))? || files::exists(&dir.join(CURRENT))?)
+}
+
 /// Whether Java has written one of the files since the last [`Epochs::open`].
 pub(crate) fn has_file_of_java(dir: &Path) -> bool {
     let is_plain = |name| matches!(read(&dir.join(name)), Ok(Some(stored)) if !stored.has_checksum);

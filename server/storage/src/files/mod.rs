@@ -8,6 +8,7 @@ pub(crate) mod free_space;
 pub(crate) mod gaps;
 pub(crate) mod identity;
 pub(crate) mod migration;
+pub(crate) mod quarantine;
 
 use crate::error::StorageError;
 use std::fs::{self, File};

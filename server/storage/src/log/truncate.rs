@@ -1,11 +1,12 @@
 //! Truncates the log. Source: `FileTxnLog.java` truncate, which does it in another order.
 
-use super::format::FILE_HEADER_LEN;
-use super::read::{position_before, read_log_file};
+use super::format::{FILE_HEADER_LEN, file_header, write_record};
+use super::read::{position_before, read_log, read_log_file};
 use crate::error::StorageError;
 use crate::files;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read};
+use crate::files::quarantine::QUARANTINE_DIR;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::Zxid;
 
@@ -42,6 +43,44 @@ pub fn copy_log_start(path: &Path, len: u64, target: &Path) -> Result<(), Storag
         return Err(StorageError::io("write", target)(error));
     }
     files::sync_dir(target.parent().unwrap_or(Path::new(".")))
+}
+
+/// Copies the intact transactions after `to` into the quarantine, durably. A member can't tell whether
+/// clients have seen them succeed: they have if a disk that lacked them was allowed to vote.
+pub(super) fn keep_copy_after(dir: &Path, to: Zxid) -> Result<(), StorageError> {
+    let mut records = read_log(dir, to.next())?.map_while(Result::ok).peekable();
+    let Some(first) = records.peek().map(|(zxid, _)| *zxid) else {
+        return Ok(());
+    };
+    let aside = dir.join(QUARANTINE_DIR);
+    fs::create_dir_all(&aside).map_err(StorageError::io("create", &aside))?;
+    let (unfinished, mut last) = (aside.join("unfinished"), first);
+    let written = File::create(&unfinished).and_then(|file| {
+        let (mut out, mut record) = (BufWriter::new(file), Vec::new());
+        out.write_all(&file_header())?;
+        for (zxid, payload) in records {
+            record.clear();
+            write_record(&mut record, &payload, payload.len().try_into().map_err(io::Error::other)?);
+            out.write_all(&record)?;
+            last = zxid;
+        }
+        out.into_inner()?.sync_all()
+    });
+    if let Err(error) = written {
+        let _ = fs::remove_file(&unfinished);
+        return Err(StorageError::io("write", unfinished)(error));
+    }
+
+    // With its end, so that the repetition of an interrupted truncation does not replace it by a part.
+    let copy = aside.join(format!("{}-{:x}", files::log_name(first), last.0));
+    fs::rename(&unfinished, &copy).map_err(StorageError::io("replace", &copy))?;
+    files::sync_dir(&aside)?;
+    files::sync_dir(dir)?;
+    tracing::warn!(
+        %first, %last, copy = %copy.display(),
+        "giving up transactions that the leader lacks; `zabra txnlog dump` prints the copy"
+    );
+    Ok(())
 }
 
 /// The steps that truncate a log to a position, newest file first.

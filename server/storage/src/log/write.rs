@@ -2,7 +2,7 @@
 
 use super::format::{self, FILE_HEADER_LEN};
 use super::read::TornTail;
-use super::truncate::{Truncation, truncate_log_file};
+use super::truncate::{Truncation, keep_copy_after, truncate_log_file};
 use super::uncached::UncachedWriter;
 use super::watermark::{self, Watermark};
 use crate::error::{StorageError, is_full};
@@ -351,8 +351,8 @@ impl TxnLog {
         }
     }
 
-    /// Removes every transaction after `to` from the buffer and the disk, durably. Returns the new
-    /// end of the history. A crash in between leaves a complete history that is only too long
+    /// Removes every transaction after `to` from the buffer and the log, durably, and keeps a copy of
+    /// the logged ones. Returns the new end of the history. A crash in between leaves a complete history that is only too long
     /// (ZOOKEEPER-5094).
     ///
     /// Snapshots remain: call `SnapshotDir::prepare_truncation` first.
@@ -364,6 +364,7 @@ impl TxnLog {
         self.pending.clear();
         self.current = None;
         let cut = Truncation::plan(&self.dir, to).and_then(|cut| {
+            keep_copy_after(&self.dir, to)?;
             let end = cut.end.min(self.last_durable);
             // Before truncating: after a crash in between, the next start would otherwise report
             // the truncated transactions as missing.

@@ -5,6 +5,7 @@ use super::quarantine::*;
 use super::tests::{LOG, RECOVER, TestDisk, names};
 use super::{recover_epochs, take_over_from_java};
 use crate::files::epochs::Epochs;
+use crate::files::quarantine::*;
 use crate::log::watermark;
 use crate::log::watermark::WATERMARK_FILE;
 use crate::*;

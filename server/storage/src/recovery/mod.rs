@@ -3,6 +3,7 @@
 pub(crate) mod adoption;
 #[cfg(test)]
 mod damage_tests;
+pub(crate) mod first_tree;
 pub(crate) mod log_dir_id;
 pub(crate) mod quarantine;
 #[cfg(test)]
@@ -31,14 +32,16 @@ use zk_protocol::txn::TxnEntry;
 use zk_tree::{Database, Watches};
 
 /// How a disk is read.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct RecoverOptions {
     /// `commitLogCount`: how many of the last transactions to return.
     pub commit_log_count: usize,
     /// `commitLogMaxBytes`: the limit of their size.
     pub commit_log_bytes_max: usize,
-    /// `db.autocreate`: an empty disk counts as an empty database.
+    /// An empty disk counts as an empty database, also without the `initialize` marker.
     pub db_autocreate: bool,
+    /// The users who alone may use the root of that database. Empty: everybody may.
+    pub root_users: Vec<String>,
     /// `snapshot.trust.empty`: accept logs without a snapshot, and logs with gaps.
     pub trust_empty_snapshot: bool,
     /// `extendedTypesEnabled`: how owners of nodes are read.
@@ -54,7 +57,8 @@ impl RecoverOptions {
         RecoverOptions {
             commit_log_count: config.commit_log_count,
             commit_log_bytes_max: config.commit_log_bytes_max,
-            db_autocreate: config.db_autocreate,
+            db_autocreate: config.db_autocreate == Some(true),
+            root_users: config.root_users.clone(),
             trust_empty_snapshot: config.trust_empty_snapshot,
             extended_types,
             snapshot: SnapshotOptions::of(config),
@@ -338,7 +342,7 @@ fn keep_intact_part(
     let end = damage.last_intact;
     tracing::warn!(problem = %damage.problem, "dropping the transactions after {end}: an administrator accepted their loss");
     let database = if end == Zxid::ZERO {
-        Database::with_extended_types(options.extended_types)
+        first_tree::create(options)
     } else {
         read_history(directories, options, Some(end), &mut Zxid::default())?.database
     };
@@ -384,12 +388,12 @@ fn start_empty(
         });
     }
     if !options.db_autocreate && !may_vote {
-        tracing::warn!(
+        tracing::info!(
             "the disk is empty and was not initialized: this server waits for a leader's data, and has no vote meanwhile"
         );
         return Ok(Recovered::without_history(options.extended_types, None));
     }
-    let database = Database::with_extended_types(options.extended_types);
+    let database = first_tree::create(options);
     give_up_after(directories, Zxid::ZERO)?;
     save_snapshot(&directories.snapshots(), Zxid::ZERO, &database.freeze(), options.snapshot)?;
     if durable > Zxid::ZERO {

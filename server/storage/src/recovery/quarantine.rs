@@ -1,17 +1,16 @@
-//! Keeps damaged and replaced files: an administrator can look for lost data in them. They are
-//! deleted when space is short, by the command `purge`, or when a damaged disk is replaced.
+//! Moves a whole history into [quarantine](crate::files::quarantine).
 
 use crate::error::StorageError;
 use crate::files;
 use crate::files::directories::Directories;
+use crate::files::quarantine::{
+    QUARANTINE_DIR, delete_quarantined, link_into_quarantine, move_into,
+};
 use crate::recovery::log_dir_id;
 use crate::snapshot::list_snapshots;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
-/// The directory of these files, in each `version-2` directory.
-pub(crate) const QUARANTINE_DIR: &str = "damaged";
 /// Files are collected here first, so that an interrupted move can be completed.
 const STAGING_DIR: &str = "damaged.new";
 
@@ -48,38 +47,13 @@ pub(crate) fn list_history_except(
     Ok(snapshots.filter(|path| path != kept).chain(logs).collect())
 }
 
-/// Keeps a file that is about to be overwritten, if it exists and its file system has hard links.
-pub(crate) fn link_into_quarantine(path: &Path) {
-    let dir = path.with_file_name(QUARANTINE_DIR);
-    let link = dir.join(path.file_name().unwrap_or_default());
-    let _only_a_copy = fs::create_dir_all(dir).and_then(|()| fs::hard_link(path, link));
-}
-
-/// Moves files into quarantine, in this order, beside those that are there.
-pub(crate) fn add_to_quarantine(paths: &[PathBuf]) -> Result<(), StorageError> {
-    move_into(QUARANTINE_DIR, paths.iter().cloned())
-}
-
-fn move_into(subdirectory: &str, paths: impl Iterator<Item = PathBuf>) -> Result<(), StorageError> {
-    for path in paths {
-        let gathered = path.with_file_name(subdirectory);
-        fs::create_dir_all(&gathered).map_err(StorageError::io("create", &gathered))?;
-        let name = path.file_name().unwrap_or_default();
-        fs::rename(&path, gathered.join(name)).map_err(StorageError::io("move", &path))?;
-        path.parent().map_or(Ok(()), files::sync_dir)?;
-    }
+/// Keeps the newest snapshot and the logs after it, whatever happens to the originals.
+pub(crate) fn link_newest_history(directories: &Directories) -> Result<(), StorageError> {
+    let snapshot = list_snapshots(&directories.snapshots())?.into_iter().next();
+    let start = snapshot.as_ref().map(|file| file.zxid);
+    let logs = files::list_logs(&directories.logs())?;
+    let first_needed = logs.iter().rposition(|(first, _)| Some(*first) <= start).unwrap_or(0);
+    let logs = logs.into_iter().skip(first_needed).map(|(_, path)| path);
+    logs.chain(snapshot.map(|file| file.path)).for_each(|path| link_into_quarantine(&path));
     Ok(())
-}
-
-/// Deletes the quarantined files of a directory. Returns where they were, if there were any.
-///
-/// # Errors
-/// [`StorageError::Io`].
-pub fn delete_quarantined(dir: &Path) -> Result<Option<PathBuf>, StorageError> {
-    let aside = dir.join(QUARANTINE_DIR);
-    match fs::remove_dir_all(&aside) {
-        Ok(()) => Ok(Some(aside)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(StorageError::io("delete", aside)(error)),
-    }
 }

@@ -26,6 +26,7 @@ pub(crate) const RECOVER: RecoverOptions = RecoverOptions {
     commit_log_count: 5,
     commit_log_bytes_max: usize::MAX,
     db_autocreate: true,
+    root_users: Vec::new(),
     trust_empty_snapshot: false,
     extended_types: false,
     snapshot: SnapshotOptions {

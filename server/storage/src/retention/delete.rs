@@ -6,7 +6,7 @@ use crate::error::StorageError;
 use crate::files;
 use crate::files::directories::Directories;
 use crate::files::gaps::gap_path;
-use crate::recovery::quarantine::delete_quarantined;
+use crate::files::quarantine::delete_quarantined;
 use crate::snapshot;
 use crate::snapshot::list_snapshots;
 use std::path::{Path, PathBuf};

@@ -5,7 +5,7 @@ use crate::error::StorageError;
 use crate::files;
 use crate::files::directories::Directories;
 use crate::files::gaps::list_gaps;
-use crate::recovery::quarantine::QUARANTINE_DIR;
+use crate::files::quarantine::QUARANTINE_DIR;
 use crate::snapshot::list_snapshots;
 use std::fs;
 use std::io;

@@ -1,26 +1,26 @@
-//! Deletes the snapshots with transactions that a leader's history lacks. For old snapshots, see
+//! Quarantines the snapshots with transactions that a leader's history lacks. For old snapshots, see
 //! [`crate::retention`].
 
 use super::{SnapshotDir, check, list_snapshots};
 use crate::error::StorageError;
-use crate::files;
+use crate::files::quarantine::add_to_quarantine;
 use crate::log::read_log;
 use zk_protocol::ids::Zxid;
 
 impl SnapshotDir {
-    /// Deletes every snapshot with transactions after `to`, before the log is truncated to `to`.
+    /// Quarantines every snapshot with transactions after `to`, before the log is truncated to `to`.
     /// After a crash in between, an older snapshot and the complete log remain: the history is too
     /// long, but has no gap. Java can leave a gap (ZOOKEEPER-5094), and keeps the newer snapshots.
     ///
     /// # Errors
-    /// [`StorageError::CantTruncate`], before anything is deleted, if the remaining snapshots and
+    /// [`StorageError::CantTruncate`], before anything is moved, if the remaining snapshots and
     /// the log do not lead to `to`. The leader must send a snapshot then.
     pub(crate) fn prepare_truncation(&self, to: Zxid) -> Result<(), StorageError> {
-        let mut to_delete = Vec::new();
+        let mut given_up = Vec::new();
         let mut base = None;
         for file in list_snapshots(&self.snapshots)? {
             if file.zxid > to {
-                to_delete.push(file.path);
+                given_up.push(file.path);
                 continue;
             }
             match check(&file) {
@@ -29,12 +29,12 @@ impl SnapshotDir {
                     base = Some(file.zxid);
                     break;
                 }
-                Ok(_) | Err(StorageError::InvalidFile { .. }) => to_delete.push(file.path),
+                Ok(_) | Err(StorageError::InvalidFile { .. }) => given_up.push(file.path),
                 Err(other) => return Err(other),
             }
         }
 
-        if to_delete.is_empty() {
+        if given_up.is_empty() {
             return Ok(());
         }
         match base {
@@ -42,24 +42,17 @@ impl SnapshotDir {
             _ => return Err(StorageError::CantTruncate { to }),
         }
 
-        for path in to_delete {
-            files::remove(&path)?;
-        }
-        Ok(())
+        add_to_quarantine(&given_up)
     }
 
-    /// Deletes every snapshot newer than `zxid`, after the leader's tree at `zxid` was saved and
+    /// Quarantines every snapshot newer than `zxid`, after the leader's tree at `zxid` was saved and
     /// the log truncated, so that the next start uses that tree.
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub(crate) fn delete_newer(&self, zxid: Zxid) -> Result<(), StorageError> {
-        for file in list_snapshots(&self.snapshots)? {
-            if file.zxid > zxid {
-                files::remove(&file.path)?;
-            }
-        }
-        Ok(())
+    pub(crate) fn quarantine_newer(&self, zxid: Zxid) -> Result<(), StorageError> {
+        let newer = list_snapshots(&self.snapshots)?.into_iter().filter(|file| file.zxid > zxid);
+        add_to_quarantine(&Vec::from_iter(newer.map(|file| file.path)))
     }
 
     /// Whether the log has every transaction between a snapshot and a position.

@@ -85,9 +85,10 @@ pub(super) struct Candidate {
 }
 
 impl Election {
-    pub(super) fn new() -> Self {
+    /// Before the first election, which follows this round.
+    pub(super) fn after(round: i64) -> Self {
         Election {
-            round: 0,
+            round,
             proposal: Vote {
                 leader: NO_CANDIDATE,
                 zxid: UNINITIALIZED,
@@ -109,6 +110,10 @@ impl Election {
             sent_reach: None,
             repeat_reach_at: NowMs(0),
         }
+    }
+
+    pub(super) fn round(&self) -> i64 {
+        self.round
     }
 
     /// Starts an election.
@@ -630,7 +635,7 @@ fn has_older_config(core: &Core, notification: &Notification) -> bool {
 }
 
 /// Whether this member is a voter whose disk was never initialised. Its vote does not count.
-fn is_uninitialized_voter(core: &Core) -> bool {
+pub(super) fn is_uninitialized_voter(core: &Core) -> bool {
     is_active_voter(core) && core.history.last_logged().is_none()
 }
 

@@ -8,6 +8,7 @@
 //!   (ZOOKEEPER-3911, 4643, 4646, 4785).
 
 mod batch;
+mod census;
 mod config;
 mod election;
 mod history;
@@ -28,6 +29,7 @@ mod topology_tests;
 mod view;
 
 pub use batch::{Batch, Entry};
+pub use census::OtherVoters;
 pub use config::{Codec, Config};
 pub use history::History;
 pub use io::{DisconnectReason, Input, Output};
@@ -36,6 +38,7 @@ pub use message::{LeaderMessage, LearnerMessage};
 pub use notification::{Notification, PeerState, Reach, Vote};
 pub use settings::{DurableState, SyncSettings, ZabSettings};
 
+use census::Census;
 use config::Configs;
 use election::{Candidate, Election, RoundStart};
 use leader::Leader;
@@ -147,6 +150,7 @@ enum Next {
 pub struct Zab {
     core: Core,
     election: Election,
+    census: Census,
     phase: Phase,
     /// How often this member was elected, and has found no quorum, since it last served.
     failed_leaderships: u32,
@@ -155,6 +159,28 @@ pub struct Zab {
 impl Zab {
     /// Starts from the disk and looks for a leader.
     pub fn new(
+        settings: ZabSettings,
+        durable: DurableState,
+        now: NowMs,
+        out: &mut Vec<Output>,
+    ) -> Self {
+        Self::after_round(0, settings, durable, now, out)
+    }
+
+    /// Starts from the disk again, in the same process. Its connections stay, so only a new round makes
+    /// Apache's members repeat their votes.
+    pub fn restart(
+        &mut self,
+        settings: ZabSettings,
+        durable: DurableState,
+        now: NowMs,
+        out: &mut Vec<Output>,
+    ) {
+        *self = Self::after_round(self.election.round(), settings, durable, now, out);
+    }
+
+    fn after_round(
+        round: i64,
         settings: ZabSettings,
         durable: DurableState,
         now: NowMs,
@@ -178,8 +204,8 @@ impl Zab {
         if epoch > core.current_epoch {
             core.enter_epoch(epoch, out);
         }
-        let mut zab =
-            Zab { election: Election::new(), core, phase: Phase::Looking, failed_leaderships: 0 };
+        let (election, census) = (Election::after(round), Census::default());
+        let mut zab = Zab { election, census, core, phase: Phase::Looking, failed_leaderships: 0 };
         zab.election.start(&zab.core, now, RoundStart::OwnVote, out);
         zab.check_election(now, out);
         zab
@@ -492,6 +518,7 @@ impl Zab {
             return;
         }
         self.election.reachability.record_notification(&self.core, now, from, &notification);
+        self.census.record(&self.core, now, from, &notification);
         let state = match &self.phase {
             Phase::Looking => PeerState::Looking,
             Phase::Leading(_) => PeerState::Leading,

@@ -1,8 +1,9 @@
 //! Read access to the state machine, and its invariants.
 
+use super::election::is_uninitialized_voter;
 use super::learners::Learners;
 use super::{
-    Config, Core, History, LearnerConn, LearnerView, NowMs, Phase, Zab, ZabSettings, ZabState,
+    Config, Core, History, LearnerConn, LearnerView, NowMs, OtherVoters, Phase, Zab, ZabSettings, ZabState,
 };
 use std::sync::Arc;
 use zk_protocol::dialect::Dialect;
@@ -54,6 +55,14 @@ impl Zab {
     pub fn is_shut_out(&self, now: NowMs) -> bool {
         matches!(self.phase, Phase::Looking)
             && self.election.reachability.is_shut_out(&self.core, now)
+    }
+
+    /// What the other voters have. `None` unless this member looks for a leader, and its disk keeps it from
+    /// voting.
+    #[must_use]
+    pub fn other_voters(&self, now: NowMs) -> Option<OtherVoters> {
+        let waits = matches!(self.phase, Phase::Looking) && is_uninitialized_voter(&self.core);
+        waits.then(|| self.census.result(&self.core, now))
     }
 
     /// The learners of a leader, or the observers of a follower.

@@ -19,7 +19,20 @@ pub(super) fn cases() -> Vec<Case> {
         let name = format!("layout {layout}, {leader} leads");
         Case::new(name, layout, test).short_if(matches!(layout, "JSJ" | "JJS"))
     };
-    LAYOUTS.map(case).into()
+    let first_start = |layout: &'static str| {
+        let name = format!("layout {layout}, first start with empty disks");
+        Case::new(name, layout, form).short_if(layout == "SJ")
+    };
+    let first_starts = ["SJ", "JS", "SSJ", "JSS", "JSJSS"].map(first_start);
+    LAYOUTS.map(case).into_iter().chain(first_starts).collect()
+}
+
+/// Our members vote only once they know that Apache's are empty, too.
+async fn form(ensemble: &mut Ensemble) -> Outcome<String> {
+    ensemble.remove_initialize_files()?;
+    ensemble.start_all()?;
+    let _sessions = write_through(ensemble, 0..ensemble.members.len(), "first").await?;
+    Ok(format!("{} nodes equal", assert_equal_trees(ensemble).await?))
 }
 
 async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
