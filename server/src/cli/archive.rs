@@ -1,7 +1,7 @@
 //! `zabra archive`: lists, verifies, restores and creates archives.
 
 use super::Exit;
-use super::disk::{PrintError, Verdict, archive_exit, run_listing, version_dir};
+use super::disk::{PrintError, Verdict, archive_exit, run_listing, snapshot_at, version_dir};
 use crate::data_needs::{logins, missing_settings};
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -15,7 +15,7 @@ use zk_config::ServerConfig;
 use zk_os::Progress;
 use zk_protocol::moment::{Moment, Range};
 use zk_storage::timeline;
-use zk_storage::timeline::{DataDir, RestoreSettings, Restored, Source};
+use zk_storage::timeline::{DataDir, LoneSnapshot, RestoreSettings, Restored, Source};
 use zk_storage::{Directories, list_logs, list_snapshots};
 use zk_tools::arguments::{Output, Printing};
 use zk_tools::text::{count, format_bytes, format_duration, printable};
@@ -127,8 +127,8 @@ fn write_origin(
 
 #[derive(Args)]
 struct Input {
-    /// An archive (s3://, gs://, az:// or file://), or the dataDir of a stopped server.
-    #[arg(value_name = "URL|DATA_DIR")]
+    /// An archive (s3://, gs://, az:// or file://), the dataDir of a stopped server, or a snapshot's file.
+    #[arg(value_name = "URL|DATA_DIR|SNAPSHOT")]
     from: String,
     /// That server's dataLogDir. Default: its dataDir.
     #[arg(long, value_name = "DIR")]
@@ -164,6 +164,10 @@ impl Input {
             (false, _) if self.expectation.origin.is_some() => Err(PrintError::Usage(
                 "--origin is for an archive, not for a data directory".to_owned(),
             )),
+            (false, None) if Path::new(&self.from).is_file() => {
+                let source = Box::new(LoneSnapshot::open(&snapshot_at(Path::new(&self.from))?)?);
+                Ok(Opened { source, origin: None, backups: Vec::new() })
+            }
             (false, logs) => {
                 let source = Box::new(open_data_dir(Path::new(&self.from), logs, warnings)?);
                 Ok(Opened { source, origin: None, backups: Vec::new() })

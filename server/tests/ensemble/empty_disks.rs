@@ -2,10 +2,12 @@
 
 use crate::ensemble::clients::{connect, create, has_node};
 use crate::ensemble::{configure, delete_data, wait_until_logged};
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Ensemble, PATIENCE, Server, wait_for};
 use std::fs;
 use std::process::Command;
 use zk_storage::read_log_file;
+use zookeeper_client::{Acls, CreateMode};
 
 fn new_ensemble(layout: &str) -> Ensemble {
     let ensemble = configure(layout, "");
@@ -136,4 +138,35 @@ async fn with_db_autocreate_an_empty_disk_votes_and_the_lost_write_is_kept_aside
         assert!(payloads.any(|payload| payload.windows(5).any(|bytes| bytes == b"/last")));
         member.wait_for_line(&["WARN", warning]).unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_snapshot_repeats_no_zxid_no_version_and_no_sequence_number() {
+    let sequential = CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
+    let mut ensemble = configure("SSS", SUPER_DIGEST);
+    ensemble.start_all().unwrap();
+    let client = connect(ensemble.members[0].client).await;
+    create(&client, "/queue", b"old").await;
+    let download = ensemble.members[0].admin_request("GET", "/commands/snapshot");
+    let download = download.authorization(SUPERUSER).send().unwrap();
+    let zxid = download.header("last_zxid").unwrap().trim_start_matches("0x");
+    let file = ensemble.dir().join(format!("snapshot.{zxid}"));
+    fs::write(&file, &download.body).unwrap();
+    let (_, number) = client.create("/queue/n-", b"", &sequential).await.unwrap();
+    let seen = client.set_data("/queue", b"later", None).await.unwrap();
+
+    ensemble.members.iter_mut().for_each(Server::kill);
+    ensemble.members.iter().for_each(delete_data);
+    for member in &ensemble.members[..2] {
+        let mut restore = Command::new(env!("CARGO_BIN_EXE_zabra"));
+        restore.args(["archive", "restore"]).arg(&file).args(["--at", "latest", "--data-dir"]);
+        let output = restore.arg(member.dir.join("data")).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    ensemble.start_all().unwrap();
+    let client = connect(ensemble.members[2].client).await;
+    let (data, restored) = client.get_data("/queue").await.unwrap();
+    assert!(data == b"old" && restored.version > seen.version, "{restored:?}");
+    let (created, next) = client.create("/queue/n-", b"", &sequential).await.unwrap();
+    assert!(next > number && created.czxid > seen.mzxid, "{next} {created:?}");
 }

@@ -2,11 +2,13 @@
 //! directory or an archive. All functions block.
 
 mod data_dir;
+mod lone_snapshot;
 mod raise;
 mod restore;
 
 pub(crate) use data_dir::CLOCK_MARGIN_MS;
 pub use data_dir::DataDir;
+pub use lone_snapshot::LoneSnapshot;
 pub use restore::{
     PreparedRestore, RestoreError, RestoreSettings, Restored, prepare_restore, restore,
 };
@@ -42,6 +44,12 @@ pub trait Source {
 
     /// Up to this time, the ensemble is known to have had no transaction after the source's last.
     fn complete_until(&self) -> Option<WallMs>;
+
+    /// Whether the source has followed its ensemble, so that it knows about all versions and sequence
+    /// numbers which clients have seen.
+    fn reaches_end(&self) -> bool {
+        true
+    }
 }
 
 /// Transactions in order. Do not continue after an error.

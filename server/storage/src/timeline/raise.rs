@@ -9,6 +9,9 @@ use zk_protocol::txn::Txn;
 use zk_protocol::used_versions::{UsedVersions, VersionedNode, Versions};
 use zk_tree::{Database, StatPersisted};
 
+/// How many versions and sequence numbers a node is taken to have used in a history that nobody knows.
+const UNKNOWN_CHANGES: i32 = 100_000_000;
+
 /// What a path was given after the moment.
 #[derive(Clone, Copy)]
 pub(super) struct Later {
@@ -42,6 +45,26 @@ impl<'a> Raiser<'a> {
         }
         if let Some((path, versions)) = UsedVersions::of_operation(txn) {
             self.add(path, Later { counter: None, versions });
+        }
+    }
+
+    /// Takes each of the clients' nodes to have been written [`UNKNOWN_CHANGES`] times.
+    pub(super) fn add_unknown_history(&mut self) {
+        let nodes = self.database.tree.get("/").into_iter().flat_map(|root| root.subtree());
+        let nodes = Vec::from_iter(nodes.map(|node| (node.path(), node.stat_persisted())));
+        // Clients see twice the counter as `cversion`, which must not overflow.
+        let skip = |number: i32| match number.checked_add(UNKNOWN_CHANGES) {
+            Some(skipped) if skipped < i32::MAX / 2 => skipped,
+            _ => number,
+        };
+        for (path, own) in nodes {
+            let (version, cversion) = (skip(own.version), skip(own.cversion));
+            let later = StatPersisted { version, cversion, aversion: skip(own.aversion), ..own };
+            if !paths::is_same_or_below(&path, "/zookeeper")
+                && let Some(later) = self.compare(&path, &later)
+            {
+                self.add(&path, later);
+            }
         }
     }
 

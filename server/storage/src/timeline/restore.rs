@@ -163,6 +163,9 @@ pub fn prepare_restore(
 
     let mut raiser = Raiser::new(&mut database);
     let end = restore.raise_counters(&mut raiser, position)?;
+    if !source.reaches_end() {
+        raiser.add_unknown_history();
+    }
     let raised_versions = if settings.keeps_versions { 0 } else { raiser.raise_versions() };
 
     let epoch = i32::try_from(end.epoch().0 + SKIPPED_EPOCHS)
