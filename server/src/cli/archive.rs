@@ -287,6 +287,7 @@ pub(super) struct Import {
 
 impl ArchiveCommand {
     pub(super) fn execute(self) -> ExitCode {
+        super::create_private_files();
         let warnings = &Warnings::default();
         run_listing(|out| match self {
             Self::List(List { input, printing }) => {

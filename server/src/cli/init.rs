@@ -102,6 +102,7 @@ impl Init {
             Err(error) => return fail(Exit::Usage, error),
         };
 
+        super::create_private_files();
         match self.prepare_disk(&config) {
             // Also after warnings: any other exit code keeps the pod from starting.
             Ok(()) => ExitCode::SUCCESS,

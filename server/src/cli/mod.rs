@@ -135,6 +135,13 @@ pub fn main() -> ExitCode {
     }
 }
 
+/// Denies other users all access to the files and directories that this process creates from now on. A
+/// command must not call it before it changes to the user who needs them.
+fn create_private_files() {
+    use rustix::fs::Mode;
+    rustix::process::umask(rustix::process::umask(Mode::RWXO) | Mode::RWXO);
+}
+
 /// Prints the error as one line on standard error, and returns the exit code.
 fn fail(exit: Exit, error: impl Display) -> ExitCode {
     let line = Failure { exit, message: error.to_string() }.line("zabra");

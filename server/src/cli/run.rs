@@ -87,6 +87,7 @@ fn stop_on_signal() -> Result<StopHandle, EngineError> {
 
 impl Run {
     pub(super) fn execute(self) -> ExitCode {
+        super::create_private_files();
         self.logging.start();
         let _flush = FlushOnDrop;
         if self.exit_with_stdin

@@ -10,6 +10,7 @@ mod audit;
 mod certificates;
 mod correct_clients;
 mod cves;
+mod files;
 mod guessing;
 mod keeper;
 mod kerberos;

@@ -13,7 +13,7 @@ pub(crate) mod quarantine;
 use crate::error::StorageError;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::Zxid;
 
@@ -120,15 +120,21 @@ fn temporary_path(path: &Path) -> PathBuf {
 /// The first half of [`replace`].
 fn write_temporary(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     let temp = temporary_path(path);
-    // A zoo.cfg can contain passwords, so other users get no further permissions.
-    let mode = fs::metadata(path).map_or(0o666, |old| old.mode() | 0o600);
+    // A zoo.cfg can contain passwords, and other users may need it. So it keeps its permissions.
+    let kept_mode = fs::metadata(path).ok().map(|old| old.mode() | 0o600);
     // A leftover would keep its own permissions.
     if temp.is_file() {
         let _ = fs::remove_file(&temp);
     }
     let mut options = File::options();
-    options.write(true).create(true).truncate(true).mode(mode);
+    options.write(true).create(true).truncate(true).mode(kept_mode.unwrap_or(0o666));
     let written = options.open(&temp).and_then(|mut file| {
+        if let Some(mode) = kept_mode
+            && file.metadata()?.mode() != mode
+        {
+            // The umask has removed some. A file system without permissions may refuse them.
+            let _ = file.set_permissions(PermissionsExt::from_mode(mode));
+        }
         file.write_all(content)?;
         file.sync_all()
     });

@@ -7,6 +7,7 @@ use crate::files;
 use crate::files::quarantine::QUARANTINE_DIR;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Read, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::Zxid;
 
@@ -26,17 +27,21 @@ pub fn truncate_log_file(path: &Path, len: u64) -> Result<(), StorageError> {
         .map_err(StorageError::io("truncate", path))
 }
 
-/// Copies the start of a log file, up to the end of an intact record, to a new file, durably.
+/// Copies the start of a log file, up to the end of an intact record, to a new file, durably. The copy
+/// is closed to others, and has the original's owner if that is allowed.
 ///
 /// # Errors
 /// [`StorageError::Io`], also if the new file exists.
 pub fn copy_log_start(path: &Path, len: u64, target: &Path) -> Result<(), StorageError> {
     let mut from = File::open(path).map_err(StorageError::io("read", path))?.take(len);
+    let original = path.metadata().map_err(StorageError::io("read", path))?;
     let mut to = OpenOptions::new()
         .write(true)
         .create_new(true)
+        .mode(original.mode() & 0o660 | 0o600)
         .open(target)
         .map_err(StorageError::io("create", target))?;
+    let _only_root_may = fchown(&to, Some(original.uid()), Some(original.gid()));
     let copied = io::copy(&mut from, &mut to).and_then(|_| to.sync_all());
     if let Err(error) = copied {
         let _ = std::fs::remove_file(target);
