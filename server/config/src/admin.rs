@@ -22,8 +22,9 @@ section! {
         /// Requires a trusted client certificate for all pages except `/live` and `/ready`. Without
         /// one, the status is 403. Apache's server refuses the connection instead, also for probes.
         need_client_auth: bool = protection("admin.needClientAuth", false);
-        /// With `admin.needClientAuth`, clients that connect over the loopback interface need no
-        /// certificate. `kubectl port-forward` connects like this.
+        /// Clients that connect over the loopback interface need no certificate with
+        /// `admin.needClientAuth`, and no login for the pages with sessions and paths.
+        /// `kubectl port-forward` connects like this.
         trust_loopback: bool = flag("admin.trustLoopback", false).only_here();
         /// Subject of a certificate, such as `CN=admin,O=Example`. Clients with such a certificate are
         /// the superuser, without a password.

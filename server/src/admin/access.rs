@@ -14,7 +14,7 @@ use zk_frontend::{Frontend, identities};
 #[derive(Clone, Copy)]
 pub(super) enum Access {
     Anybody,
-    /// A client on the member's own host, one with a trusted certificate, or the superuser.
+    /// The superuser, or a client that `admin.needClientAuth` or `admin.trustLoopback` admits.
     Trusted,
     /// Java checks the root node's ACL instead, which allows everybody by default (`Commands.java`
     /// handleAuthorization).
@@ -33,8 +33,8 @@ impl Access {
     ) -> Result<(), CommandError> {
         let origin = request.extensions.get::<Origin>();
         // With `admin.needClientAuth`, the router has checked the client.
-        let is_trusted =
-            config.need_client_auth || origin.is_some_and(|origin| origin.is_over_loopback);
+        let is_trusted = config.need_client_auth
+            || (config.trust_loopback && origin.is_some_and(|origin| origin.is_over_loopback));
         let checked = match self {
             Access::Anybody => return Ok(()),
             Access::Trusted if is_trusted => return Ok(()),
@@ -49,7 +49,8 @@ impl Access {
             }
             // Not logged: `top` asks every second.
             (Access::Trusted, Err(CommandError::Refused(status, _))) => {
-                let text = "log in as the superuser to read this page from another host";
+                let text = "log in as the superuser to read this page, or set admin.trustLoopback=true for \
+                            the users of this host";
                 Err(CommandError::new(status, text))
             }
             (_, refused) => refused,

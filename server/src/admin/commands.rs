@@ -11,6 +11,7 @@ use super::version::full_version;
 use serde_json::{Map, Value, json};
 use std::time::UNIX_EPOCH;
 use zk_admin_api::member::MemberState;
+use zk_config::ClientConfig;
 use zk_frontend::{Frontend, Serving};
 use zk_metrics::{METRICS, PROPOSAL_SIZES, RESPONSE_SIZES};
 use zk_protocol::server_list::Role;
@@ -64,6 +65,12 @@ pub(super) fn full_name(asked: &str) -> Option<&'static str> {
 /// Whether the page's length depends on the number of sessions, connections or watches.
 pub(super) fn is_listing(name: &str) -> bool {
     matches!(name, "connections" | "dump" | "stats" | "watches" | "watches_by_path")
+}
+
+/// Whether `4lw.commands.whitelist` allows the four-letter word with the content of this page.
+pub(super) fn is_word(name: &str, clients: &ClientConfig) -> bool {
+    let short = COMMANDS.iter().find(|(full, _)| *full == name).and_then(|(_, short)| short.first());
+    clients.allows_word(short.copied().unwrap_or(name))
 }
 
 /// Whether a short page may wait for the disk or the engine.

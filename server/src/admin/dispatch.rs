@@ -22,7 +22,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use zk_config::AdminConfig;
+use zk_config::{AdminConfig, ClientConfig};
 use zk_frontend::Serving;
 
 /// The number of [`Dispatcher::listing_permits`]. A page holds its permit until it is sent.
@@ -97,8 +97,12 @@ impl Command {
         )
     }
 
-    fn access(self) -> Access {
+    fn access(self, clients: &ClientConfig) -> Access {
         match self {
+            // It shows sessions or paths, which the client port does not show to everybody.
+            Command::Page(name) if commands::is_listing(name) && !commands::is_word(name, clients) => {
+                Access::Trusted
+            }
             Command::Page(_) | Command::Diagnostics | Command::ShowLogLevel => Access::Anybody,
             // It names users and paths regardless of access lists.
             Command::Usage => Access::Trusted,
@@ -189,7 +193,8 @@ impl Dispatcher {
         if !command.is_available(frontend.serving()) {
             return Err(CommandError::NotServing);
         }
-        command.access().check(&self.config, frontend, request, from.ip()).await?;
+        let access = command.access(&frontend.client_config());
+        access.check(&self.config, frontend, request, from.ip()).await?;
 
         let argument = |key| arguments.get(key).map(String::as_str);
         let stream = |read| history::stream(context, &self.history_permits, &request.uri, read);
@@ -331,7 +336,7 @@ mod tests {
             ("/dump", &dispatcher.listing_permits, LISTINGS_MAX),
             ("/server_stats", &dispatcher.slow_page_permits, SLOW_PAGES_MAX),
         ] {
-            assert!(status(&dispatcher, "GET", uri, "").now_or_never().is_none());
+            assert!(status(&dispatcher, "GET", uri, "digest super:secret").now_or_never().is_none());
             assert_eq!(permits.available_permits(), count - 1);
         }
     }

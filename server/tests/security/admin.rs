@@ -1,13 +1,14 @@
 //! The AdminServer with TLS.
 
 use crate::security::server::{java, start_with_files};
-use harness::connect_tcp;
+use harness::http::{SUPER_DIGEST, SUPERUSER};
+use harness::{Ensemble, Programs, connect_tcp};
 use harness::pki::{Authority, Holder};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 
 struct AdminServer {
-    server: harness::Ensemble,
+    server: Ensemble,
     address: SocketAddr,
     authority: Authority,
 }
@@ -159,7 +160,9 @@ fn a_web_page_gets_nothing_of_the_trust_in_loopback() {
         return;
     }
     for address in ["127.0.0.1", "0.0.0.0"] {
-        let server = crate::security::server::start(&format!("admin.serverAddress={address}"));
+        let server = crate::security::server::start(&format!(
+            "admin.serverAddress={address}\nadmin.trustLoopback=true"
+        ));
         let admin = (Ipv4Addr::LOCALHOST, server.members[0].admin_port).into();
         let is_refused = |request: &str, headers: &str| {
             let request = format!("{request} HTTP/1.1\r\n{headers}\r\nConnection: close\r\n\r\n");
@@ -187,5 +190,27 @@ fn no_page_shows_the_credentials_in_a_url() {
     for page in ["system_properties", "initial_configuration"] {
         let text = server.members[0].admin_page(&format!("/commands/{page}")).unwrap().text();
         assert!(text.contains("archive.endpoint") && !text.contains("hunter2"), "{text}");
+    }
+}
+
+#[test]
+fn a_page_lists_sessions_and_paths_only_for_those_who_could_get_them_otherwise() {
+    const PAGES: [&str; 8] =
+        ["dump", "cons", "connections", "stats", "watches", "wchc", "watches_by_path", "usage"];
+    for (config, open) in [
+        ("4lw.commands.whitelist=ruok\n", &[][..]),
+        ("4lw.commands.whitelist=dump,wchc\n", &["dump", "watches", "wchc"]),
+        ("4lw.commands.whitelist=ruok\nadmin.trustLoopback=true\n", &PAGES),
+    ] {
+        let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
+        let server = Ensemble::start(&programs, "S", &format!("{SUPER_DIGEST}{config}")).unwrap();
+        for page in PAGES {
+            let status = |login: Option<&str>| {
+                let request = server.members[0].admin_request("GET", &format!("/commands/{page}"));
+                request.authorization(login).send().unwrap().status
+            };
+            let expected = if open.contains(&page) { 200 } else { 401 };
+            assert_eq!((status(None), status(Some(SUPERUSER))), (expected, 200), "{config} {page}");
+        }
     }
 }

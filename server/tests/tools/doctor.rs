@@ -27,7 +27,7 @@ fn configure(layout: &str, config: &str) -> Ensemble {
     Ensemble::configure(
         &Programs::ours(PROGRAM),
         layout,
-        &format!("{SUPERUSER_CONFIG}\n{CONFIG}{config}"),
+        &format!("{SUPERUSER_CONFIG}\nadmin.trustLoopback=true\n{CONFIG}{config}"),
     )
     .unwrap()
 }

@@ -26,7 +26,9 @@ const SUPERUSER_CONFIG: &str =
 /// Starts servers whose sessions survive a machine that stalls.
 fn start(layout: &str, config: &str) -> Ensemble {
     // Allocating the default of 64 MiB can take so long that a follower leaves its leader.
-    let config = format!("maxSessionTimeout=180000\nsyncLimit=120\npreAllocSize=64\n{config}");
+    let config = format!(
+        "maxSessionTimeout=180000\nsyncLimit=120\npreAllocSize=64\nadmin.trustLoopback=true\n{config}"
+    );
     Ensemble::start(&Programs::ours(PROGRAM), layout, &config).unwrap()
 }
 
