@@ -587,6 +587,16 @@ fn a_server_refuses_options_that_only_a_script_beside_its_configuration_has() {
     assert!(error.contains("`many`"), "{error}");
 }
 
+#[test]
+fn a_server_refuses_a_port_for_metrics_with_tls_and_an_option_in_debians_environment() {
+    // The second key ends the program if nothing else does.
+    let (dir, config) = member("metricsProvider.httpsPort=7001\nssl.ocsp=true\n");
+    assert!(stderr(&server(&["run", &config])).contains("httpsPort"));
+    let script = "JAVA_OPTS=\"-Dzookeeper.sessionRequireClientSASLAuth=true\"";
+    fs::write(dir.path().join("environment"), script).unwrap();
+    assert!(stderr(&server(&["run", &config])).contains("sessionRequireClientSASLAuth"));
+}
+
 fn parent(path: &Path) -> String {
     path.parent().unwrap().display().to_string()
 }

@@ -63,7 +63,7 @@ pub use client::ClientConfig;
 pub use dynamic::DynamicConfig;
 pub use error::ConfigError;
 pub use ignored::IgnoredKey;
-pub use java_options::check_scripts;
+pub use java_options::{check_scripts, inherited_settings};
 pub use kerberos::KerberosConfig;
 pub use key::KeyInfo;
 pub use memory::{cgroup_limit_bytes, usable_bytes};

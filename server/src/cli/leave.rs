@@ -32,10 +32,11 @@ pub(super) struct Leave {
 
 impl Leave {
     pub(super) fn execute(self) -> ExitCode {
-        let config = match read_config(&self.config, &[], IdNeed::Ignored) {
-            Ok(config) => config,
-            Err(error) => return fail(Exit::Usage, error),
-        };
+        let config =
+            match read_config(&self.config, &zk_config::inherited_settings(), IdNeed::Ignored) {
+                Ok(config) => config,
+                Err(error) => return fail(Exit::Usage, error),
+            };
         let (server, security) = match own_admin_server(&config) {
             Ok(server) => server,
             Err(error) => return fail(Exit::Failed, error),

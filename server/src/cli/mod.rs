@@ -110,7 +110,7 @@ pub fn main() -> ExitCode {
     let Cli { command } = command_line::parse();
     match command {
         Command::Dev(dev) => dev.execute(),
-        Command::Run(run) => run.execute(),
+        Command::Run(run) => run.with_inherited_settings().execute(),
         Command::Observe(observe) => observe.execute(),
         Command::Container(container) => container.execute(),
         Command::Ready(ready) => ready.execute(),

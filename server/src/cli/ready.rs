@@ -34,7 +34,7 @@ pub(super) struct Ready {
 impl Ready {
     pub(super) fn execute(self) -> ExitCode {
         let (file, mut define) = match self.config {
-            Some(file) => (file, Vec::new()),
+            Some(file) => (file, zk_config::inherited_settings()),
             None => match Setup::read(None) {
                 Ok(Setup { file, define, .. }) => (file, define),
                 Err(error) => return fail(Exit::Failed, error),

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::info;
-use zk_config::{IdNeed, ServerConfig, check_scripts, read_config};
+use zk_config::{IdNeed, ServerConfig, check_scripts, inherited_settings, read_config};
 use zk_metrics::log_writer::FlushOnDrop;
 
 /// How long a server that stops waits for its blocking tasks, which a hung disk never ends.
@@ -25,7 +25,7 @@ pub(super) struct Run {
     /// data in ./zookeeper-data.
     pub(super) config: Option<PathBuf>,
     /// Set an option that Java reads as a system property. The prefix "zookeeper." is optional, and
-    /// zoo.cfg takes precedence. Can be repeated.
+    /// zoo.cfg takes precedence. Can be repeated. Options in JVMFLAGS and SERVER_JVMFLAGS count too.
     #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_value)]
     pub(super) define: Vec<(String, String)>,
     /// Exit when standard input closes, so that a member of `dev` never outlives it.
@@ -86,6 +86,15 @@ fn stop_on_signal() -> Result<StopHandle, EngineError> {
 }
 
 impl Run {
+    /// Adds the settings that a unit or a script has put into the variables for Apache's server. The
+    /// variables of `dev` are those of a developer's clients.
+    pub(super) fn with_inherited_settings(self) -> Self {
+        if self.exit_with_stdin {
+            return self;
+        }
+        Run { define: [inherited_settings(), self.define].concat(), ..self }
+    }
+
     pub(super) fn execute(self) -> ExitCode {
         super::create_private_files();
         self.logging.start();

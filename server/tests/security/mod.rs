@@ -11,6 +11,7 @@ mod certificates;
 mod correct_clients;
 mod cves;
 mod files;
+mod variables;
 mod guessing;
 mod keeper;
 mod kerberos;

@@ -11,7 +11,7 @@ mod tests;
 
 pub use confluent::DATA_DIR as CONFLUENT_DATA_DIR;
 
-use crate::java_options::system_properties;
+use crate::java_options::properties_in;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::io;
@@ -21,18 +21,6 @@ use std::path::{Path, PathBuf};
 const OWN_VOLUME: &str = "/data";
 /// The other images keep old files until the disk is full.
 const PURGE_INTERVAL_HOURS: &str = "24";
-
-/// The variables with options for the JVM. Later ones take precedence. Sources: the manual of `java`,
-/// `zkServer.sh`, and Kafka's `zookeeper-server-start.sh`.
-const OPTION_VARIABLES: [&str; 7] = [
-    "JAVA_TOOL_OPTIONS",
-    "JDK_JAVA_OPTIONS",
-    "KAFKA_OPTS",
-    "EXTRA_ARGS",
-    "SERVER_JVMFLAGS",
-    "JVMFLAGS",
-    "_JAVA_OPTIONS",
-];
 
 /// What a container was started with.
 #[derive(Clone, Debug, Default)]
@@ -67,11 +55,7 @@ impl Environment {
 
     /// The system properties in the variables of all images.
     pub fn system_properties(&self) -> Vec<(String, String)> {
-        OPTION_VARIABLES
-            .into_iter()
-            .filter_map(|name| self.get(name))
-            .flat_map(system_properties)
-            .collect()
+        properties_in(|name| self.get(name))
     }
 
     /// The first variable that is set and matches.
