@@ -11,6 +11,9 @@ pub const LIMIT_NODE: &str = "zookeeper_limits";
 /// The name of a node with counts.
 pub const STAT_NODE: &str = "zookeeper_stats";
 
+/// A node that only `getData` finds, and only at a member of Zabra without `enforceQuota`.
+pub const UNENFORCED_NODE: &str = "/zookeeper/quota/zookeeper_unenforced";
+
 /// The node with the limits of `path`.
 #[must_use]
 pub fn limit_path(path: &str) -> String {

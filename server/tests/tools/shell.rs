@@ -198,6 +198,16 @@ fn a_quota_is_enforced_and_leaves_no_nodes_when_deleted() {
 }
 
 #[test]
+fn a_hard_limit_that_the_server_would_not_enforce_is_refused() {
+    let ensemble = start("S", "");
+    check(&ensemble, "> create /q\nCreated /q");
+    for limit in ["-N 3", "-B 3", "-n 2 -N 3"] {
+        assert_fails(script(&ensemble, &format!("setquota {limit} /q")), "enforceQuota=true");
+    }
+    check(&ensemble, "> ls /zookeeper/quota\n[]\n> setquota -n 3 /q");
+}
+
+#[test]
 fn reconfig_takes_zkclis_options() {
     let config = format!("standaloneEnabled=false\nreconfigEnabled=true\n{SUPERUSER_CONFIG}");
     let ensemble = start("S", &config);

@@ -18,6 +18,7 @@ use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Perms, keeper, record};
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::jute::{JuteError, Reader, Record, Writer};
 use zk_protocol::paths::{canonical, is_same_or_below};
+use zk_protocol::quota::UNENFORCED_NODE;
 use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, Usage};
 use zk_tree::{
     Database, FrozenDatabase, NodeRef, PreviousWatches, Tenants, WatchEvent, WatchMode,
@@ -406,6 +407,10 @@ impl<'a> ReadContext<'a, '_, '_> {
                 self.keeper.knows_writes |= with_writes;
                 let bytes_max = self.frontend.config.client.jute_buffer_bytes_max;
                 VirtualNode::of_keeper(path, with_writes, bytes_max).ok_or(ErrorCode::NO_NODE)
+            }
+            OpCode::GET_DATA if path == UNENFORCED_NODE && !is_isolated => {
+                let is_enforced = self.frontend.client_config().enforce_quota;
+                if is_enforced { Err(err) } else { Ok(VirtualNode::default()) }
             }
             OpCode::GET_DATA if err == ErrorCode::NO_NODE && tree.tenants().is_some() => {
                 let tenant = Tenant::of_usage_path(path).ok_or(err)?;

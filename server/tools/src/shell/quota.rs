@@ -10,7 +10,7 @@ use crate::process::Exit;
 use serde_json::json;
 use zk_protocol::client::ErrorCode;
 use zk_protocol::paths::is_same_or_below;
-use zk_protocol::quota::{LIMIT_NODE, QUOTA_ROOT, StatsTrack, limit_path, stat_path};
+use zk_protocol::quota::{LIMIT_NODE, QUOTA_ROOT, StatsTrack, UNENFORCED_NODE, limit_path, stat_path};
 
 const LIMIT_KEYS: [&str; 4] = ["count", "bytes", "countHardLimit", "byteHardLimit"];
 const NO_LIMIT: i64 = -1;
@@ -56,6 +56,15 @@ impl Executor<'_> {
             return refuse(format!("{path} can't have a quota"));
         }
         session.stat(path).await?;
+        if quota.hard_nodes.or(quota.hard_bytes).is_some()
+            && unless(ErrorCode::NO_NODE, session.data(UNENFORCED_NODE).await)?.is_some()
+        {
+            return refuse(
+                "a hard limit would limit nothing: set enforceQuota=true on all members first. \
+                 That also enforces the hard limits that exist already"
+                    .to_owned(),
+            );
+        }
         // Whoever protects the root of the quotas wants each quota protected.
         let (acl, _) = session.acl(QUOTA_ROOT).await?;
         let changes = [quota.nodes, quota.bytes, quota.hard_nodes, quota.hard_bytes];

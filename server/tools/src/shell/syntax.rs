@@ -398,7 +398,7 @@ pub(super) struct SetQuota {
     /// The soft limit on bytes.
     #[arg(short, group = "limit", value_parser = value_parser!(i64).range(0..))]
     pub(super) bytes: Option<i64>,
-    /// The hard limit on nodes. Servers with enforceQuota=true refuse writes beyond hard limits.
+    /// The hard limit on nodes. Hard limits need servers with enforceQuota=true.
     #[arg(short = 'N', group = "limit", value_parser = value_parser!(i64).range(1..))]
     pub(super) hard_nodes: Option<i64>,
     /// The hard limit on bytes.
