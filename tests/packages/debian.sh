@@ -36,7 +36,7 @@ case "$*" in
     while pidof zabra >/dev/null; do sleep 0.1; done
     ;;
 esac
-case "$*" in *start*)
+case "$*" in *start* | "enable --now"*)
     setsid setpriv --reuid="$(setting User)" --regid="$(setting User)" --clear-groups $(setting ExecStart) >>/log 2>&1 &
     # Otherwise, the next command would not find the process.
     until pidof zabra >/dev/null; do sleep 0.1; done
@@ -47,7 +47,30 @@ chmod +x usr/bin/systemctl
 # What the package zookeeperd leaves.
 mkdir -p etc/zookeeper/conf old/version-2
 echo dataDir=/old >etc/zookeeper/conf/zoo.cfg
+mkdir -p zookeeperd/DEBIAN
+printf 'Package: zookeeperd\nVersion: 3.8\nArchitecture: all\nMaintainer: none\nDescription: stand-in\n' >zookeeperd/DEBIAN/control
+dpkg-deb --build zookeeperd zookeeperd.deb
+link=etc/systemd/system/multi-user.target.wants/zabra.service
+is_off() { test -z "$(chroot . pidof zabra)" && test ! -L $link; }
+# An installation leaves another server alone, and starts none beside it.
+chroot . dpkg --install zookeeperd.deb
+chroot . apt install --yes ./zabra_*.deb
+chroot . dpkg --status zookeeperd | grep 'Status: install ok installed'
+is_off
+# needrestart evaluates this file.
+chroot . perl -e 'do "/etc/needrestart/conf.d/zabra.conf"; exit !grep { "zabra.service" =~ $_ } keys %{$nrconf{override_rc}}'
+chroot . dpkg --purge zabra zookeeperd
+perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(LocalAddr => "127.0.0.1:2181", Listen => 1); exit system(@ARGV) >> 8' \
+    chroot . dpkg --install ./zabra_*.deb
+is_off
+chroot . dpkg --purge zabra
 for command; do
+    case $command in *zookeeperd*)
+        chroot . dpkg --purge zabra
+        rm -r var/lib/zabra
+        chroot . dpkg --install zookeeperd.deb
+        ;;
+    esac
     yes | chroot . timeout 60 bash -euxo pipefail -c "$command" || { tail log; exit 1; }
 done
 password=etc/zabra/super-password
@@ -80,12 +103,10 @@ test -d var/lib/zabra/version-2
 # Neither an installation nor an upgrade starts a standalone server with the data of a member.
 touch var/lib/zabra/version-2/currentEpoch
 # A purge leaves a link that the package has not created.
-link=etc/systemd/system/multi-user.target.wants/zabra.service
 mkdir -p "${link%/*}"
 ln -s /lib/systemd/system/zabra.service $link
 for _ in installation upgrade; do
     chroot . dpkg --install ./zabra_*.deb
-    test -z "$(chroot . pidof zabra)"
-    test ! -L $link
+    is_off
 done
 test "$(cat $password)" != "$first"

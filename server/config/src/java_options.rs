@@ -20,7 +20,9 @@ const OPTION_VARIABLES: [&str; 8] = [
 ];
 
 /// The system properties in the variables of Apache's scripts and images, whose values `get` returns.
-pub(crate) fn properties_in<T: AsRef<str>>(get: impl Fn(&str) -> Option<T>) -> Vec<(String, String)> {
+pub(crate) fn properties_in<T: AsRef<str>>(
+    get: impl Fn(&str) -> Option<T>,
+) -> Vec<(String, String)> {
     let values = OPTION_VARIABLES.into_iter().filter_map(get);
     values.flat_map(|value| system_properties(value.as_ref())).collect()
 }
@@ -42,7 +44,9 @@ pub fn check_scripts(dir: &Path, define: &[(String, String)]) -> Result<(), Conf
     for path in ["zookeeper-env.sh", "java.env", "environment"].map(|name| dir.join(name)) {
         let script = match fs::read(&path) {
             Ok(script) => script,
-            Err(error) if [ErrorKind::NotFound, ErrorKind::IsADirectory].contains(&error.kind()) => {
+            Err(error)
+                if [ErrorKind::NotFound, ErrorKind::IsADirectory].contains(&error.kind()) =>
+            {
                 continue;
             }
             Err(source) => return Err(ConfigError::Unreadable { path, source }),

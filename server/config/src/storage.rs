@@ -3,8 +3,8 @@
 use crate::apache::Substitute;
 use crate::error::ConfigError;
 use crate::key::{
-    COUNT_MAX, choice, computed, eighth_of_memory, flag, fraction, hours, kibibytes, number, protection,
-    section, yes_no,
+    COUNT_MAX, choice, computed, eighth_of_memory, flag, fraction, hours, kibibytes, number,
+    protection, section, yes_no,
 };
 use crate::settings::RawSettings;
 use std::time::Duration;

@@ -69,7 +69,8 @@ pub(super) fn is_listing(name: &str) -> bool {
 
 /// Whether `4lw.commands.whitelist` allows the four-letter word with the content of this page.
 pub(super) fn is_word(name: &str, clients: &ClientConfig) -> bool {
-    let short = COMMANDS.iter().find(|(full, _)| *full == name).and_then(|(_, short)| short.first());
+    let short =
+        COMMANDS.iter().find(|(full, _)| *full == name).and_then(|(_, short)| short.first());
     clients.allows_word(short.copied().unwrap_or(name))
 }
 

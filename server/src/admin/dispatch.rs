@@ -100,7 +100,9 @@ impl Command {
     fn access(self, clients: &ClientConfig) -> Access {
         match self {
             // It shows sessions or paths, which the client port does not show to everybody.
-            Command::Page(name) if commands::is_listing(name) && !commands::is_word(name, clients) => {
+            Command::Page(name)
+                if commands::is_listing(name) && !commands::is_word(name, clients) =>
+            {
                 Access::Trusted
             }
             Command::Page(_) | Command::Diagnostics | Command::ShowLogLevel => Access::Anybody,
@@ -336,7 +338,9 @@ mod tests {
             ("/dump", &dispatcher.listing_permits, LISTINGS_MAX),
             ("/server_stats", &dispatcher.slow_page_permits, SLOW_PAGES_MAX),
         ] {
-            assert!(status(&dispatcher, "GET", uri, "digest super:secret").now_or_never().is_none());
+            assert!(
+                status(&dispatcher, "GET", uri, "digest super:secret").now_or_never().is_none()
+            );
             assert_eq!(permits.available_permits(), count - 1);
         }
     }

@@ -64,9 +64,8 @@ impl Engine {
 
 /// Why the member waits, and what to do.
 fn advise(others: &OtherVoters, data_dir: &Path) -> String {
-    let list = |ids: &[ServerId]| {
-        Vec::from_iter(ids.iter().map(|id| format!("server.{id}"))).join(", ")
-    };
+    let list =
+        |ids: &[ServerId]| Vec::from_iter(ids.iter().map(|id| format!("server.{id}"))).join(", ");
     let command = format!("`zabra accept-loss --after 0x0 --data-dir {}`", data_dir.display());
     let reason = match others {
         OtherVoters::HaveData(ids) => format!(

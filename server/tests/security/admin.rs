@@ -2,8 +2,8 @@
 
 use crate::security::server::{java, start_with_files};
 use harness::http::{SUPER_DIGEST, SUPERUSER};
-use harness::{Ensemble, Programs, connect_tcp};
 use harness::pki::{Authority, Holder};
+use harness::{Ensemble, Programs, connect_tcp};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 

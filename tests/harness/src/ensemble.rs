@@ -78,7 +78,9 @@ impl Ensemble {
     /// Deletes the files `initialize`, so that the first start is that of a user who knows nothing of them.
     pub fn remove_initialize_files(&self) -> Outcome {
         let mut ours = self.members.iter().filter(|member| !member.is_java());
-        ours.try_for_each(|member| fs::remove_file(member.dir.join("data/initialize")).context(member))
+        ours.try_for_each(|member| {
+            fs::remove_file(member.dir.join("data/initialize")).context(member)
+        })
     }
 
     /// Starts the servers that do not run, and waits until all serve.

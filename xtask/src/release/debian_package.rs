@@ -17,7 +17,8 @@ use crate::names::{SOURCE_DATE_EPOCH, VERSION};
 /// `deb-systemd-invoke` does nothing in a chroot and with a disabled service.
 ///
 /// After a purge, zoo.cfg is the default again. A standalone server would continue a member's log with
-/// other transactions than the ensemble's, so the service stays disabled then.
+/// other transactions than the ensemble's, so the service stays disabled then. So it does beside another
+/// server, whose clients would find an empty tree on the same port (0885 in `/proc/net/tcp`).
 const POSTINST: &str = r#"#!/bin/sh
 set -e
 if [ "$1" = configure ]; then
@@ -32,11 +33,21 @@ if [ "$1" = configure ]; then
         chown zabra: $password.new
         mv $password.new $password
     fi
-    if [ -z "$2" ] && [ -e /var/lib/zabra/version-2/currentEpoch ]; then
+    if [ -n "$2" ]; then
+        obstacle=
+    elif [ -e /var/lib/zabra/version-2/currentEpoch ]; then
+        obstacle="/var/lib/zabra has the data of an ensemble's member. List the members in /etc/zabra/zoo.cfg"
+    elif dpkg-query --show --showformat='${db:Status-Status}' zookeeperd 2>/dev/null | grep -qx installed ||
+        grep -qsE ':0885 [0-9A-F]+:0000 0A ' /proc/net/tcp /proc/net/tcp6; then
+        obstacle="This machine has another ZooKeeper server. Stop and disable it, and give Zabra its data and settings"
+    else
+        obstacle=
+    fi
+    if [ -n "$obstacle" ]; then
         # Makes upgrades leave the service disabled, too.
         deb-systemd-helper update-state zabra.service >/dev/null || true
         deb-systemd-helper disable zabra.service >/dev/null || true
-        echo "/var/lib/zabra has the data of an ensemble's member. List the members in /etc/zabra/zoo.cfg, then run:"
+        echo "$obstacle, then run:"
         echo "  systemctl enable --now zabra"
         exit
     fi
@@ -73,6 +84,9 @@ if [ "$1" = purge ]; then
 fi
 "#;
 
+/// Ubuntu's needrestart would restart the members of all machines that an upgrade reaches, at the same time.
+const NEEDRESTART: &str = "$nrconf{override_rc}{qr(^zabra\\.service$)} = 0;\n";
+
 /// The package's file name.
 pub(super) fn file_name(platform: Platform) -> String {
     format!("zabra_{VERSION}_{}.deb", platform.name())
@@ -90,7 +104,6 @@ pub(super) fn build(
     let control = format!(
         "Package: zabra\nVersion: {VERSION}\nArchitecture: {}\nSection: database\nPriority: optional\n\
          Maintainer: The Zabra project <packages@{DOMAIN}>\nDepends: adduser\n\
-         Conflicts: zookeeperd\n\
          Description: server that is compatible with Apache ZooKeeper 3.9\n \
          Coordinates distributed applications: naming, configuration, election and locks.\n",
         platform.name()
@@ -99,7 +112,11 @@ pub(super) fn build(
     let program = |name: &str| fs::read(platform.programs(project).join(name));
     for (path, mode, content) in [
         ("DEBIAN/control", 0o644, control.into_bytes()),
-        ("DEBIAN/conffiles", 0o644, b"/etc/zabra/zoo.cfg\n".to_vec()),
+        (
+            "DEBIAN/conffiles",
+            0o644,
+            b"/etc/zabra/zoo.cfg\n/etc/needrestart/conf.d/zabra.conf\n".to_vec(),
+        ),
         ("DEBIAN/postinst", 0o755, POSTINST.into()),
         ("DEBIAN/prerm", 0o755, PRERM.into()),
         ("DEBIAN/postrm", 0o755, POSTRM.into()),
@@ -107,6 +124,7 @@ pub(super) fn build(
         ("usr/bin/kubectl-zk", 0o755, program(PLUGIN.program)?),
         ("usr/share/doc/zabra/copyright", 0o644, licenses),
         ("etc/zabra/zoo.cfg", 0o644, source("zoo.cfg")?),
+        ("etc/needrestart/conf.d/zabra.conf", 0o644, NEEDRESTART.into()),
         ("lib/systemd/system/zabra.service", 0o644, source("zabra.service")?),
     ] {
         let path = root.join(path);

@@ -65,7 +65,11 @@ pub(super) fn keep_copy_after(dir: &Path, to: Zxid) -> Result<(), StorageError> 
         out.write_all(&file_header())?;
         for (zxid, payload) in records {
             record.clear();
-            write_record(&mut record, &payload, payload.len().try_into().map_err(io::Error::other)?);
+            write_record(
+                &mut record,
+                &payload,
+                payload.len().try_into().map_err(io::Error::other)?,
+            );
             out.write_all(&record)?;
             last = zxid;
         }

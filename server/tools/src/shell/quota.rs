@@ -10,7 +10,9 @@ use crate::process::Exit;
 use serde_json::json;
 use zk_protocol::client::ErrorCode;
 use zk_protocol::paths::is_same_or_below;
-use zk_protocol::quota::{LIMIT_NODE, QUOTA_ROOT, StatsTrack, UNENFORCED_NODE, limit_path, stat_path};
+use zk_protocol::quota::{
+    LIMIT_NODE, QUOTA_ROOT, StatsTrack, UNENFORCED_NODE, limit_path, stat_path,
+};
 
 const LIMIT_KEYS: [&str; 4] = ["count", "bytes", "countHardLimit", "byteHardLimit"];
 const NO_LIMIT: i64 = -1;

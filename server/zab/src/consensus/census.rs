@@ -27,7 +27,10 @@ pub enum OtherVoters {
 enum Answer {
     HasData,
     /// Zabra's member, which repeats its notifications while it looks for a leader.
-    Empty { first: NowMs, last: NowMs },
+    Empty {
+        first: NowMs,
+        last: NowMs,
+    },
     /// Apache's member, which may be silent for a minute.
     EmptySince(NowMs),
 }

@@ -3,7 +3,8 @@
 use super::election::is_uninitialized_voter;
 use super::learners::Learners;
 use super::{
-    Config, Core, History, LearnerConn, LearnerView, NowMs, OtherVoters, Phase, Zab, ZabSettings, ZabState,
+    Config, Core, History, LearnerConn, LearnerView, NowMs, OtherVoters, Phase, Zab, ZabSettings,
+    ZabState,
 };
 use std::sync::Arc;
 use zk_protocol::dialect::Dialect;
