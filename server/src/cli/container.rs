@@ -216,8 +216,8 @@ fn read_environment() -> Environment {
     Environment {
         variables: variables.collect(),
         mount_points: points.map(PathBuf::from).collect(),
-        // What can't be listed may be data.
-        has_data_in_own_volume: has_file(Path::new("/data"), "snapshot.").unwrap_or(true),
+        // The users of other images may not list it. Root has done so before it changed to one of them.
+        has_data_in_own_volume: has_file(Path::new("/data"), "snapshot.").unwrap_or(false),
         has_empty_confluent_dir: fs::read_dir(CONFLUENT_DATA_DIR)
             .is_ok_and(|mut entries| entries.next().is_none()),
     }
