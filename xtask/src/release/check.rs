@@ -116,7 +116,9 @@ pub(crate) fn check(
     )?;
     check_archives(&files, &dir)?;
 
-    let blocks = pages::console_blocks(&fs::read_to_string(files.join("RELEASE.md"))?);
+    // The tests of upgrades run the changelog's commands.
+    let notes = fs::read_to_string(files.join("RELEASE.md"))?;
+    let blocks = pages::console_blocks(notes.split("\n## Changes\n").next().unwrap_or_default());
     let [verify, install] = &blocks[..] else {
         bail!("RELEASE.md has other commands than those that verify and install: {blocks:?}");
     };

@@ -32,7 +32,6 @@ pub(super) fn notes(
         .replace("{helm_options}", if plain_http { " --plain-http" } else { "" })
         .replace("{namespace}", OPERATOR_NAMESPACE)
         .replace("{registry}", registry)
-        .replace("{server_version}", zk_admin_api::member::VERSION)
         .replace("{version}", VERSION)
         .replace("{evidence}", evidence)
         .replace("{changes}", changes)
