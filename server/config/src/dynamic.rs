@@ -160,9 +160,13 @@ pub(crate) fn ensemble(
             )));
         }
         (stored, _) => {
-            let replaced = stored.filter(|(stored, _)| stored.members != listed.members);
-            dynamic.replaced = replaced.map(|(_, path)| path).filter(|_| !is_listed_in_file);
-            dynamic.file = is_listed_in_file.then_some(named);
+            if is_listed_in_file {
+                dynamic.file = Some(named);
+            } else if let Some((stored, path)) = stored
+                && stored.members != listed.members
+            {
+                dynamic.replaced = Some(path);
+            }
             listed
         }
     };

@@ -24,9 +24,14 @@ pub(super) struct EmptyDiskWait {
 impl Engine {
     /// Gives an empty disk its vote once that is safe or requested. Until then, says why the member waits.
     pub(super) fn check_empty_disk(&mut self) -> Result<(), EngineError> {
-        let others = self.mode.zab().and_then(|zab| zab.other_voters(self.clock.now()));
-        let Some(others) = others.filter(|_| self.disk.damage().is_none()) else {
-            if self.empty_disk_wait.take().is_some() && self.disk.damage().is_none() {
+        if self.disk.damage().is_some() {
+            // The damage has its own report.
+            self.empty_disk_wait = None;
+            return Ok(());
+        }
+        let Some(others) = self.mode.zab().and_then(|zab| zab.other_voters(self.clock.now()))
+        else {
+            if self.empty_disk_wait.take().is_some() {
                 self.status.write().fault = None;
             }
             return Ok(());

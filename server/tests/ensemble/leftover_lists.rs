@@ -9,7 +9,10 @@ use std::fs;
 fn with_unversioned_name(config: &str, in_file: bool) -> Ensemble {
     let config = format!("standaloneEnabled=false\ndynamicConfigFile=DIR/list\n{config}");
     let ensemble = configure("SSS", &config);
-    for member in ensemble.members.iter().filter(|_| in_file) {
+    if !in_file {
+        return ensemble;
+    }
+    for member in &ensemble.members {
         let edited = member.edit_config(|text| {
             let (servers, rest): (Vec<_>, Vec<_>) =
                 text.lines().partition(|line| line.starts_with("server."));

@@ -36,15 +36,17 @@ fn is_left_over(
     if in_data.is_some_and(|in_data| in_data.version >= version) {
         return false;
     }
-    let passed = in_data.filter(|_| last_logged >= version);
+    let has_passed = last_logged >= version;
     if version.counter() > 0 {
         // A member can learn of a reconfiguration before it has the transaction. Its quorum has that.
-        passed.is_some() || config.ensemble.membership().is_quorum(config.server_id)
+        (has_passed && in_data.is_some())
+            || config.ensemble.membership().is_quorum(config.server_id)
     } else {
         // No transaction records the first list. Only a server without `reconfigEnabled` stores version 0.
-        passed.is_some_and(|in_data| {
-            in_data.version == Zxid::ZERO && in_data.membership == listed.membership()
-        })
+        has_passed
+            && in_data.is_some_and(|in_data| {
+                in_data.version == Zxid::ZERO && in_data.membership == listed.membership()
+            })
     }
 }
 
