@@ -95,6 +95,13 @@ impl Connections {
         }
     }
 
+    /// Closes all connections. Their clients reconnect, and keep their sessions.
+    pub fn close_all(&self) {
+        for connection in self.all() {
+            connection.close(CloseReason::NotServing);
+        }
+    }
+
     /// Closes the session's connection on this server, if any, because the session has ended.
     pub fn close_expired_session(&self, session: SessionId) {
         let connection = self.lock().by_session(session).cloned();

@@ -23,9 +23,17 @@ impl SessionIds {
     pub(crate) fn next(&self, database: &Database) -> SessionId {
         let passwords = SessionPasswords::of(database);
         let leader_checks_keyed = self.leader_checks_keyed.load(Relaxed);
+        let is_first = leader_checks_keyed
+            && !passwords.has_keys()
+            && !passwords.is_unreadable()
+            && database.sessions().is_empty();
         loop {
             let next = SessionId(self.next.fetch_add(1, Relaxed));
-            let session = passwords.mark(next, leader_checks_keyed);
+            let session = if is_first {
+                SessionPasswords::mark_first(next)
+            } else {
+                passwords.mark(next, leader_checks_keyed)
+            };
             // The generation replaces a part of the time, so that ids repeat after 49 days.
             if database.sessions().get(&session).is_none() {
                 return session;

@@ -43,6 +43,8 @@ pub enum Capability {
     KeeperWrites,
     /// Checks keyed session passwords. Settings can turn this off.
     KeyedPasswords,
+    /// Disconnects its clients after a change of the key of session passwords.
+    KeyChanges,
 }
 
 /// What a dialect needs for a [`Capability`].
@@ -66,6 +68,7 @@ impl Capability {
             | Capability::SessionMoves
             | Capability::KeeperWrites => Requirement::Version(1),
             Capability::KeyedPasswords => Requirement::Flag(1 << 0),
+            Capability::KeyChanges => Requirement::Flag(1 << 1),
         }
     }
 }
@@ -93,7 +96,8 @@ impl Dialect {
     /// What this build can do.
     pub const OWN: Dialect =
         Dialect::Zabra(ZabraDialect { version: VERSION, oldest_version: OLDEST_VERSION, flags: 0 })
-            .with(Capability::KeyedPasswords, true);
+            .with(Capability::KeyedPasswords, true)
+            .with(Capability::KeyChanges, true);
 
     /// The least that a member can do if it runs Zabra, and shares a version with this build.
     pub const OLDEST_ZABRA: Dialect = Dialect::Zabra(ZabraDialect {

@@ -9,6 +9,7 @@ use super::hand_over::hand_over;
 use super::history::{self, read_history, read_journal};
 use super::page::{CommandError, page, with_common_fields};
 use super::page_text::render_page;
+use super::session_key::change_session_key;
 use super::usage::usage;
 use super::{archive, commands, log_level};
 use axum::body::Body;
@@ -51,6 +52,7 @@ enum Command {
     Archive,
     Backup,
     HandOver,
+    ChangeSessionKey,
 }
 
 impl Command {
@@ -74,6 +76,7 @@ impl Command {
             "archive" => Command::Archive,
             "backup" => Command::Backup,
             "hand_over" => Command::HandOver,
+            "change_session_key" => Command::ChangeSessionKey,
             _ => Command::Page(commands::full_name(name).ok_or_else(|| {
                 CommandError::new(StatusCode::OK, format!("Unknown command: {name}"))
             })?),
@@ -94,6 +97,7 @@ impl Command {
                 | Command::Archive
                 | Command::Backup
                 | Command::HandOver
+                | Command::ChangeSessionKey
         )
     }
 
@@ -116,9 +120,11 @@ impl Command {
             | Command::Snapshot
             | Command::Restore => Access::Superuser,
             // These change how the member runs. A log level can hide what happens, or fill a disk.
-            Command::SetLogLevel | Command::Archive | Command::Backup | Command::HandOver => {
-                Access::Superuser
-            }
+            Command::SetLogLevel
+            | Command::Archive
+            | Command::Backup
+            | Command::HandOver
+            | Command::ChangeSessionKey => Access::Superuser,
         }
     }
 
@@ -217,6 +223,7 @@ impl Dispatcher {
             Command::Archive => archive::set_active(context, argument("active")).await?,
             Command::Backup => archive::request_backup(context, argument("name"))?,
             Command::HandOver => hand_over(context, from).await?,
+            Command::ChangeSessionKey => change_session_key(context, from).await?,
         };
         Ok(page(name, fields))
     }
@@ -300,7 +307,10 @@ mod tests {
                 "GET",
                 &["usage", "largest_nodes", "history", "session_journal", "has_session", "snap"][..],
             ),
-            ("POST", &["rest", "log_level", "archive", "backup", "hand_over"]),
+            (
+                "POST",
+                &["rest", "log_level", "archive", "backup", "hand_over", "change_session_key"],
+            ),
         ] {
             for uri in names.iter().map(|name| format!("/{name}")) {
                 assert_eq!(status(&dispatcher, method, &uri, "").await, 401, "{uri}");

@@ -89,4 +89,7 @@ pub trait Maintenance: Send + Sync {
     /// Makes this leader hand over leadership, if it has a successor. Returns at once; the member's
     /// status then shows the result.
     fn hand_over(&self);
+
+    /// Makes this leader propose a new key for session passwords. Returns at once.
+    fn change_session_key(&self);
 }

@@ -46,6 +46,7 @@ mod page_text;
 mod prometheus;
 mod proof;
 mod serve;
+mod session_key;
 mod subtree;
 mod usage;
 mod values;

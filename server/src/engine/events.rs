@@ -37,6 +37,8 @@ pub(super) enum EngineEvent {
     Sync(mpsc::Sender<()>),
     /// Hand over leadership if another member can lead.
     HandOver,
+    /// Propose a new key for session passwords.
+    ChangeSessionKey,
     /// Complete the writes in progress, then stop.
     Shutdown,
 }

@@ -307,6 +307,8 @@ impl Engine {
             self.sync_without_session(SyncOrigin::Fence)?;
         }
 
+        // A new ensemble's first transaction has its key, so that no session comes before it.
+        self.update_password_mode()?;
         // Last, because clients and observers may connect from here on.
         self.publish_lease();
         if let (Serving::Follower, Some(peers)) = (role, self.mode.peers()) {

@@ -139,6 +139,10 @@ impl Maintenance for DiskMaintenance {
     fn hand_over(&self) {
         self.events.send(EngineEvent::HandOver);
     }
+
+    fn change_session_key(&self) {
+        self.events.send(EngineEvent::ChangeSessionKey);
+    }
 }
 
 /// The engine reads the tree for the archiver, whose threads are too slow to hold its lock.

@@ -133,7 +133,7 @@ impl Engine {
         self.writes.preparer.set_settings(settings::preparer_settings(&config));
         if let Mode::Member(member) = &mut self.mode {
             member.zab.set_recent_bytes_max(config.storage.commit_log_bytes_max);
-            member.peers.learners.set_queue_bytes_max(settings::learner_queue_bytes_max(&config));
+            member.peers.apply_live_settings(&config);
         }
     }
 
@@ -181,6 +181,7 @@ impl Engine {
         self.complete_fenced_moves();
         self.expire_sessions()?;
         if has_half_tick_passed {
+            self.sessions.renew_client_passwords();
             // For members that have left.
             self.update_dialects();
         }
@@ -278,6 +279,7 @@ impl Engine {
             }
             EngineEvent::Sync(done) => self.sync_without_session(SyncOrigin::Archiver(done)),
             EngineEvent::HandOver => self.step(Input::HandOver),
+            EngineEvent::ChangeSessionKey => self.change_session_key(),
             EngineEvent::Shutdown => {
                 self.start_shutdown();
                 Ok(())

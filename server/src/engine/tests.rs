@@ -66,7 +66,9 @@ impl SteppedServer {
         let config = ServerConfig::without_file(&[("dataDir".into(), data)]).unwrap();
         let mut engine = new_engine(&config).await;
         engine.start_serving().unwrap();
-        SteppedServer { engine, dir }
+        let mut server = SteppedServer { engine, dir };
+        server.apply_until(|frontend| frontend.replica.read().tree.secret().is_some());
+        server
     }
 
     /// Processes events until `done` returns true.

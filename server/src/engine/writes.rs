@@ -234,7 +234,7 @@ impl Engine {
         }
         if request.op == OpCode::RECONFIG
             && let Some(member) = self.mode.member()
-            && let Some(view) = member.peers.ensemble_view(&member.zab, self.me)
+            && let Some(view) = member.peers.ensemble_view(&member.zab)
         {
             self.writes.preparer.set_ensemble(view);
         }
@@ -438,9 +438,20 @@ impl Engine {
         if !self.may_propose() {
             return Ok(());
         }
-        let Some(passwords) = self.sessions.next_passwords(&self.mode) else {
+        let passwords = self.sessions.next_passwords(&self.mode);
+        passwords.map_or(Ok(()), |passwords| self.propose_passwords(passwords))
+    }
+
+    /// Proposes a new key for session passwords, if this member leads and there is a key to replace.
+    pub(super) fn change_session_key(&mut self) -> Result<(), EngineError> {
+        if !self.may_propose() {
             return Ok(());
-        };
+        }
+        let passwords = self.sessions.passwords_with_new_key();
+        passwords.map_or(Ok(()), |passwords| self.propose_passwords(passwords))
+    }
+
+    fn propose_passwords(&mut self, passwords: SessionPasswords) -> Result<(), EngineError> {
         let Some(zxid) = self.next_zxid()? else {
             return Ok(());
         };

@@ -2,8 +2,10 @@
 //! ensemble.
 
 use crate::ensemble::{configure, delete_data, start, wait_until_logged};
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::wire::{code, create_mode::EPHEMERAL, password};
 use harness::{Client, Connect, Ensemble, PATIENCE, Server, Session, wait_for, wait_until};
+use std::time::Instant;
 
 /// Long enough for all restarts of a test.
 const LONG_SESSIONS: &str = "maxSessionTimeout=120000\n";
@@ -33,7 +35,7 @@ fn is_keyed(session: &Session) -> bool {
     session.password != password(session.id)
 }
 
-/// Opens sessions until one has a keyed password: all members have to be connected first.
+/// Opens sessions until one has a keyed password.
 fn open_keyed(member: &Server) -> Client {
     wait_for("a keyed password", PATIENCE, || {
         let client = open(member);
@@ -65,6 +67,66 @@ fn only_the_client_of_a_session_can_continue_it() {
     let again = owner.create("/lock", b"", EPHEMERAL).unwrap();
     assert_eq!(again, code::NODE_EXISTS);
     resume_all(&ensemble.members[1], &mut [owner.session.clone()]);
+}
+
+#[test]
+fn the_first_sessions_of_a_new_ensemble_are_keyed_although_a_member_is_missing() {
+    let mut ensemble = configure("SSSs", "");
+    for member in &mut ensemble.members[..2] {
+        member.start().unwrap();
+    }
+    std::thread::scope(|scope| {
+        for member in &ensemble.members[..2] {
+            // Without a pause, so that the request may arrive before the member has applied the key.
+            scope.spawn(|| {
+                let deadline = Instant::now() + PATIENCE;
+                let attempts =
+                    std::iter::repeat_with(|| Client::connect(member.client, &Connect::default()));
+                let first = attempts.take_while(|_| Instant::now() < deadline).find_map(Result::ok);
+                assert!(is_keyed(&first.unwrap().session));
+            });
+        }
+    });
+}
+
+/// Runs `change-session-key` at a member.
+pub(crate) fn change_key(member: &Server) -> std::process::Output {
+    let admin = format!("--admin=127.0.0.1:{}", member.admin_port);
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_zabra"));
+    command.args(["change-session-key", &admin, "--user=super", "--digest"]);
+    command.env("ZOOKEEPER_PASSWORD", SUPERUSER.rsplit(':').next().unwrap()).output().unwrap()
+}
+
+#[test]
+fn after_a_change_of_the_key_sessions_continue_and_former_passwords_are_refused() {
+    for layout in ["S", "SSSs"] {
+        let ensemble = start(layout, &format!("{SUPER_DIGEST}maxSessionTimeout=3000\n"));
+        let member = ensemble.members.last().unwrap();
+        let mut owner = open(member);
+        let leaked = owner.session.clone();
+        assert_eq!(owner.create("/lock", b"", EPHEMERAL).unwrap(), code::OK);
+        let orderer = &ensemble.members[if layout == "S" { 0 } else { ensemble.leader().unwrap() }];
+
+        std::thread::scope(|scope| {
+            let change = scope.spawn(|| [change_key(orderer), change_key(orderer)]);
+            // The client reconnects only when its member disconnects it.
+            wait_until("the former key to be deleted", PATIENCE, || {
+                if owner.create("/lock", b"", EPHEMERAL).is_err() {
+                    owner = connect(member, &Connect::resume(&owner.session)).unwrap();
+                }
+                orderer.log().contains("deleting the former key")
+            })
+            .unwrap();
+            let [first, second] = change.join().unwrap();
+            assert!(first.status.success(), "{first:?}");
+            assert!(String::from_utf8_lossy(&second.stderr).contains("not complete"), "{second:?}");
+        });
+        assert_eq!(owner.create("/lock", b"", EPHEMERAL).unwrap(), code::NODE_EXISTS);
+        for stolen in [&leaked, &computed(&leaked)] {
+            assert!(connect(member, &Connect::resume(stolen)).is_none(), "{layout}");
+        }
+        resume_all(&ensemble.members[0], &mut [owner.session.clone()]);
+    }
 }
 
 #[test]

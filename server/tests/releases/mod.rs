@@ -25,8 +25,9 @@ fn config() -> String {
          dynamicConfigFile=DIR/data/zoo.cfg.dynamic\ndataLogDir=DIR/log\npreAllocSize=4\n\
          extendedTypesEnabled=true\nenforceQuota=true\nmaxSessionTimeout=600000\nsyncLimit=120\n\
          archive.url=file://DIR/../archive\narchive.encryptionKeyFile=DIR/../key\narchive.standby=true\n\
-         archive.intervalMs=200\narchive.retainDays=36500\n",
-        users.concat()
+         archive.intervalMs=200\narchive.retainDays=36500\n{}",
+        users.concat(),
+        harness::ADMITS_OBSERVER
     )
 }
 

@@ -3,6 +3,7 @@
 use super::{ARCHIVE, PROGRAM, configure, content, run, variable};
 use crate::backup::archiver::{create, post, wait_for_status, zxid_of};
 use crate::ensemble::clients::connect;
+use crate::ensemble::passwords::change_key;
 use harness::{Ensemble, Program, Server, Writers};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
@@ -57,6 +58,11 @@ fn roll(ensemble: &mut Ensemble, writers: &Writers, steps: &str, (program, to): 
     for index in ensemble.followers().into_iter().chain([leader]) {
         follow_steps(&mut ensemble.members[index], steps, program);
         assert_eq!(version(&ensemble.members[index]), to);
+        if index != leader && program != Path::new(PROGRAM) {
+            // Beside the last release, the first change succeeds and stays incomplete.
+            let said = format!("{:?}", change_key(&ensemble.members[leader]));
+            assert!(said.contains("is changed") || said.contains("not complete"), "{said}");
+        }
         writers.wait_for_writes(20).unwrap();
         content::assert_limits(&ensemble.members[index]);
         create_archived(&ensemble.members[0], &format!("/app/{to}-{}", writers.now().as_millis()));

@@ -28,12 +28,18 @@ fn with_computed_password(session: &Session) -> Session {
     Session { password: apache_password(SessionId(session.id)).into(), ..session.clone() }
 }
 
-/// The third member has never started, so it may be Apache's, and sessions get Apache's passwords.
+/// The ensemble has had Apache's passwords. The third member is down, so it may be Apache's, and they stay.
 fn start_two_of_three() -> Ensemble {
     let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
-    let config = format!("{SUPER_DIGEST}maxSessionTimeout=600000");
+    let config = format!("{SUPER_DIGEST}maxSessionTimeout=600000\nkeyedPasswordsDelayMs=-1");
     let mut ensemble = Ensemble::configure(&programs, "SSS", &config).unwrap();
     ensemble.members.pop();
+    ensemble.start_all().unwrap();
+    assert_eq!(anonymous(&ensemble.members[0]).close().unwrap(), code::OK);
+    for member in &mut ensemble.members {
+        member.kill();
+        member.edit_config(|text| text.replace("keyedPasswordsDelayMs=-1", "")).unwrap();
+    }
     ensemble.start_all().unwrap();
     ensemble
 }

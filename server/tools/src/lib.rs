@@ -14,6 +14,7 @@
 //! | `top` | shows the load |
 //! | [`doctor`] | finds problems |
 //! | `undo` | `history`, `restore` and `get` |
+//! | `session_key` | `change-session-key` |
 //! | `actions` | only in the plugin: `restart`, `hand-over`, `backup` and `annotate` |
 //! | `cluster` | only in the plugin: `status`, `logs` and `report` |
 //! | `terminal` | colours and confirmations |
@@ -44,6 +45,7 @@ pub mod doctor;
 mod manuals;
 pub mod plugin;
 pub mod process;
+mod session_key;
 mod shell;
 pub mod state_dir;
 pub mod target;

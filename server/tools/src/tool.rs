@@ -3,6 +3,7 @@
 use crate::doctor::{DataDirectory, Doctor};
 use crate::manuals;
 use crate::process::Failure;
+use crate::session_key::ChangeSessionKey;
 use crate::shell::Shell;
 use crate::target::Location;
 use crate::top::Top;
@@ -35,6 +36,10 @@ pub enum Tool<L: Location, D: DataDirectory> {
     Restore(Box<RestoreCommand<L>>),
     /// Print a node's data at an earlier moment. Needs the superuser.
     Get(Box<GetCommand<L>>),
+    /// Replace the key of the sessions' passwords, which is in every backup. Needs the superuser.
+    ///
+    /// All clients reconnect once, and keep their sessions.
+    ChangeSessionKey(Box<ChangeSessionKey<L>>),
     /// Print a script that completes this program's commands and options.
     Completions {
         /// The shell that will load the script.
@@ -60,6 +65,7 @@ impl<L: Location, D: DataDirectory> Tool<L, D> {
             Tool::History(history) => history.execute()?,
             Tool::Restore(restore) => restore.execute()?,
             Tool::Get(get) => get.execute()?,
+            Tool::ChangeSessionKey(change) => change.execute()?,
             Tool::Completions { shell } => manuals::print_completions(program(), shell)?,
             Tool::Man { dir } => manuals::write_man_pages(program(), &dir)?,
         }

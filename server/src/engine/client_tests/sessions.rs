@@ -4,12 +4,12 @@ use super::*;
 use harness::{four_letter_word, wire::password};
 
 #[test]
-fn a_new_session_gets_javas_password_and_a_timeout_within_bounds() {
+fn the_first_session_gets_a_keyed_password_and_a_timeout_within_bounds() {
     with_server(config(), |server| {
         let client = connect_for(server, 1);
         assert_eq!(client.session.timeout_ms, 400);
         assert_eq!(client.session.id >> 56, 1, "the server's id");
-        assert_eq!(client.session.password, password(client.session.id));
+        assert_ne!(client.session.password, password(client.session.id));
         let request = Connect { timeout_ms: i32::MAX, password: Vec::new(), ..Connect::default() };
         let client = Client::connect(server.address, &request).unwrap();
         assert_eq!(client.session.timeout_ms, 40_000);

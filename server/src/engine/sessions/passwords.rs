@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_os::random_bytes;
 use zk_protocol::dialect::{Capability, Dialect};
-use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_tree::SECRET_NODE;
-use zk_tree::sessions::{KeyingMode, PasswordSupport, SessionPasswords};
+use zk_tree::sessions::{Key, KeyingMode, PasswordSupport, SessionPasswords};
+use zk_zab::Zab;
 
 /// How often a leader checks whether the mode is to change, unless a learner connects or
 /// disconnects.
@@ -36,6 +37,10 @@ pub(super) struct PasswordMode {
     /// From this time of the session clock on, no client has a keyed password. `None` if this leader has
     /// issued some.
     keys_unused_from: Option<i64>,
+    /// The same for the key before a change.
+    former_key_unused_from: Option<i64>,
+    /// When the key was changed for which this member has last disconnected its clients.
+    renewed_for: Option<WallMs>,
     next_check: Instant,
 }
 
@@ -50,6 +55,8 @@ impl PasswordMode {
             has_conflict: false,
             is_sharing_requested: false,
             keys_unused_from: None,
+            former_key_unused_from: None,
+            renewed_for: None,
             next_check: started,
         }
     }
@@ -58,6 +65,7 @@ impl PasswordMode {
 impl Sessions {
     /// Reads the mode from the tree. To be called when this member starts to order transactions.
     pub(crate) fn load_password_mode(&mut self) {
+        let all_reconnected_ms = self.all_reconnected_ms();
         let database = self.frontend.replica.read();
         let mode = &mut self.password_mode;
         mode.proposed = SessionPasswords::of(&database);
@@ -68,14 +76,53 @@ impl Sessions {
         }
         mode.changed = database.tree.secret().map(|(_, changed)| changed);
         mode.is_ensemble_new = database.last_processed() <= Zxid::ZERO;
-        // No member holds connections then. So each client gets its password again, or its session expires.
-        mode.keys_unused_from = mode.proposed.has_obsolete_keys().then(|| {
-            let timeouts = database.sessions().iter().map(|(_, timeout_ms)| *timeout_ms);
-            let longest_ms =
-                timeouts.fold(self.frontend.client_config().max_session_timeout_ms, i32::max);
-            // See `inherit_sessions`. The second timeout covers clock drift and the delay of the expiry.
-            self.clock.now_ms() + LEASE_MS_MAX + 2 * i64::from(longest_ms)
-        });
+        mode.former_key_unused_from = None;
+        mode.next_check = Instant::now();
+        // No member holds connections then.
+        mode.keys_unused_from = mode.proposed.has_obsolete_keys().then_some(all_reconnected_ms);
+    }
+
+    /// When each client that is disconnected now has got its password again, or has lost its session.
+    fn all_reconnected_ms(&self) -> i64 {
+        let database = self.frontend.replica.read();
+        let timeouts = database.sessions().iter().map(|(_, timeout_ms)| *timeout_ms);
+        let longest_ms =
+            timeouts.fold(self.frontend.client_config().max_session_timeout_ms, i32::max);
+        // See `inherit_sessions`. The second timeout covers clock drift and the delay of the expiry.
+        self.clock.now_ms() + LEASE_MS_MAX + 2 * i64::from(longest_ms)
+    }
+
+    /// Disconnects this member's clients once after each change of the key. A client gets its
+    /// password only when it connects.
+    pub(crate) fn renew_client_passwords(&mut self) {
+        let database = self.frontend.replica.read();
+        if !SessionPasswords::of(&database).is_changing_key() {
+            return;
+        }
+        let changed = database.tree.secret().map(|(_, changed)| changed);
+        drop(database);
+        if mem::replace(&mut self.password_mode.renewed_for, changed) != changed {
+            info!("disconnecting all clients, so that they get passwords from the new key");
+            self.frontend.connections.close_all();
+        }
+    }
+
+    /// The passwords to propose for a change of the key. `None` if it can't be changed now.
+    pub(crate) fn passwords_with_new_key(&self) -> Option<SessionPasswords> {
+        self.password_mode.proposed.with_new_key(new_key()?, self.tracker.sessions())
+    }
+
+    /// Whether all clients have got a password from the new key.
+    fn is_former_key_unused(&mut self, mode: &Mode) -> bool {
+        let mut learners = mode.zab().into_iter().flat_map(Zab::learners);
+        if learners.any(|learner| !learner.dialect.has(Capability::KeyChanges)) {
+            self.password_mode.former_key_unused_from = None;
+            return false;
+        }
+        let all_reconnected_ms = self.all_reconnected_ms();
+        let unused_from =
+            self.password_mode.former_key_unused_from.get_or_insert(all_reconnected_ms);
+        self.clock.now_ms() >= *unused_from
     }
 
     /// The dialect of a member that this leader knows nothing about. The mode leaves `Apache` only
@@ -107,6 +154,11 @@ impl Sessions {
         }
         self.password_mode.next_check = now + CHECK_INTERVAL;
 
+        if self.password_mode.proposed.is_changing_key() && self.is_former_key_unused(mode) {
+            info!("deleting the former key of session passwords");
+            return Some(self.password_mode.proposed.without_former_keys());
+        }
+
         let members = self.password_support(mode);
         self.password_mode.was_mixed |= members == PasswordSupport::SomeNeedApache;
         let is_requested = mem::take(&mut self.password_mode.is_sharing_requested);
@@ -119,13 +171,16 @@ impl Sessions {
             );
         }
 
-        let needs_keyed = is_shared || (is_requested && members != PasswordSupport::SomeNeedApache);
         let PasswordMode { delay_ms, proposed, changed, is_ensemble_new, was_mixed, .. } =
             &self.password_mode;
+        // A new or restored ensemble has no Apache server to return to, so it waits for nobody.
+        let is_new = changed.map_or(*is_ensemble_new, |changed| changed == WallMs(0))
+            && !was_mixed
+            && !mode.member().is_some_and(|member| member.dialects.has_apache_member());
+        let needs_keyed =
+            is_shared || ((is_requested || is_new) && members != PasswordSupport::SomeNeedApache);
         let mode = proposed.mode();
-        // A new ensemble has no Apache server to return to.
-        let is_new = *is_ensemble_new && !was_mixed && changed.is_none();
-        let delay_ms = if is_new { 0 } else { delay_ms.unwrap_or(0) };
+        let delay_ms = delay_ms.unwrap_or(0);
         let unchanged_ms = changed.map_or(0, |changed| zk_os::now().0.saturating_sub(changed.0));
         let next = if needs_keyed {
             KeyingMode::Keyed
@@ -145,15 +200,10 @@ impl Sessions {
             return None;
         }
 
-        let new_key = match random_bytes() {
-            Ok(key) => key,
-            Err(error) => {
-                warn!(%error, "no random numbers for the key of session passwords; retrying");
-                return None;
-            }
-        };
-        let sessions = self.tracker.sessions();
-        let passwords = proposed.with_mode(next, new_key, sessions)?;
+        // In an older ensemble, another member may have local sessions with the first number.
+        let first = (!is_new).then(|| SessionPasswords::mark_first(SessionId(0)));
+        let sessions = self.tracker.sessions().chain(first);
+        let passwords = proposed.with_mode(next, new_key()?, sessions)?;
         match next {
             KeyingMode::Keyed => info!("new sessions get keyed passwords"),
             KeyingMode::Waiting => info!(
@@ -171,6 +221,7 @@ impl Sessions {
         if passwords.mode() == KeyingMode::Keyed {
             self.password_mode.keys_unused_from = None;
         }
+        self.password_mode.former_key_unused_from = None;
         self.password_mode.proposed = passwords;
         self.password_mode.changed = Some(now);
     }
@@ -194,4 +245,10 @@ impl Sessions {
             PasswordSupport::SomeAreMissing
         }
     }
+}
+
+fn new_key() -> Option<Key> {
+    let key = random_bytes();
+    key.inspect_err(|error| warn!(%error, "no random numbers for the key of session passwords"))
+        .ok()
 }

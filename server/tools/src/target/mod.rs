@@ -5,6 +5,7 @@ mod advice;
 mod dev;
 mod items;
 mod kubernetes;
+mod leader;
 mod local;
 mod observer;
 mod options;

@@ -27,12 +27,16 @@
 //!
 //! **A shared ensemble** accepts and issues only keyed passwords, whatever a session's id is.
 //!
+//! **A change of the key** keeps the generation's number, so that no session becomes computable. The
+//! former key stays until all clients have reconnected, and have got a password from the new one.
+//!
 //! Each generation has its own key, because Apache's servers do not protect the node as well: their
 //! AdminServer gives a snapshot to everybody by default.
 
 use crate::database::Database;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 use zk_protocol::ids::SessionId;
@@ -112,7 +116,7 @@ struct Generation {
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct SessionPasswords {
     mode: KeyingMode,
-    /// Oldest first, at most one for each number.
+    /// Oldest first. A number occurs twice after a change of the key.
     generations: Vec<Generation>,
     /// Follows from the tree, and is not stored with the keys.
     is_shared: bool,
@@ -231,15 +235,52 @@ impl SessionPasswords {
         Some(next)
     }
 
+    /// Adds `new_key` to the current generation. `None` if there is none, or if the last change is not
+    /// complete.
+    #[must_use]
+    pub fn with_new_key(
+        &self,
+        new_key: Key,
+        sessions: impl IntoIterator<Item = SessionId>,
+    ) -> Option<Self> {
+        if self.is_changing_key() {
+            return None;
+        }
+        let Generation { number, key } = *self.current()?;
+        let mut next = self.clone();
+        // The former key must be found by the number of each session, also of one from before sharing.
+        let mut others = BTreeSet::from_iter(sessions.into_iter().map(generation_of));
+        others.remove(&number);
+        next.generations.extend(others.into_iter().map(|number| Generation { number, key }));
+        next.generations.push(Generation { number, key: new_key });
+        Some(next)
+    }
+
+    /// Whether the current generation still has its former key.
+    #[must_use]
+    pub fn is_changing_key(&self) -> bool {
+        self.current().is_some_and(|current| self.with_number(current.number).count() > 1)
+    }
+
+    /// Completes a change of the key.
+    #[must_use]
+    pub fn without_former_keys(&self) -> Self {
+        SessionPasswords { generations: Vec::from_iter(self.current().cloned()), ..self.clone() }
+    }
+
+    /// Gives the first session of an ensemble without keys the first generation. A member may accept
+    /// a client before it has applied the key, but it derives the password only afterwards.
+    #[must_use]
+    pub fn mark_first(session: SessionId) -> SessionId {
+        with_generation(session, *GENERATIONS.start())
+    }
+
     /// Gives a new session's id the generation that its password has. `leader_checks_keyed` is false
     /// if the leader is another server, which cannot change the mode.
     #[must_use]
     pub fn mark(&self, session: SessionId, leader_checks_keyed: bool) -> SessionId {
         match self.current() {
-            Some(current) if leader_checks_keyed => {
-                let others = session.0 & !(0xff << GENERATION_SHIFT);
-                SessionId(others | i64::from(current.number) << GENERATION_SHIFT)
-            }
+            Some(current) if leader_checks_keyed => with_generation(session, current.number),
             _ => SessionId(session.0 | NO_GENERATION),
         }
     }
@@ -259,10 +300,8 @@ impl SessionPasswords {
     /// Whether `given` is a password of `session`. Session 0 has none.
     #[must_use]
     pub fn accepts(&self, session: SessionId, given: &Password) -> bool {
-        let number = generation_of(session);
-        let mut generations = self.generations.iter();
-        let generation = generations.find(|generation| generation.number == number);
-        let is_keyed = generation.into_iter().chain(self.current()).any(|generation| {
+        let mut generations = self.with_number(generation_of(session)).chain(self.current());
+        let is_keyed = generations.any(|generation| {
             // Takes the same time for all passwords.
             let verified = keyed_hash(&generation.key, session).verify_truncated_left(given);
             verified.is_ok()
@@ -280,6 +319,10 @@ impl SessionPasswords {
             && self.current().is_none_or(|current| current.number != generation_of(session))
     }
 
+    fn with_number(&self, number: u8) -> impl Iterator<Item = &Generation> {
+        self.generations.iter().filter(move |generation| generation.number == number)
+    }
+
     /// The generation of new sessions.
     fn current(&self) -> Option<&Generation> {
         if self.mode == KeyingMode::Keyed { self.generations.last() } else { None }
@@ -288,6 +331,11 @@ impl SessionPasswords {
 
 fn generation_of(session: SessionId) -> u8 {
     session.0.to_be_bytes()[1]
+}
+
+fn with_generation(session: SessionId, number: u8) -> SessionId {
+    let others = session.0 & !(0xff << GENERATION_SHIFT);
+    SessionId(others | i64::from(number) << GENERATION_SHIFT)
 }
 
 fn keyed_hash(key: &Key, session: SessionId) -> Hmac<Sha256> {
@@ -417,6 +465,28 @@ mod tests {
         let hash = keyed_hash(&KEY, session).finalize().into_bytes();
         let known: Password = std::array::from_fn(|at| hash[at]);
         assert!(!later.accepts(session, &known));
+    }
+
+    #[test]
+    fn a_change_of_the_key_ends_no_session_and_makes_none_computable() {
+        for is_shared in [false, true] {
+            let before = SessionPasswords { is_shared, ..keyed() };
+            let sessions = [true, false].map(|is_keyed| before.mark(RAW, is_keyed));
+            let during = before.with_new_key(OTHER_KEY, sessions).unwrap();
+            assert_eq!(during.with_new_key([9; 32], sessions), None);
+            let after = during.without_former_keys();
+            assert!(during.is_changing_key() && !after.is_changing_key());
+            for session in sessions {
+                let is_computable = before.is_computable(session);
+                assert!(during.accepts(session, &before.password(session)));
+                assert!(after.accepts(session, &during.password(session)));
+                assert_eq!(after.accepts(session, &before.password(session)), is_computable);
+                assert_eq!(
+                    [&during, &after].map(|it| it.is_computable(session)),
+                    [is_computable; 2]
+                );
+            }
+        }
     }
 
     #[test]
