@@ -22,6 +22,8 @@ x-environment: &environment
   PATH: /
   # The first member that starts writes a random password for the superuser here.
   ZOO_SUPER_PASSWORD_FILE: /superuser/password
+  # The same for the login that members require of each other.
+  ZOO_MEMBER_LOGIN_FILE: /superuser/member-login
   # Without `;2181`: Curator would switch to these names, which only the containers can resolve.
   ZOO_SERVERS: >-
     server.1=zk1:2888:3888

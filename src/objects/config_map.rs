@@ -150,6 +150,11 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     }
     tls_settings(cluster, &mut line);
     member_login_settings(cluster.peer_login, &mut line);
+    if cluster.peer_tls.max(cluster.peer_login) != ProtectionLevel::Required {
+        // The NetworkPolicy checks the addresses. A member can't: DNS lags behind a new pod, and a
+        // mesh's proxy hides the source. With the prefix, the key is not live, so any release may run.
+        line("zookeeper.quorum.allowedAddresses", &"0.0.0.0/0,::/0");
+    }
     shared_budgets(cluster, &mut line);
     if cluster.authentication_required {
         line("enforce.auth.enabled", &true);

@@ -25,6 +25,7 @@ pub const LIVE_KEYS: &[&str] = &[
     "maxSessionTimeout",
     "memoryLimitBytes",
     "minSessionTimeout",
+    "quorum.allowedAddresses",
     "sessionWatchMaxBytes",
     "watchMaxBytes",
 ];

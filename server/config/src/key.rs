@@ -291,6 +291,19 @@ pub(crate) fn path(name: &'static str) -> Key<PathBuf> {
     Key::new(name, PathBuf::new(), "", "path", |text| Ok((!text.is_empty()).then(|| text.into())))
 }
 
+/// Values separated by commas, which `values` describes. By default there are none.
+pub(crate) fn list<T: std::str::FromStr + 'static>(
+    name: &'static str,
+    values: &str,
+) -> Key<Vec<T>> {
+    let problem = format!("is not a list of {values}");
+    Key::new(name, Vec::new(), "", values, move |text| {
+        let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
+        let items = items.map(|item| item.parse().map_err(|_| InvalidValue(problem.clone())));
+        items.collect::<Result<_, _>>().map(Some)
+    })
+}
+
 /// Words separated by commas.
 pub(crate) fn words(name: &'static str, default: &[&str]) -> Key<Vec<String>> {
     let owned = default.iter().map(|&word| word.to_owned()).collect();

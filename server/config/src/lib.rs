@@ -68,7 +68,7 @@ pub use kerberos::KerberosConfig;
 pub use key::KeyInfo;
 pub use memory::{cgroup_limit_bytes, usable_bytes};
 pub use peer_auth::PeerAuthConfig;
-pub use quorum::QuorumConfig;
+pub use quorum::{AllowedAddress, QuorumConfig};
 pub use reference::reference;
 pub use reload::Reloaded;
 pub use server::{EmptyDisk, IdNeed, ServerConfig, read_config};
@@ -77,7 +77,8 @@ pub use settings::{is_secret, masked, without_prefix};
 pub use storage::{Compression, ContainerConfig, PurgeConfig, StorageConfig};
 pub use tls::{ClientAuth, PeerTlsConfig, StoreFile, StoreKind, TlsConfig, TlsFiles};
 pub use variables::{
-    CONFLUENT_DATA_DIR, Environment, FirstStart, Generated, Image, VariableError, generate,
+    CONFLUENT_DATA_DIR, Environment, FirstStart, Generated, Image, LOGIN_MODULE, VariableError,
+    generate,
 };
 
 #[cfg(test)]

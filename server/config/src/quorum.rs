@@ -1,9 +1,35 @@
 //! The other members of the ensemble.
 
 use crate::error::ConfigError;
-use crate::key::{COUNT_MAX, choice, flag, number, section};
+use crate::key::{COUNT_MAX, choice, flag, list, number, section};
 use crate::settings::RawSettings;
+use ipnet::IpNet;
+use std::net::IpAddr;
+use std::str::FromStr;
 use zk_protocol::server_list::Role;
+
+/// An entry of `quorum.allowedAddresses`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AllowedAddress {
+    /// IP addresses.
+    Range(IpNet),
+    /// A name, which is resolved at each connection.
+    Host(String),
+}
+
+impl FromStr for AllowedAddress {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let address = text.trim_matches(['[', ']']).parse::<IpAddr>();
+        if let Ok(range) = address.map(|ip| ip.to_canonical().into()).or_else(|_| text.parse()) {
+            return Ok(Self::Range(range));
+        }
+        let is_name = text.contains(|c: char| c.is_ascii_alphabetic())
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+        if is_name { Ok(Self::Host(text.to_owned())) } else { Err(()) }
+    }
+}
 
 section! {
     /// Connections between the members of an ensemble.
@@ -31,6 +57,14 @@ section! {
         );
         /// Listens for members on all addresses instead of the one in `server.N`.
         listen_on_all_ips: bool = flag("quorumListenOnAllIPs", false);
+        /// Servers at these addresses may connect as members or observers without a certificate or a
+        /// login, besides those at the listed members' addresses. They receive all data. For a member that
+        /// is about to join, for `zabra observe`, and for a proxy or NAT between members.
+        allowed_addresses: Vec<AllowedAddress> = list(
+            "quorum.allowedAddresses",
+            "host names, IP addresses and ranges like 10.0.0.0/24, between commas",
+        )
+        .only_here();
         /// Prefers IPv6 if a name has addresses of both families, for listening and for connecting.
         prefers_ipv6: bool = flag("java.net.preferIPv6Addresses", false);
         /// Port on which a follower serves observers, so that they cost the leader nothing. 0: none.

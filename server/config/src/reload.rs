@@ -5,6 +5,7 @@ use crate::audit::AuditConfig;
 use crate::client::ClientConfig;
 use crate::dynamic::is_ensemble_key;
 use crate::error::ConfigError;
+use crate::quorum::QuorumConfig;
 use crate::server::{IdNeed, ServerConfig, build};
 use crate::settings::{ConfigSource, RawSettings};
 use crate::{client, storage};
@@ -64,6 +65,10 @@ impl ServerConfig {
             storage: storage::StorageConfig {
                 commit_log_bytes_max: whole.storage.commit_log_bytes_max,
                 ..self.storage.clone()
+            },
+            quorum: QuorumConfig {
+                allowed_addresses: whole.quorum.allowed_addresses,
+                ..self.quorum.clone()
             },
             purge: storage::read_purge(settings)?,
             archive: ArchiveConfig::read(settings)?,

@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::{env, fs, io};
 use zk_config::{
-    CONFLUENT_DATA_DIR, ConfigError, Environment, Generated, IdNeed, Image, ServerConfig,
-    VariableError, check_scripts, generate, read_config,
+    CONFLUENT_DATA_DIR, ConfigError, Environment, Generated, IdNeed, Image, LOGIN_MODULE,
+    ServerConfig, VariableError, check_scripts, generate, read_config,
 };
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::Ensemble;
@@ -146,6 +146,9 @@ impl Setup {
             if let Some(jaas) = &generated.jaas {
                 write_if_changed(Path::new(JAAS_FILE), jaas)?;
             }
+            if let Some(file) = self.environment.member_login_file() {
+                self.create_secret(Path::new(file), member_login)?;
+            }
         }
         let config = read_config(&self.file, &self.define, IdNeed::Ignored)?;
         create_dir(&config.data_dir)?;
@@ -157,13 +160,23 @@ impl Setup {
         if let Some(generated) = &self.generated {
             warn_of_reconfig(&config, &generated.servers.join("\n"));
         }
-        if let Some(file) = config.auth.super_password_file.as_ref().filter(|file| !file.exists()) {
-            create_password(file, self.owner()).map_err(ContainerError::io("create", file))?;
+        if let Some(file) = &config.auth.super_password_file {
+            self.create_secret(file, |password| format!("{password}\n"))?;
         }
         if rustix::process::geteuid().is_root() {
             self.leave_root(&config)?;
         }
         Ok(first_start.root_users)
+    }
+
+    /// Creates a missing file, with the `content` for a random password.
+    fn create_secret(&self, file: &Path, content: fn(&str) -> String) -> Result<()> {
+        if file.exists() {
+            return Ok(());
+        }
+        let created = zk_os::random_nonce()
+            .and_then(|password| create_once(file, &content(&password), self.owner()));
+        created.map_err(ContainerError::io("create", file))
     }
 
     /// Gives the server's files to its user, and restarts the program as that user.
@@ -265,13 +278,21 @@ impl Container {
     }
 }
 
-/// Creates a file with a random password, unless it exists by then. Members that share the file may
+/// A JAAS file with which members log in to each other.
+fn member_login(password: &str) -> String {
+    format!(
+        "QuorumServer {{ {LOGIN_MODULE} user_member=\"{password}\"; }};\n\
+         QuorumLearner {{ {LOGIN_MODULE} username=\"member\" password=\"{password}\"; }};\n"
+    )
+}
+
+/// Creates a private file, unless it exists by then. Members that share the file may
 /// start at the same time, so it appears complete or not at all, and the first one wins.
-fn create_password(path: &Path, owner: Owner) -> io::Result<()> {
+fn create_once(path: &Path, text: &str, owner: Owner) -> io::Result<()> {
     let new = path.with_extension(format!("{:x}", u64::from_be_bytes(zk_os::random_bytes()?)));
     let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
     let mut publish = || {
-        writeln!(file, "{}", zk_os::random_nonce()?)?;
+        file.write_all(text.as_bytes())?;
         if rustix::process::geteuid().is_root() {
             fchown(&file, Some(owner.user), Some(owner.group))?;
         }

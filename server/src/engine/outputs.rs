@@ -109,7 +109,7 @@ impl Engine {
             Output::ConfigActivated(config) => {
                 if let Some(peers) = self.mode.peers_mut() {
                     let (address, disk) = (&self.client_address, &self.disk);
-                    peers.activate_config(&config, self.me, &self.status, address, disk)?;
+                    peers.activate_config(&config, &self.status, address, disk)?;
                 }
             }
         }

@@ -230,7 +230,13 @@ impl TestMember {
             data_max: DATA_MAX,
             queue_bytes_max: usize::MAX,
         };
-        let net = LearnerNet::start(Some(port.unwrap()), settings, PeerSecurity::plain(), sink);
+        let net = LearnerNet::start(
+            Some(port.unwrap()),
+            settings,
+            PeerSecurity::plain(),
+            Box::new(|_| None),
+            sink,
+        );
         net.set_leading(true);
         let _election_ports =
             [ports[1], ports[3]].map(|port| TcpListener::bind(("127.0.0.1", port)).unwrap());

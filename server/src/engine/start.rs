@@ -304,8 +304,7 @@ pub(super) async fn prepare(
     audit_log
         .configure(&config.audit)
         .map_err(|source| EngineError::System { operation: "start the audit log", source })?;
-    let security =
-        PeerSecurity::new(&config.peer_tls, &config.admin, &config.peer_auth, &audit_log)?;
+    let security = PeerSecurity::new(config, &audit_log)?;
     let load_started = Instant::now();
     let (disk, content) = open_disk(config, events.sender()).await?;
     let DiskContent { database, last_logged, initialized, durable } = content;

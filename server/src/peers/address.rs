@@ -52,11 +52,18 @@ pub(super) async fn connect(
     {
         return Ok(stream);
     }
+    connect_to_any(&resolve_within(to, limits.other_steps).await?, limits.connect).await
+}
+
+/// The addresses that a name has now.
+pub(super) async fn resolve_within(
+    name: &HostPort,
+    limit: Duration,
+) -> io::Result<Vec<SocketAddr>> {
     // Tokio panics if it can't start a thread for the lookup. That must not end the caller's retries.
-    let lookup = AssertUnwindSafe(resolve_all(to)).catch_unwind();
+    let lookup = AssertUnwindSafe(resolve_all(name)).catch_unwind();
     let lookup = lookup.unwrap_or_else(|_| Err(io::Error::other("can't start a thread")));
-    let resolved = within(limits.other_steps, "resolve the name", lookup).await?;
-    connect_to_any(&resolved, limits.connect).await
+    within(limit, "resolve the name", lookup).await
 }
 
 /// Tries the addresses in order. Each gets a share of `limit`, because a firewall may drop the packets

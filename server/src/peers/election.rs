@@ -42,7 +42,8 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 /// How long a peer's IP address is used after its connection ended.
 const RECENT_IP_LIFETIME: Duration = Duration::from_secs(5);
 /// How long the address of a peer that became unreachable is a fallback for its name. After a
-/// partition, the peer probably has the same address, and DNS may still be down.
+/// partition, the peer probably has the same address, and DNS may still be down. But a member of another
+/// ensemble may have it by then, so the fallback needs TLS or a login.
 const UNREACHABLE_IP_LIFETIME: Duration = Duration::from_mins(15);
 
 /// How long DNS may return a peer's former address. CoreDNS and a node's cache each keep it for 30 s.
@@ -278,6 +279,7 @@ impl ElectionNet {
 
             if dialled.is_err()
                 && address.host.parse::<IpAddr>().is_err()
+                && self.shared.security.verifies_destinations()
                 && let Some(ip) = self.fallback_ip(&peer)
             {
                 let former = HostPort::new(ip.to_string(), address.port);
@@ -390,7 +392,11 @@ impl ElectionNet {
         let hello = timeout(limit, read_hello(&mut stream.read))
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        self.shared.security.check_login(&mut stream, limit).await?;
+        let security = &self.shared.security;
+        let proof = security.check_login(&mut stream, limit).await?;
+        security
+            .check_source(proof, (hello.id, from.ip()), self.recent_ip(hello.id), limit)
+            .await?;
 
         if hello.id == self.shared.me {
             warn!(
@@ -791,6 +797,19 @@ mod tests {
         other.state.lock().last_ip = Some((ip, Instant::now()));
         other.state.lock().connection = 1;
         assert_eq!(net.fallback_ip(&lost), None);
+    }
+
+    #[tokio::test]
+    async fn a_former_address_is_not_dialled_without_tls_or_a_login() {
+        let (net, _) = start().await;
+        let port = harness::free_ports(1)[0];
+        let former_ip = IpAddr::from([127, 0, 0, 2]);
+        let stranger = TcpListener::bind((former_ip, port)).await.unwrap();
+        let peer = net.get_or_add_peer(ServerId(0), Some(HostPort::new("localhost", port)));
+        peer.state.lock().last_ip = Some((former_ip, Instant::now() - RECENT_IP_LIFETIME));
+        peer.state.lock().became_unreachable = true;
+        net.start_dialer(&peer, &mut peer.state.lock());
+        assert!(timeout(RETRY_MAX, stranger.accept()).await.is_err());
     }
 
     #[tokio::test]

@@ -167,8 +167,12 @@ struct Shared {
     queue_bytes_max: AtomicUsize,
     settings: LearnerSettings,
     security: PeerSecurity,
+    recent_ip: RecentIp,
     sink: PeerSink,
 }
+
+/// Returns the address of a server's current or recent election connection.
+pub(super) type RecentIp = Box<dyn Fn(ServerId) -> Option<IpAddr> + Send + Sync>;
 
 /// Limits for learners' connections.
 #[derive(Clone, Copy, Debug)]
@@ -199,6 +203,7 @@ impl LearnerNet {
         listener: Option<TcpListener>,
         settings: LearnerSettings,
         security: PeerSecurity,
+        recent_ip: RecentIp,
         sink: PeerSink,
     ) -> Self {
         let net = LearnerNet {
@@ -212,6 +217,7 @@ impl LearnerNet {
                 queue_bytes_max: AtomicUsize::new(settings.queue_bytes_max),
                 settings,
                 security,
+                recent_ip,
                 sink,
             }),
         };
@@ -389,11 +395,11 @@ impl LearnerNet {
         limit_kernel_queue(&stream);
         let accepted = async {
             let mut stream = security.accept(stream, address, limit).await?;
-            security.check_login(&mut stream, limit).await?;
-            Ok::<_, HandshakeError>(stream)
+            let proof = security.check_login(&mut stream, limit).await?;
+            Ok::<_, HandshakeError>((stream, proof))
         };
-        let PeerStream { mut read, write, .. } = match accepted.await {
-            Ok(stream) => stream,
+        let (PeerStream { mut read, write, .. }, proof) = match accepted.await {
+            Ok(accepted) => accepted,
             Err(error) => {
                 refusals.report("a learner", address, &error);
                 return;
@@ -411,8 +417,16 @@ impl LearnerNet {
             return;
         };
 
-        let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));
         let Introduction { member, role, dialect, message } = introduction;
+        let recent_ip = (self.shared.recent_ip)(member);
+        if let Err(error) =
+            security.check_source(proof, (member, address.ip()), recent_ip, limit).await
+        {
+            refusals.report("a learner", address, &error);
+            return;
+        }
+
+        let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));
         let dialect = self.shared.settings.dialect.common(dialect);
         let queue = Arc::new(SendQueue::for_learner(write, member));
         let closing = CancellationToken::new();
@@ -671,7 +685,17 @@ mod tests {
             queue_bytes_max: 1 << 20,
             dialect: Dialect::OWN,
         };
-        (LearnerNet::start(Some(listener), settings, PeerSecurity::plain(), sink), address, events)
+        (
+            LearnerNet::start(
+                Some(listener),
+                settings,
+                PeerSecurity::plain(),
+                Box::new(|_| None),
+                sink,
+            ),
+            address,
+            events,
+        )
     }
 
     #[tokio::test]

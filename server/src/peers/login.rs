@@ -2,7 +2,7 @@
 //! TLS, on the election port after the [`Hello`](zk_zab::wire::Hello).
 //! Source: `SaslQuorumAuthServer.java`, `SaslQuorumAuthLearner.java`, `QuorumAuth.java`.
 
-use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf, within};
+use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf, Proof, within};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -75,7 +75,7 @@ impl Logins {
         &self,
         stream: &mut PeerStream,
         limit: Duration,
-    ) -> Result<(), HandshakeError> {
+    ) -> Result<Proof, HandshakeError> {
         let checked = within(limit, self.exchange_as_server(stream)).await;
         if checked.is_err() {
             sleep(REFUSAL_DELAY).await;
@@ -89,7 +89,7 @@ impl Logins {
 
     /// Runs the accepting side of a login. If logins are optional, it also succeeds when the peer
     /// begins with other bytes, or is silent for [`OPTIONAL_LOGIN_TIMEOUT`].
-    async fn exchange_as_server(&self, stream: &mut PeerStream) -> Result<(), HandshakeError> {
+    async fn exchange_as_server(&self, stream: &mut PeerStream) -> Result<Proof, HandshakeError> {
         let PeerStream { read, write, .. } = stream;
         let first = if self.is_required {
             read.peek().await?
@@ -98,7 +98,7 @@ impl Logins {
             first.unwrap_or(Ok(None))?
         };
         if first != Some(MAGIC.to_be_bytes()[0]) {
-            return if self.is_required { Err(HandshakeError::NoLogin) } else { Ok(()) };
+            return if self.is_required { Err(HandshakeError::NoLogin) } else { Ok(Proof::None) };
         }
         let mut exchange = Exchange::new(MEMBER_REALM, random_nonce()?);
         loop {
@@ -106,7 +106,8 @@ impl Logins {
             match exchange.respond(&self.users, &token)? {
                 Reply::Challenge(challenge) => send(write, IN_PROGRESS, &challenge).await?,
                 Reply::Authenticated { message, .. } => {
-                    return Ok(send(write, SUCCESS, &message).await?);
+                    send(write, SUCCESS, &message).await?;
+                    return Ok(Proof::Login);
                 }
             }
         }
@@ -175,7 +176,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(60);
 
     /// Sends `bytes` to a member and checks the login there.
-    async fn check(is_required: bool, bytes: &[u8]) -> (PeerStream, Result<(), HandshakeError>) {
+    async fn check(is_required: bool, bytes: &[u8]) -> (PeerStream, Result<Proof, HandshakeError>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut learner = TcpStream::connect(address).await.unwrap();
@@ -193,10 +194,10 @@ mod tests {
         let (_, required) = check(true, &[0, 7]).await;
         assert!(matches!(required, Err(HandshakeError::NoLogin)));
         let (mut stream, optional) = check(false, &[0, 7]).await;
-        optional.unwrap();
+        assert_eq!(optional.unwrap(), Proof::None);
         assert_eq!(stream.read.read_u16().await.unwrap(), 7);
         let (_, silent) = check(false, &[]).await;
-        silent.unwrap();
+        assert_eq!(silent.unwrap(), Proof::None);
     }
 
     #[tokio::test]

@@ -17,6 +17,7 @@ mod packets;
 mod queue_meter;
 mod refusals;
 mod send_queue;
+mod sources;
 mod stream;
 #[cfg(test)]
 mod transfer_tests;

@@ -32,10 +32,11 @@ impl Refusals {
     }
 }
 
-/// The event for the audit log, if a certificate or a password was missing or refused.
+/// The event for the audit log, if a certificate, a password or an address was missing or refused.
 fn audit_event(error: &HandshakeError, operation: &'static str, from: IpAddr) -> Option<Event> {
     let scheme = match error {
         HandshakeError::NoLogin | HandshakeError::LoginFailed(_) => "sasl",
+        HandshakeError::UnknownAddress { .. } => "ip",
         _ if error.is_about_certificate() => "x509",
         _ => return None,
     };

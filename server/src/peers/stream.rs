@@ -3,6 +3,7 @@
 use super::Refusals;
 use super::address::{self, DialLimits};
 use super::login::Logins;
+use super::sources::Sources;
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -18,12 +19,13 @@ use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
 use zk_admin_api::member::ProtectionLevel;
-use zk_config::{AdminConfig, PeerAuthConfig, PeerTlsConfig};
+use zk_config::{AllowedAddress, ServerConfig};
 use zk_frontend::audit::AuditLog;
+use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
 use zk_tls::{HandshakeError, PeerTls, TlsError, begins_with_handshake};
 
-/// Whether connections between members use TLS, and whether members log in.
+/// Whether connections between members use TLS, whether members log in, and who may connect without either.
 #[derive(Clone)]
 pub struct PeerSecurity {
     tls: Option<Arc<PeerTls>>,
@@ -33,16 +35,19 @@ pub struct PeerSecurity {
     accepts_tls: bool,
     connects_with_tls: bool,
     logins: Option<Arc<Logins>>,
+    sources: Arc<Sources>,
     pub(super) refusals: Arc<Refusals>,
 }
 
 impl PeerSecurity {
-    /// Never TLS. Must be called on a Tokio runtime.
+    /// Never TLS, for servers on this machine. Must be called on a Tokio runtime.
     #[must_use]
     pub fn plain() -> Self {
+        let allowed = vec![AllowedAddress::Host("127.0.0.1".to_owned())];
         PeerSecurity {
             tls: None,
             logins: None,
+            sources: Arc::new(Sources { allowed: allowed.into(), ..Sources::default() }),
             refusals: Arc::default(),
             handshakes: Handle::current(),
             accepts_plain: true,
@@ -56,13 +61,10 @@ impl PeerSecurity {
     ///
     /// # Errors
     /// [`TlsError`].
-    pub(crate) fn new(
-        settings: &PeerTlsConfig,
-        admin: &AdminConfig,
-        logins: &PeerAuthConfig,
-        audit_log: &AuditLog,
-    ) -> Result<Self, TlsError> {
-        let is_used = settings.ssl_quorum || settings.port_unification || admin.uses_tls();
+    pub(crate) fn new(config: &ServerConfig, audit_log: &AuditLog) -> Result<Self, TlsError> {
+        let settings = &config.peer_tls;
+        let is_used = settings.ssl_quorum || settings.port_unification || config.admin.uses_tls();
+        let allowed = config.quorum.allowed_addresses.clone();
         let tls = is_used.then(|| PeerTls::new(settings)).transpose()?;
         Ok(PeerSecurity {
             tls: tls.map(Arc::new),
@@ -70,7 +72,8 @@ impl PeerSecurity {
             accepts_plain: settings.port_unification || !settings.ssl_quorum,
             accepts_tls: settings.port_unification || settings.ssl_quorum,
             connects_with_tls: settings.ssl_quorum,
-            logins: Logins::new(logins).map(Arc::new),
+            logins: Logins::new(&config.peer_auth).map(Arc::new),
+            sources: Arc::new(Sources { allowed: allowed.into(), ..Sources::default() }),
             refusals: Arc::new(Refusals::new(audit_log, "memberLogin")),
         })
     }
@@ -91,6 +94,41 @@ impl PeerSecurity {
     #[must_use]
     pub fn login_level(&self) -> ProtectionLevel {
         self.logins.as_ref().map_or(ProtectionLevel::Off, |logins| logins.level())
+    }
+
+    /// Sets the hosts of all known members, this one included.
+    pub(crate) fn set_members(&self, hosts: Vec<(ServerId, String)>) {
+        if let Some(tls) = &self.tls {
+            tls.set_hosts(hosts.iter().map(|(_, host)| host.clone()).collect());
+        }
+        *self.sources.members.write() = hosts;
+    }
+
+    /// Sets `quorum.allowedAddresses`. Open connections stay.
+    pub(crate) fn set_allowed_addresses(&self, allowed: Vec<AllowedAddress>) {
+        *self.sources.allowed.write() = allowed;
+    }
+
+    /// Whether a server that this member connects to has to prove that it belongs to the ensemble.
+    pub(super) fn verifies_destinations(&self) -> bool {
+        self.connects_with_tls || self.login_level() >= ProtectionLevel::Used
+    }
+
+    /// Checks that the server `id`, which has opened a connection from `from`, may take part in the
+    /// ensemble. `recent_ip` is the address of its election connection, which needs no lookup: so a
+    /// new leader accepts its followers while DNS is down.
+    pub(super) async fn check_source(
+        &self,
+        proof: Proof,
+        (id, from): (ServerId, IpAddr),
+        recent_ip: Option<IpAddr>,
+        limit: Duration,
+    ) -> Result<(), HandshakeError> {
+        let address = from.to_canonical();
+        let is_admitted = proof != Proof::None
+            || recent_ip.is_some_and(|recent| recent.to_canonical() == address)
+            || self.sources.admit(id, address, limit).await;
+        if is_admitted { Ok(()) } else { Err(HandshakeError::UnknownAddress { id: id.0, address }) }
     }
 
     /// Performs the handshake on an accepted connection, if it uses TLS.
@@ -159,17 +197,29 @@ impl PeerSecurity {
         }
     }
 
-    /// Checks the login of a member that opened the connection.
+    /// Checks the login of a member that opened the connection, and returns what it has proved.
     pub(super) async fn check_login(
         &self,
         stream: &mut PeerStream,
         limit: Duration,
-    ) -> Result<(), HandshakeError> {
-        match &self.logins {
-            Some(logins) => logins.check(stream, limit).await,
-            None => Ok(()),
-        }
+    ) -> Result<Proof, HandshakeError> {
+        let login = match &self.logins {
+            Some(logins) => logins.check(stream, limit).await?,
+            None => Proof::None,
+        };
+        Ok(match stream.write {
+            PeerWriteHalf::Tls(_) => Proof::Certificate,
+            PeerWriteHalf::Plain(_) => login,
+        })
     }
+}
+
+/// How a server that has connected has shown that it belongs to the ensemble.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Proof {
+    None,
+    Login,
+    Certificate,
 }
 
 pub(super) async fn within<T>(

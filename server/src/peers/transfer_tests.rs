@@ -54,7 +54,13 @@ async fn leader_with_a_connection() -> (LearnerNet, TcpStream, Events) {
         data_max: MB,
         queue_bytes_max: 4 * MB,
     };
-    let net = LearnerNet::start(Some(listener), settings, PeerSecurity::plain(), sink);
+    let net = LearnerNet::start(
+        Some(listener),
+        settings,
+        PeerSecurity::plain(),
+        Box::new(|_| None),
+        sink,
+    );
     net.set_leading(true);
     (net, TcpStream::connect(address).await.unwrap(), events)
 }

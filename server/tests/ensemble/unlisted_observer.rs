@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 
 const SERVER: &str = env!("CARGO_BIN_EXE_zabra");
-const CONFIG: &str = "maxSessionTimeout=600000\n";
+const CONFIG: &str = "maxSessionTimeout=600000\nquorum.allowedAddresses=127.0.0.1\n";
 
 fn observe(ensemble: &mut Ensemble) -> Observer {
     ensemble.start_all().unwrap();

@@ -123,6 +123,17 @@ pub enum HandshakeError {
         /// The other side's address.
         address: IpAddr,
     },
+    /// A server without a certificate or a login is not at the address of a member.
+    #[error(
+        "the server {id} has no certificate or login, and its address is not admitted; if it is a new \
+         member, an observer or a proxy, add {address} to quorum.allowedAddresses"
+    )]
+    UnknownAddress {
+        /// The id that it claims.
+        id: i64,
+        /// Its address.
+        address: IpAddr,
+    },
     /// A member did not log in.
     #[error("the other member did not log in, but quorum.auth.serverRequireSasl requires a login")]
     NoLogin,
@@ -135,9 +146,10 @@ impl HandshakeError {
     /// Whether the client's certificate was missing or refused.
     pub fn is_about_certificate(&self) -> bool {
         match self {
-            HandshakeError::TooMany | HandshakeError::NoLogin | HandshakeError::LoginFailed(_) => {
-                false
-            }
+            HandshakeError::TooMany
+            | HandshakeError::UnknownAddress { .. }
+            | HandshakeError::NoLogin
+            | HandshakeError::LoginFailed(_) => false,
             HandshakeError::HostMismatch { .. }
             | HandshakeError::Refused { .. }
             | HandshakeError::NoCertificate

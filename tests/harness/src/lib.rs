@@ -33,7 +33,7 @@ pub use ensemble::Ensemble;
 pub use four_letter_words::{four_letter_word, mode};
 pub use kdc::Kdc;
 pub use metrics::{MetricsPort, Scrape};
-pub use observer::{Observer, ToolOutput};
+pub use observer::{ADMITS_OBSERVER, Observer, ToolOutput};
 pub use ports::free_ports;
 pub use s3::S3;
 pub use server::{Memory, Program, Programs, Server, terminate};

@@ -11,6 +11,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+/// The line of zoo.cfg with which Zabra's members admit an observer on this machine.
+pub const ADMITS_OBSERVER: &str = "quorum.allowedAddresses=127.0.0.1\n";
+
 /// An unlisted observer, whether it runs or not. It is killed when it is dropped.
 #[derive(Debug)]
 pub struct Observer {

@@ -27,12 +27,18 @@ if [ "$1" = configure ]; then
     if [ ! -d /var/lib/zabra ]; then
         install --directory --owner=zabra --group=zabra --mode=0750 /var/lib/zabra
     fi
-    password=/etc/zabra/super-password
-    if [ ! -e $password ]; then
-        (umask 077 && head --bytes=30 /dev/urandom | base64 >$password.new)
-        chown zabra: $password.new
-        mv $password.new $password
-    fi
+    create() {
+        if [ ! -e "$1" ]; then
+            (umask 077 && echo "$2" >"$1.new")
+            chown zabra: "$1.new"
+            mv "$1.new" "$1"
+        fi
+    }
+    random() { head --bytes=30 /dev/urandom | base64; }
+    create /etc/zabra/super-password "$(random)"
+    module="org.apache.zookeeper.server.auth.DigestLoginModule required" password=$(random)
+    create /etc/zabra/member-login "QuorumServer { $module user_member=\"$password\"; };
+QuorumLearner { $module username=\"member\" password=\"$password\"; };"
     if [ -n "$2" ]; then
         obstacle=
     elif [ -e /var/lib/zabra/version-2/currentEpoch ]; then
@@ -78,7 +84,7 @@ fi
 const POSTRM: &str = r#"#!/bin/sh
 set -e
 if [ "$1" = purge ]; then
-    rm -f /etc/zabra/super-password
+    rm -f /etc/zabra/super-password /etc/zabra/member-login
     deb-systemd-helper purge zabra.service >/dev/null || true
     echo "The data in /var/lib/zabra stays. Delete it yourself if you no longer need it."
 fi

@@ -1,6 +1,8 @@
 //! The variables of `bitnami/zookeeper`. Source: its `zookeeper-env.sh` and `libzookeeper.sh`.
 
-use super::{Environment, FirstStart, Generated, PURGE_INTERVAL_HOURS, VariableError};
+use super::{
+    Environment, FirstStart, Generated, LOGIN_MODULE, PURGE_INTERVAL_HOURS, VariableError,
+};
 use std::fs;
 
 pub(super) const ID: &str = "ZOO_SERVER_ID";
@@ -46,8 +48,6 @@ const PREFIXES: [&str; 10] = [
     "ZOO_SERVER_USERS",
     "ZOO_TLS_",
 ];
-
-const LOGIN_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 
 type Result<T> = std::result::Result<T, VariableError>;
 

@@ -16,7 +16,10 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::io;
 use std::path::{Path, PathBuf};
+use zk_admin_api::member::ProtectionLevel;
 
+/// Begins a section of a JAAS file that has passwords.
+pub const LOGIN_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
 /// This image's own volume. It is dataDir unless the other image's directory is on a volume.
 const OWN_VOLUME: &str = "/data";
 /// The other images keep old files until the disk is full.
@@ -51,6 +54,11 @@ impl Environment {
     pub fn server_id(&self) -> Option<(&'static str, &str)> {
         let names = [official::ID, bitnami::ID, confluent::ID];
         names.into_iter().find_map(|name| Some((name, self.get(name)?)))
+    }
+
+    /// The JAAS file with the login that members require of each other.
+    pub fn member_login_file(&self) -> Option<&str> {
+        self.get("ZOO_MEMBER_LOGIN_FILE")
     }
 
     /// The system properties in the variables of all images.
@@ -282,8 +290,14 @@ pub fn generate(image: Image, environment: &Environment) -> Result<Generated, Va
         Image::Bitnami => bitnami::generate(environment)?,
         Image::Confluent => confluent::generate(environment)?,
     };
-    // No other image has this variable.
+    // No other image has these variables.
     let password_file = environment.get("ZOO_SUPER_PASSWORD_FILE");
     generated.set_if_given("DigestAuthenticationProvider.superPasswordFile", password_file);
+    if let Some(file) = environment.member_login_file() {
+        generated.set("quorum.auth.loginConfig", file);
+        for key in ProtectionLevel::Required.login_keys() {
+            generated.set(key, true);
+        }
+    }
     Ok(generated)
 }

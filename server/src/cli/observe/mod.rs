@@ -268,7 +268,8 @@ async fn announce(admin: &HostPort, introduction: &str) {
             print(
                 "\nNo member has named a leader yet. If the members use TLS or logins between them, the observer \
                  needs the same:\npass a member's zoo.cfg with --config, and its JAAS file with \
-                 -D java.security.auth.login.config=FILE.",
+                 -D java.security.auth.login.config=FILE.\nOtherwise, Zabra's members need this \
+                 machine's address in quorum.allowedAddresses.",
             );
         }
     }

@@ -10,6 +10,7 @@ mod unanswered_links;
 pub(super) use outdated::check_list_against_data;
 pub(super) use start::start_peers;
 
+use crate::engine::settings;
 use crate::peers::{BindAddress, ElectionNet, LeaderLink, LearnerNet, LinkSettings, PeerSink};
 use crate::status::SharedStatus;
 use observer_masters::ObserverMasters;
@@ -20,6 +21,7 @@ use store::ConfigStore;
 use tokio::sync::watch;
 use tracing::{error, info};
 use unanswered_links::UnansweredLinks;
+use zk_config::ServerConfig;
 use zk_protocol::client::OpCode;
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{ServerId, Zxid};
@@ -88,6 +90,7 @@ fn parse_ensemble(config: &Config) -> Ensemble {
 
 /// The connections to other members, and what is known about the members.
 pub(super) struct Peers {
+    me: ServerId,
     pub(super) election: ElectionNet,
     pub(super) learners: LearnerNet,
     /// Each member's quorum port, where learners connect to a leader.
@@ -156,7 +159,6 @@ impl Peers {
     pub(super) fn activate_config(
         &mut self,
         config: &Arc<Config>,
-        me: ServerId,
         status: &SharedStatus,
         client_address: &watch::Sender<Option<HostPort>>,
         disk: &Disk,
@@ -172,7 +174,7 @@ impl Peers {
             status.config_version = config.version.0;
             status.config_text.clone_from(&config.text);
         }
-        let own = ensemble.members.get(&me);
+        let own = ensemble.members.get(&self.me);
         let has_client_address = own.is_some_and(|own| own.client.is_some());
         if let Some(own) = own {
             self.move_ports(own.address());
@@ -193,13 +195,19 @@ impl Peers {
         disk.run_after_appends(move || store.write_active(&config, has_client_address))
     }
 
+    /// Applies the live keys.
+    pub(super) fn apply_live_settings(&self, config: &ServerConfig) {
+        self.learners.set_queue_bytes_max(settings::learner_queue_bytes_max(config));
+        self.link_settings.security.set_allowed_addresses(config.quorum.allowed_addresses.clone());
+    }
+
     pub(super) fn proposed(&self) -> Option<Config> {
         self.proposed.as_ref().map(to_zab_config)
     }
 
     /// The state of the ensemble that a reconfig request is checked against. `None` if this member
     /// is not a serving leader.
-    pub(super) fn ensemble_view(&self, zab: &Zab, me: ServerId) -> Option<EnsembleView> {
+    pub(super) fn ensemble_view(&self, zab: &Zab) -> Option<EnsembleView> {
         let ZabState::Leading { serving: true } = zab.state() else {
             return None;
         };
@@ -212,7 +220,7 @@ impl Peers {
         Some(EnsembleView {
             ensemble: self.proposed.clone().unwrap_or_else(|| self.active.clone()),
             in_progress: zab.proposed_config().is_some(),
-            synced: synced.chain([me]).collect(),
+            synced: synced.chain([self.me]).collect(),
             standalone_enabled: self.standalone_enabled,
         })
     }
@@ -277,19 +285,17 @@ impl Peers {
     /// configurations.
     fn update_peer_addresses(&mut self) {
         let mut election: BTreeMap<ServerId, HostPort> = BTreeMap::new();
+        let mut hosts = Vec::new();
         self.quorum_addresses.clear();
         // The active configuration is last, because its addresses take precedence.
         let all = self.reported.iter().chain(&self.proposed).chain([&self.active]);
         for member in all.flat_map(|ensemble| ensemble.members.values()) {
             election.insert(member.id, member.address().election());
             self.quorum_addresses.insert(member.id, member.address().quorum());
+            hosts.extend(member.addresses.iter().map(|address| (member.id, address.host.clone())));
         }
-        if let Some(tls) = self.link_settings.security.tls() {
-            let hosts = election.values().map(|address| address.host.clone());
-            tls.set_hosts(
-                hosts.chain(self.own_address.iter().map(|own| own.host.clone())).collect(),
-            );
-        }
+        hosts.extend(self.own_address.iter().map(|own| (self.me, own.host.clone())));
+        self.link_settings.security.set_members(hosts);
         self.election.set_peers(&election);
     }
 }

@@ -84,9 +84,17 @@ pub(crate) async fn start_peers(
         queue_bytes_max: settings::learner_queue_bytes_max(&config),
         dialect: settings::dialect(&config),
     };
-    let learners =
-        LearnerNet::start(listener, learner_settings, security.clone(), Arc::clone(&sink));
+    let elections = election.clone();
+    let recent_ip = Box::new(move |id| elections.recent_ip(id));
+    let learners = LearnerNet::start(
+        listener,
+        learner_settings,
+        security.clone(),
+        recent_ip,
+        Arc::clone(&sink),
+    );
     let mut peers = Peers {
+        me,
         election,
         learners,
         quorum_addresses: BTreeMap::new(),

@@ -173,7 +173,7 @@ impl Plan {
         lines.extend(applications::settings(&self.applications, self.tick));
         if self.has_reconfigs {
             lines.push(format!(
-                "reconfigEnabled=true\nstandaloneEnabled=false\n\
+                "reconfigEnabled=true\nstandaloneEnabled=false\nquorum.allowedAddresses=0.0.0.0/0\n\
                  dynamicConfigFile={DATA_DIR}/zoo.cfg.dynamic"
             ));
         }
