@@ -143,3 +143,10 @@ fn the_programs_define_the_domain_of_the_api_group_once() {
     }
     assert_eq!(definitions, [root.join("server/admin-api/src/api_group.rs")]);
 }
+
+#[test]
+fn deleting_the_operators_manifest_deletes_no_definition() {
+    let defines = |manifest: &str| manifest.matches("\nkind: CustomResourceDefinition\n").count();
+    assert_eq!(defines(include_str!("../deploy/operator.yaml")), 0);
+    assert_eq!(defines(include_str!("../deploy/crds.yaml")), 3);
+}

@@ -52,7 +52,8 @@ fn user(namespace: &str, settings: Value) -> UserNodes {
 /// Reads, compares and writes as the operator's passes do, until nothing is left to write.
 async fn maintain_nodes(operator: &Session, users: Option<&[UserNodes]>) -> Result<(), String> {
     for _pass in 0..4 {
-        let nodes = read_nodes(operator, users.unwrap_or_default()).await.expect("the nodes");
+        let nodes =
+            read_nodes(operator, users.unwrap_or_default(), &[].into()).await.expect("the nodes");
         let Difference { writes, obstacle } = Difference::new(&nodes, users);
         if writes.is_empty() {
             return obstacle.map_or(Ok(()), Err);

@@ -9,6 +9,8 @@ const NAME_PATTERN: &str = "^[A-Za-z0-9][-A-Za-z0-9._]*$";
 
 /// `NAME@REALM`, `NAME/HOST@REALM` or `NAME/*@REALM`.
 pub(crate) const PRINCIPAL_PATTERN: &str = "^[^/@* ]+(/([*]|[^/@* ]+))?@[^/@* ]+$";
+/// The same or `*`, in the characters that a list in zoo.cfg can have.
+const OWNER_PATTERN: &str = "^([*]|[-A-Za-z0-9._$]+(/([*]|[-A-Za-z0-9._]+))?@[-A-Za-z0-9._]+)$";
 /// Members search the principals of all tenants at each login.
 pub const PRINCIPALS_MAX: usize = 16;
 
@@ -42,6 +44,12 @@ pub struct Kerberos {
     #[schemars(length(max = 64))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace_principals: Option<Vec<NamespacePrincipals>>,
+    /// With `userNamespaces`, the principals that may use the nodes outside of `/namespaces`, or `*` for
+    /// all. Any other principal needs a ZooKeeperUser. A change restarts the members one at a time.
+    /// Defaults to none.
+    #[schemars(length(max = 64), inner(length(max = 253), pattern(OWNER_PATTERN)))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner_principals: Option<Vec<String>>,
 }
 
 /// The Kerberos principals of a team.

@@ -40,6 +40,7 @@ pub use user::{ZooKeeperUser, ZooKeeperUserStatus};
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
+use serde_json::{Value, json};
 
 /// The operator's release.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
@@ -57,17 +58,27 @@ pub fn definition<K: CustomResourceExt>() -> CustomResourceDefinition {
     definition
 }
 
+/// An object that no tool may prune: that would delete all ensembles and logins.
+fn protected_yaml(mut object: Value) -> Result<String, serde_norway::Error> {
+    let annotations = &mut object["metadata"]["annotations"];
+    *annotations = names::KEEP_ANNOTATIONS.into_iter().collect();
+    // Argo CD's default apply copies an object into an annotation, which is limited to 256 KiB.
+    annotations["argocd.argoproj.io/sync-options"] =
+        json!("Prune=false,Delete=false,ServerSideApply=true");
+    serde_norway::to_string(&object)
+}
+
 /// The files that define the resources, by name: YAML with a header comment.
 pub fn definitions_yaml() -> Result<[(&'static str, String); 4], serde_norway::Error> {
     const HEADER: &str =
         "# Printed by `zabra-operator crd` from the types in api/src; do not edit.\n";
-    let yaml = |definition| serde_norway::to_string(&definition);
+    let yaml = |definition| protected_yaml(json!(definition));
     let policies = policy::config_policy()
         .into_iter()
         .chain(policy::objects_policy())
+        .chain(policy::deletion_policy())
         .chain(rights::policies());
-    let policies: Result<Vec<_>, _> =
-        policies.map(|policy| serde_norway::to_string(&policy)).collect();
+    let policies: Result<Vec<_>, _> = policies.map(protected_yaml).collect();
     let files = [
         ("zookeeperclusters", yaml(definition::<ZooKeeperCluster>())?),
         ("zookeeperusers", yaml(definition::<ZooKeeperUser>())?),

@@ -55,6 +55,11 @@ pub const ANNOTATION_ADOPT: &str = in_api_group!("adopt");
 /// announcement. It is written at the resourceVersion that the decision is based on, so only one of
 /// several decisions succeeds.
 pub const ANNOTATION_RESTARTING: &str = in_api_group!("restarting");
+/// On the objects that an adopted ensemble shares with a former manager: the cluster's name. While the cluster
+/// exists, an admission policy refuses to delete them by their names alone.
+pub const LABEL_NEEDED_BY: &str = in_api_group!("needed-by");
+/// On a StatefulSet: the ensemble has had all safe defaults from its start.
+pub const ANNOTATION_SAFE_DEFAULTS: &str = in_api_group!("safe-defaults");
 /// On a StatefulSet: its pods were stopped because they could not form their first quorum.
 pub const ANNOTATION_REBOOTSTRAP: &str = in_api_group!("rebootstrap");
 /// On a StatefulSet: the pods that it cannot create yet, because pods of a deleted cluster have their

@@ -3,12 +3,14 @@
 //! The values of `config` are strings, numbers or booleans. A CRD's schema has no type for that, and its rules
 //! cannot read a field without a type. Nor can a schema limit the length of keys, which their cost needs.
 
-use crate::names::GROUP;
+use crate::ZooKeeperCluster;
+use crate::names::{GROUP, LABEL_NEEDED_BY};
 use crate::protections::PROTECTIONS;
 use crate::rules::{
     CONFIG_VALUE_LENGTH_MAX, KNOWN_KEYS, NUMBER_RANGES, NUMERIC_KEYS, RESERVED_KEYS,
     RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES,
 };
+use kube::Resource;
 use serde_json::{Value, json};
 
 const CONFIG: &str = "object.spec.config";
@@ -58,6 +60,47 @@ pub(crate) fn config_policy() -> [Value; 2] {
         "validations": validations,
     });
     [policy(&name, GROUP, "zookeeperclusters", spec), binding(&name)]
+}
+
+/// The policy that keeps `helm uninstall` from deleting an adopted ensemble, and its binding.
+///
+/// Helm deletes by name. The operator and the garbage collector name the object's UID, too.
+pub(crate) fn deletion_policy() -> [Value; 2] {
+    let name = format!("deletions.{GROUP}");
+    let is_allowed = [
+        &format!("oldObject.metadata.labels['{LABEL_NEEDED_BY}'] != params.metadata.name"),
+        "has(params.metadata.deletionTimestamp)",
+        "has(namespaceObject.metadata.deletionTimestamp)",
+        "has(request.options.preconditions)",
+        "(request.kind.kind == 'StatefulSet' && has(request.options.propagationPolicy) && request.options.propagationPolicy == 'Orphan')",
+    ];
+    let spec = json!({
+        "failurePolicy": "Ignore",
+        "paramKind": {"apiVersion": ZooKeeperCluster::api_version(&()), "kind": ZooKeeperCluster::kind(&())},
+        "matchConstraints": {
+            "matchPolicy": "Equivalent", "namespaceSelector": {},
+            "objectSelector": {"matchExpressions": [{"key": LABEL_NEEDED_BY, "operator": "Exists"}]},
+            "resourceRules": [{
+                "apiGroups": ["", "apps", "networking.k8s.io", "policy"], "apiVersions": ["v1"],
+                "resources": [
+                    "configmaps", "networkpolicies", "poddisruptionbudgets", "secrets", "serviceaccounts",
+                    "services", "statefulsets",
+                ],
+                "operations": ["DELETE"], "scope": "Namespaced",
+            }],
+        },
+        "validations": [{
+            "expression": is_allowed.join(" || "),
+            "reason": "Forbidden",
+            "message": format!(
+                "an adopted ZooKeeperCluster uses this object. To make Helm forget the release, delete its \
+                 Secrets with the label owner=helm. To delete the object anyway, remove its label {LABEL_NEEDED_BY}"
+            ),
+        }],
+    });
+    let mut binding = binding(&name);
+    binding["spec"]["paramRef"] = json!({"selector": {}, "parameterNotFoundAction": "Allow"});
+    [object("ValidatingAdmissionPolicy", &name, &spec), binding]
 }
 
 /// The policy for the labels, annotations and resources of generated objects, and its binding.

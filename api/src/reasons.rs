@@ -127,6 +127,10 @@ named_enum! {
         VolumeNotExpandable,
         /// The members use too much memory for the limit in the spec.
         MemoryLimitTooLow,
+        /// A Service would open the ensemble to everybody, so it stays inside of Kubernetes.
+        ExposureRefused,
+        /// An upgraded or adopted ensemble is open to everybody. It serves, and is ready.
+        AccessUndecided,
         /// A Secret that the spec names is missing, or has no usable password.
         PasswordUnavailable,
         /// The certificate for clients that the spec asks for is missing or unusable.

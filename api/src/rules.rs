@@ -10,7 +10,7 @@ use kube::core::{Message, Rule};
 pub const LIFETIME_DAYS_MAX: i32 = 365;
 
 /// zoo.cfg keys that the operator sets.
-pub const RESERVED_KEYS: [&str; 42] = [
+pub const RESERVED_KEYS: [&str; 43] = [
     "DigestAuthenticationProvider.digestAlg",
     "DigestAuthenticationProvider.superDigest",
     "DigestAuthenticationProvider.superDigestFile",
@@ -38,6 +38,7 @@ pub const RESERVED_KEYS: [&str; 42] = [
     "java.security.auth.login.config",
     "java.security.krb5.realm",
     "kerberos.memberPattern",
+    "kerberos.ownerPrincipals",
     "kerberos.removeHostFromPrincipal",
     "kerberos.removeRealmFromPrincipal",
     "logLevel",

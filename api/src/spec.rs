@@ -467,7 +467,8 @@ pub enum Retention {
 #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodOptions {
-    /// CPU and memory. A resource without a request or a limit gets a request: 100m or 256Mi.
+    /// CPU and memory. A resource without a request or a limit gets a request: 100m or 256Mi. Without a
+    /// memory limit, members refuse writes near their memory request, or near 1Gi if that is more.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
     /// Affinity of the pods. Without `podAntiAffinity`, each voter prefers a node without another
@@ -606,7 +607,8 @@ pub struct Auth {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_user_quota: Option<UserQuota>,
     /// Serves only clients that have logged in by Kerberos, as one of the users or as the
-    /// superuser. A change restarts the members one at a time. Defaults to false.
+    /// superuser. A change restarts the members one at a time. Defaults to true with `userNamespaces`,
+    /// otherwise to false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub require_authentication: Option<bool>,
 }
@@ -747,7 +749,8 @@ pub struct ClientService {
 }
 
 /// Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
-/// port of every node. LoadBalancer: reachable through the cloud's load balancer.
+/// port of every node. LoadBalancer: reachable through the cloud's load balancer. These two need
+/// `auth.requireAuthentication`, `networkPolicy.clients`, or a load balancer's source ranges.
 /// Defaults to ClusterIP.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
 pub enum ServiceType {
@@ -802,19 +805,20 @@ pub struct NetworkPolicyOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<NetworkPolicyMode>,
     /// Who may connect to the ports for clients. An empty list excludes everybody. By default, other
-    /// NetworkPolicies decide, and without any, everybody may connect.
+    /// NetworkPolicies decide. Without any, the pods of this namespace and of `auth.userNamespaces` may
+    /// connect, or everybody if a Service has the type NodePort or LoadBalancer.
     #[schemars(length(max = 100))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clients: Option<Vec<NetworkPolicyPeer>>,
-    /// Who may read the metrics. The same rules hold as for `clients`.
+    /// Who may read the metrics. An empty list excludes everybody. By default, other NetworkPolicies
+    /// decide, and without any, everybody may.
     #[schemars(length(max = 100))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metrics: Option<Vec<NetworkPolicyPeer>>,
 }
 
-/// Whether the operator may write a NetworkPolicy. Automatic: it does so if `clients` or `metrics` is
-/// set, if other policies isolate the members' pods, or if members use no TLS. Disabled: it never
-/// does. Defaults to Automatic.
+/// Whether the operator may write a NetworkPolicy. Automatic: it does. Disabled: it never does.
+/// Defaults to Automatic.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
 pub enum NetworkPolicyMode {
     /// Where one is needed.

@@ -3,6 +3,7 @@
 use crate::adoption::AdoptionStatus;
 use crate::backup::{ArchiveStatus, RestoredFrom};
 use crate::common::conditions;
+use crate::reasons::Reason;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use schemars::JsonSchema;
@@ -110,6 +111,15 @@ impl ZooKeeperClusterStatus {
     /// The time since which a condition has been False.
     pub fn false_since(&self, condition: &str) -> Option<Timestamp> {
         self.since(condition, "False")
+    }
+
+    /// Whether it is `Degraded` by a fault. An ensemble that is merely open to everybody works as before, so
+    /// it holds up nothing.
+    pub fn has_fault(&self) -> bool {
+        self.conditions.iter().flatten().any(|condition| {
+            (condition.type_.as_str(), condition.status.as_str()) == ("Degraded", "True")
+                && condition.reason != Reason::AccessUndecided.name()
+        })
     }
 
     /// The time since which a condition has been True.

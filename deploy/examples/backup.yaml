@@ -1,4 +1,5 @@
 # A continuous archive in S3, from which any moment of the last 14 days can be restored.
+# Create the Secret archive-credentials first: see docs/operate/backup.md.
 apiVersion: zookeeper.ensemble.dev/v1beta1
 kind: ZooKeeperCluster
 metadata:
@@ -15,11 +16,3 @@ spec:
     schedule: "0 3 * * *"
     retention:
       days: 14
----
-apiVersion: v1
-kind: Secret
-metadata:
-  name: archive-credentials
-stringData:
-  AWS_ACCESS_KEY_ID: change-me
-  AWS_SECRET_ACCESS_KEY: change-me

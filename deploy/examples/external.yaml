@@ -1,4 +1,5 @@
 # An ensemble for clients outside of Kubernetes, with a load balancer and a DNS name for each member.
+# Clients need TLS and a login. The operator creates the Secret outside-user-app with all that they need.
 apiVersion: zookeeper.ensemble.dev/v1beta1
 kind: ZooKeeperCluster
 metadata:
@@ -8,19 +9,15 @@ spec:
   services:
     members:
       type: LoadBalancer
+      # Replace this by the addresses of your clients.
+      loadBalancerSourceRanges: [192.0.2.0/24]
       annotations:
         external-dns.alpha.kubernetes.io/hostname: "{pod}.zk.example.com"
       host: "{pod}.zk.example.com"
-  # A Secret with the key `password`. By default, the operator generates the Secret outside-superuser.
+  tls:
+    clients:
+      plaintext: Denied
   auth:
-    superuser:
-      passwordSecretRef: {name: outside-super}
----
-apiVersion: v1
-kind: Secret
-metadata:
-  name: outside-super
-type: kubernetes.io/basic-auth
-stringData:
-  username: super
-  password: change-me
+    requireAuthentication: true
+    users:
+      - name: app

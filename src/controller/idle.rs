@@ -78,6 +78,7 @@ pub(super) struct IdleCluster {
 /// the learners, and times that advance.
 fn without_volatile_fields(mut report: MemberReport) -> MemberReport {
     (report.last_zxid, report.connections, report.plaintext_clients) = Default::default();
+    report.clients = None;
     report.learners.iter_mut().for_each(|learner| learner.zxid = Zxid::ZERO);
     report.learners.sort_by_key(|learner| learner.id);
     if let Some(disk) = &mut report.disk {

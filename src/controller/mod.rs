@@ -18,7 +18,7 @@ use crate::crd::status::UpdateState;
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
 use crate::members::zookeeper::EnsembleAdmin;
 use crate::metrics::Metrics;
-use crate::observe::{Clock, MemberReader, ObserveError, Reader, ZoneCache};
+use crate::observe::{Clock, MemberReader, NamespaceCache, ObserveError, Reader, ZoneCache};
 use crate::other_operators::OtherOperators;
 use crate::plan::Write;
 use crate::plan::update::update_state;
@@ -133,6 +133,7 @@ impl Operator {
             members: Arc::new(queue::SlotFreeingReader(members)),
             ensemble: ensemble.clone(),
             zones: ZoneCache::default(),
+            namespaces: NamespaceCache::default(),
             clock: clock.clone(),
         };
         let writer = Writer::new(client.clone(), reporter, ensemble, clock.clone());
@@ -396,7 +397,7 @@ impl Operator {
                 writer.record_warning(resource, &warning.reason, warning.message.clone()).await;
             }
         }
-        let is_degraded = after.is_some();
+        let is_degraded = new.has_fault();
         last.status = Some(new);
         Ok(is_degraded)
     }

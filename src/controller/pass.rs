@@ -93,6 +93,11 @@ impl Operator {
                         let verdict = self.writer.try_pod_patch(&cluster.namespace, &patch).await?;
                         answers.patches.insert((patch.pod, patch.part), verdict);
                     }
+                    Question::Namespaces(addresses) => {
+                        let (cache, own) = (&self.reader.namespaces, &cluster.namespace);
+                        let found = cache.get(&self.reader.client, own, addresses, observed.now);
+                        answers.namespaces = Some(found.await);
+                    }
                     Question::Admission(next) => {
                         let refusal = self.writer.try_pod(&cluster.namespace, &next).await?;
                         answers.admissions.insert(next.pod.name_any(), refusal.map_or(Ok(()), Err));

@@ -4,6 +4,7 @@ use super::Operator;
 use crate::apply::{ApplyError, WriteOutcome, issue_credentials};
 use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
 use crate::observe::{observe_access, read_requested_cluster};
+use crate::plan::shared_nodes::reported_problem;
 use crate::plan::shared_users::{
     Grant, UserProblem, check_members, grant, is_known_to_members, secret_to_write,
 };
@@ -106,7 +107,13 @@ impl Operator {
 
         if !is_known_to_members(&grant, &observed, &credentials.password) {
             self.mark_changed(ObjectRef::from_obj(cluster));
-            return Err(waiting("the members do not know the login yet"));
+            // Its text may be about other teams.
+            return Err(waiting(match reported_problem(cluster.status.as_ref()) {
+                Some(_) => {
+                    "the members do not know the login: ask the ensemble's owner about the warning SharedNodesUnverified"
+                }
+                None => "the members do not know the login yet",
+            }));
         }
         if !self.is_login_in_effect(resource, &grant, &observed, &leader.tls).await {
             return Err(waiting("not all members have read the login yet"));

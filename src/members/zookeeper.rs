@@ -16,6 +16,7 @@ use crate::plan::tenants::UserNodes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -83,6 +84,7 @@ pub trait EnsembleAdmin: Send + Sync {
         tls: &'a OperatorTls,
         password: &'a Password,
         users: &'a [UserNodes],
+        namespaces: &'a BTreeSet<String>,
     ) -> BoxFuture<'a, Result<Znodes, EnsembleError>>;
 
     /// Runs [`write_nodes`] through the leader at this address.
@@ -153,9 +155,10 @@ impl EnsembleAdmin for EnsembleClient {
         tls: &'a OperatorTls,
         password: &'a Password,
         users: &'a [UserNodes],
+        namespaces: &'a BTreeSet<String>,
     ) -> BoxFuture<'a, Result<Znodes, EnsembleError>> {
         with_timeout(CONNECT_TIMEOUT, async move {
-            read_nodes(&connect(leader_ip, tls, password).await?, users).await
+            read_nodes(&connect(leader_ip, tls, password).await?, users, namespaces).await
         })
     }
 

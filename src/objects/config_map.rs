@@ -1,7 +1,7 @@
 //! The ConfigMap with zoo.cfg and the files for `zabra init`.
 
 use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
-use super::pod::{has_memory_limits, smallest_memory_bytes};
+use super::pod::{has_memory_limits, smallest_memory_bytes, unlimited_request_bytes};
 use super::secrets::{DIGEST_FILE, MEMBER_LOGINS_FILE, USERS_FILE};
 use super::{BuildContext, Kind, archive, kerberos, metadata};
 use crate::certificates::CertificateUse;
@@ -36,6 +36,9 @@ pub(crate) const RECOVERY_FILE: &str = "recovery";
 /// restart, so that the end of an adoption causes no outage of an only member. `spec.config` can't
 /// have the prefix.
 pub(super) const APACHE_PASSWORDS_KEY: &str = "zookeeper.keyedPasswordsDelayMs";
+
+/// The least `memoryLimitBytes` that a member gets by default.
+const MEMORY_LIMIT_BYTES_MIN: i64 = 1 << 30;
 
 /// The members that may vote with an empty disk. `zabra init` reads the formatted text.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -155,9 +158,9 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
         // mesh's proxy hides the source. With the prefix, the key is not live, so any release may run.
         line("zookeeper.quorum.allowedAddresses", &"0.0.0.0/0,::/0");
     }
-    shared_budgets(cluster, &mut line);
+    memory_settings(cluster, &mut line);
+    line("enforce.auth.enabled", &cluster.authentication_required);
     if cluster.authentication_required {
-        line("enforce.auth.enabled", &true);
         // `super` admits the operator, which logs in as the superuser.
         // The certificate of an inherited CA is no user's, and has not replaced a password before.
         let has_other_cas = cluster.constraints.client_trust_store.is_some();
@@ -198,14 +201,25 @@ fn member_login_settings(level: ProtectionLevel, mut line: impl FnMut(&str, &dyn
     }
 }
 
-/// Sets each memory budget that the spec lacks to an eighth of the pod's memory, in a shared
-/// ensemble without memory limits. A member would otherwise derive its budgets from the size of its
-/// Kubernetes node, and a tenant's shares would exceed all that the pod has requested.
-fn shared_budgets(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
-    if cluster.user_namespaces.is_empty() || has_memory_limits(cluster) {
-        return;
+/// Limits the memory of members whose pods have no limit. They would otherwise derive their budgets from the
+/// size of their node, and accept writes until that is full.
+///
+/// The pod gets no limit, because a member that restores more data would then be killed at each start.
+fn memory_settings(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
+    let mut memory_bytes = None;
+    if cluster.defaults.limits
+        && !cluster.config.contains_key("memoryLimitBytes")
+        && let Some(request_bytes) = unlimited_request_bytes(cluster)
+    {
+        line("memoryLimitBytes", memory_bytes.insert(request_bytes.max(MEMORY_LIMIT_BYTES_MIN)));
     }
-    let eighth = smallest_memory_bytes(cluster).unwrap_or(0) / 8;
+    if !cluster.user_namespaces.is_empty() && !has_memory_limits(cluster) {
+        // A tenant's shares must not exceed all that the pod has requested.
+        memory_bytes = Some(smallest_memory_bytes(cluster).unwrap_or(0));
+    }
+    let Some(eighth) = memory_bytes.map(|bytes| bytes / 8) else {
+        return;
+    };
     for (key, bytes_min) in [
         ("commitLogMaxBytes", COMMIT_LOG_BYTES_MIN),
         ("connectionMemoryMaxBytes", CONNECTION_BYTES_MIN),

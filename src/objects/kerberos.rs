@@ -30,4 +30,7 @@ pub(super) fn write_settings(kerberos: &ValidKerberos, mut line: impl FnMut(&str
     line("security.auth_to_local", &kerberos.rules.replace('\\', r"\\"));
     line("kerberos.removeHostFromPrincipal", &kerberos.removes_host);
     line("kerberos.removeRealmFromPrincipal", &kerberos.removes_realm);
+    let owners =
+        kerberos.owner_principals.as_ref().map_or("*".to_owned(), |listed| listed.join(","));
+    line("kerberos.ownerPrincipals", &owners);
 }

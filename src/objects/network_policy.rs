@@ -1,17 +1,26 @@
 //! The NetworkPolicy.
 //!
-//! A pod is open until a first policy selects it, and then reachable only as some policy allows. So
-//! the operator writes a policy only where one is needed: a needless one would close other ports.
+//! A pod is open until a first policy selects it, and then reachable only as some policy allows. So a policy
+//! that nobody has asked for opens all ports that it need not close.
 
 use super::{BuildContext, Kind, metadata, selector};
 use crate::crd::names::{PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
-use crate::spec::ValidCluster;
+use crate::spec::{EffectiveCluster, ValidCluster};
 use k8s_openapi::api::networking::v1::{
-    NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
+    IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use std::collections::BTreeSet;
+
+const LABEL_NAMESPACE: &str = "kubernetes.io/metadata.name";
+/// Linkerd and Istio's ambient mode carry connections for any port through these.
+const TUNNEL_PORTS: [i32; 2] = [4143, 15008];
+/// In Istio's ambient mode, the kubelet's probes come from these addresses.
+const AMBIENT_PROBES: [&str; 2] =
+    ["169.254.7.127/32", "fd16:9254:7127:1337:ffff:ffff:ffff:ffff/128"];
+const PORT_MAX: i32 = 65_535;
 
 /// How others can reach the members without a policy of the operator.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -22,36 +31,48 @@ pub(crate) struct NetworkAccess {
     pub needs_protection: bool,
 }
 
-/// Allows these ports. Without `from`, everybody may connect.
-fn ingress(ports: &[i32], from: Option<Vec<NetworkPolicyPeer>>) -> NetworkPolicyIngressRule {
-    NetworkPolicyIngressRule {
-        from,
-        ports: Some(
-            ports
-                .iter()
-                .map(|port| NetworkPolicyPort {
-                    port: Some(IntOrString::Int(*port)),
-                    protocol: Some("TCP".to_owned()),
-                    ..Default::default()
-                })
-                .collect(),
-        ),
+fn port(protocol: &str, first: Option<i32>, end_port: Option<i32>) -> NetworkPolicyPort {
+    NetworkPolicyPort {
+        port: first.map(IntOrString::Int),
+        end_port,
+        protocol: Some(protocol.to_owned()),
     }
 }
 
-/// The cluster's NetworkPolicy. None if the spec disables it, or if none is needed.
+/// Allows these ports. Without `from`, everybody may connect, and so nobody gets a tunnel to other ports.
+fn ingress(ports: &[i32], from: Option<Vec<NetworkPolicyPeer>>) -> NetworkPolicyIngressRule {
+    let tunnels = if from.is_some() { &TUNNEL_PORTS[..] } else { &[] };
+    let ports = ports.iter().chain(tunnels).map(|number| port("TCP", Some(*number), None));
+    NetworkPolicyIngressRule { ports: Some(ports.collect()), from }
+}
+
+/// Allows everybody all ports but these and the tunnels, for sidecars.
+fn all_except(closed: impl IntoIterator<Item = i32>) -> NetworkPolicyIngressRule {
+    let bounds: BTreeSet<i32> =
+        closed.into_iter().chain(TUNNEL_PORTS).chain([0, PORT_MAX + 1]).collect();
+    let gaps = bounds.iter().zip(bounds.iter().skip(1)).filter(|(low, high)| *high - *low > 1);
+    let ranges = gaps.map(|(low, high)| port("TCP", Some(low + 1), Some(high - 1)));
+    let ports = ranges.chain([port("UDP", None, None)]);
+    NetworkPolicyIngressRule { ports: Some(ports.collect()), from: None }
+}
+
+/// The cluster's NetworkPolicy. None if the spec disables it, or if it would close nothing.
 pub(super) fn network_policy(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     context: &BuildContext<'_>,
 ) -> Option<NetworkPolicy> {
     let options = cluster.network_policy.as_ref()?;
     let NetworkAccess { is_isolated, needs_protection } = context.network_access;
-    let restricts = options.clients.is_some() || options.metrics.is_some();
-    if !restricts && !is_isolated && !needs_protection {
+    let is_asked_for = options.clients.is_some() || options.metrics.is_some() || is_isolated;
+    // A policy can't tell the pods from the clients outside, which arrive with the address of a node.
+    let closes_by_default = cluster.defaults.limits && !cluster.is_exposed();
+    if !is_asked_for && !closes_by_default && !needs_protection {
         return None;
     }
+
     let mut members = selector(cluster, None);
-    let mut operator_ports = vec![i32::from(PORT_ADMIN), cluster.constraints.secure_client_port];
+    let admin_port = i32::from(PORT_ADMIN);
+    let mut operator_ports = vec![admin_port, cluster.constraints.secure_client_port];
     if let Some(labels) = &cluster.constraints.member_selector {
         members.match_labels = Some(labels.clone());
     }
@@ -59,28 +80,51 @@ pub(super) fn network_policy(
         operator_ports.push(PORT_CLIENT);
     }
     let members = NetworkPolicyPeer { pod_selector: Some(members), ..Default::default() };
-    let others = |ports: &[i32], listed: &Option<Vec<NetworkPolicyPeer>>| match listed {
+    let probes = AMBIENT_PROBES.map(|cidr| NetworkPolicyPeer {
+        ip_block: Some(IPBlock { cidr: cidr.to_owned(), except: None }),
+        ..Default::default()
+    });
+    let member_ports = [PORT_QUORUM, PORT_ELECTION, admin_port];
+    let mut rules = vec![
+        ingress(&member_ports, Some(vec![members])),
+        ingress(&operator_ports, operator(cluster)),
+        ingress(&[admin_port], Some(probes.into())),
+    ];
+
+    let others = |ports: &[i32], listed: &Option<Vec<NetworkPolicyPeer>>, default| match listed {
         // An empty `from` would allow everybody.
         Some(listed) if listed.is_empty() => None,
         Some(listed) => Some(ingress(ports, Some(listed.clone()))),
         None if is_isolated => None,
-        None => Some(ingress(ports, None)),
+        None => Some(ingress(ports, default)),
     };
-    let own = [
-        ingress(&[PORT_QUORUM, PORT_ELECTION, i32::from(PORT_ADMIN)], Some(vec![members])),
-        ingress(&operator_ports, operator(cluster)),
-    ];
-    let clients = others(&cluster.client_ports(), &options.clients);
-    let metrics = others(&[cluster.constraints.metrics_port], &options.metrics);
+    let namespaces = closes_by_default.then(|| vec![named_namespaces(cluster)]);
+    rules.extend(others(&cluster.client_ports(), &options.clients, namespaces));
+    rules.extend(others(&[cluster.constraints.metrics_port], &options.metrics, None));
+    if cluster.defaults.limits && !is_asked_for {
+        let client_ports = [PORT_CLIENT, cluster.constraints.secure_client_port];
+        rules.push(all_except(member_ports.into_iter().chain(client_ports)));
+    }
     Some(NetworkPolicy {
         metadata: metadata(cluster, Kind::NetworkPolicy),
         spec: Some(NetworkPolicySpec {
             pod_selector: Some(selector(cluster, None)),
             policy_types: Some(vec!["Ingress".to_owned()]),
-            ingress: Some(own.into_iter().chain(clients).chain(metrics).collect()),
+            ingress: Some(rules),
             ..Default::default()
         }),
     })
+}
+
+/// The pods of the cluster's namespace, and of those that share it.
+fn named_namespaces(cluster: &ValidCluster) -> NetworkPolicyPeer {
+    let names = LabelSelectorRequirement {
+        key: LABEL_NAMESPACE.to_owned(),
+        operator: "In".to_owned(),
+        values: Some(cluster.named_namespaces().into_iter().map(str::to_owned).collect()),
+    };
+    let selector = LabelSelector { match_expressions: Some(vec![names]), ..Default::default() };
+    NetworkPolicyPeer { namespace_selector: Some(selector), ..Default::default() }
 }
 
 /// The operator's pods. None for an operator outside of Kubernetes, whose address is unknown.
@@ -92,7 +136,7 @@ fn operator(cluster: &ValidCluster) -> Option<Vec<NetworkPolicyPeer>> {
     };
     let app_name = cluster.settings.operator_app_name.clone();
     Some(vec![NetworkPolicyPeer {
-        namespace_selector: Some(with_label("kubernetes.io/metadata.name", namespace)),
+        namespace_selector: Some(with_label(LABEL_NAMESPACE, namespace)),
         pod_selector: app_name.map(|name| with_label("app.kubernetes.io/name", name)),
         ..Default::default()
     }])

@@ -366,6 +366,16 @@ pub(crate) fn smallest_memory_bytes(cluster: &ValidCluster) -> Option<i64> {
     resources_in_use(cluster).filter_map(memory).min()
 }
 
+/// The memory request of the voters' server. None if it has a limit, also by `pod.overrides`.
+pub(super) fn unlimited_request_bytes(cluster: &EffectiveCluster) -> Option<i64> {
+    let template = template(cluster, Role::Participant);
+    let mut containers = template["spec"]["containers"].as_array()?.iter();
+    let resources =
+        &containers.find(|container| container["name"] == SERVER_CONTAINER)?["resources"];
+    let request = resources["requests"]["memory"].as_str().and_then(parse_bytes);
+    resources["limits"]["memory"].is_null().then(|| request.unwrap_or(0))
+}
+
 /// Whether every member has a memory limit.
 pub(super) fn has_memory_limits(cluster: &ValidCluster) -> bool {
     resources_in_use(cluster)

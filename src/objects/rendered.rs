@@ -11,7 +11,7 @@ use crate::crd::names::{ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, SERVER
 use crate::crd::spec::{
     ClientTls, ObserverStorage, Observers, Plaintext, Storage, Tls, Volume, ZooKeeperClusterSpec,
 };
-use crate::spec::{EffectiveCluster, Inheritance, MemberGroup, ROLES, ValidCluster};
+use crate::spec::{EffectiveCluster, Inheritance, MemberGroup, ROLES, SafeDefaults, ValidCluster};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -44,6 +44,8 @@ struct Request {
     peer_login: ProtectionLevel,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     inheritance: Option<Inheritance>,
+    #[serde(default)]
+    defaults: SafeDefaults,
 }
 
 impl Request {
@@ -85,6 +87,7 @@ impl Request {
             peer_tls: cluster.peer_tls,
             peer_login: cluster.peer_login,
             inheritance: cluster.inheritance.clone(),
+            defaults: cluster.defaults,
         }
     }
 
@@ -95,6 +98,7 @@ impl Request {
         effective.valid.bootstrap_allowed = self.bootstrap;
         effective.peer_tls = self.peer_tls;
         effective.peer_login = self.peer_login;
+        effective.apply_defaults(self.defaults);
         Some(RenderedConfig::new(&effective))
     }
 }
@@ -179,6 +183,11 @@ impl RenderedConfig {
     /// What the pods keep of an adoption's source.
     pub(crate) fn inheritance(&self) -> Option<&Inheritance> {
         self.request.inheritance.as_ref()
+    }
+
+    /// The safe defaults that the pods were created with.
+    pub(crate) fn defaults(&self) -> SafeDefaults {
+        self.request.defaults
     }
 
     /// Whether the pods were restarted for the annotation `bootstrap`.

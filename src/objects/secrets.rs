@@ -253,7 +253,10 @@ pub(crate) const ADOPTION_FILE: &str = "adoption.json";
 
 /// The Secret with the record of an adoption.
 pub(crate) fn adoption_secret(cluster: &ValidCluster, record: String) -> DesiredObject {
-    generated_secret(cluster, Kind::AdoptionSecret, None, data(&[(ADOPTION_FILE, record)]))
+    let passwords = cluster.constraints.store_passwords.iter();
+    let entries = passwords.map(|(key, password)| (key.as_str(), password.clone()));
+    let entries = Vec::from_iter(entries.chain([(ADOPTION_FILE, record)]));
+    generated_secret(cluster, Kind::AdoptionSecret, None, data(&entries))
 }
 
 /// A Secret whose content is random. It keeps that content when its metadata changes.

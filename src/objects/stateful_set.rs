@@ -5,10 +5,10 @@ use super::{
     BuildContext, Kind, labels, metadata, protect_from_pruning, selector, short_hash, to_json,
 };
 use crate::crd::names::{
-    ANNOTATION_REBOOTSTRAP, ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH,
-    ANNOTATION_WAITING_FOR_PODS, KEEP_ANNOTATIONS,
+    ANNOTATION_REBOOTSTRAP, ANNOTATION_REQUESTED, ANNOTATION_SAFE_DEFAULTS,
+    ANNOTATION_TEMPLATE_HASH, ANNOTATION_WAITING_FOR_PODS, KEEP_ANNOTATIONS, LABEL_NEEDED_BY,
 };
-use crate::spec::{ClusterMember, VOLUMES, ValidCluster, ValidVolume};
+use crate::spec::{ClusterMember, EffectiveCluster, VOLUMES, ValidCluster, ValidVolume};
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
     StatefulSetUpdateStrategy,
@@ -31,7 +31,7 @@ pub(crate) fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<Clu
 
 /// The StatefulSet of a role. An existing one keeps its claim templates, which cannot be changed.
 pub(super) fn stateful_set(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     context: &BuildContext<'_>,
     role: Role,
 ) -> Value {
@@ -67,6 +67,10 @@ pub(super) fn stateful_set(
         for (key, value) in KEEP_ANNOTATIONS {
             set["metadata"]["annotations"][key] = value.into();
         }
+        set["metadata"]["labels"][LABEL_NEEDED_BY] = cluster.name.as_str().into();
+    }
+    if cluster.defaults.limits {
+        set["metadata"]["annotations"][ANNOTATION_SAFE_DEFAULTS] = "true".into();
     }
     if context.members.is_empty() && !cluster.is_stopped() {
         set["metadata"]["annotations"][ANNOTATION_REBOOTSTRAP] = "true".into();

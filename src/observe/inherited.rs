@@ -4,11 +4,12 @@
 use crate::crd::common::{SecretKeyRef, list_items};
 use crate::crd::compatibility::Store;
 use crate::crd::survey::MemberLogins;
-use crate::objects::Password;
+use crate::objects::{Kind, Password};
 use crate::plan::observed::{InheritedSecrets, TlsSecret};
 use crate::spec::{ClientCertificateSource, ValidCluster};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use rustls::pki_types::pem::PemObject;
@@ -63,6 +64,16 @@ pub(super) fn secret_names(cluster: &ValidCluster) -> impl Iterator<Item = &str>
 }
 
 pub(super) async fn read(cluster: &ValidCluster, secrets: &SecretsByName<'_>) -> InheritedSecrets {
+    let passwords = cluster.constraints.store_passwords.iter();
+    let entries =
+        passwords.map(|(key, password)| (key.clone(), ByteString(password.clone().into())));
+    let of_adoption = Secret { data: Some(entries.collect()), ..Secret::default() };
+    let name = Kind::AdoptionSecret.name(&cluster.name);
+    let secrets = &mut secrets.clone();
+    if !cluster.constraints.store_passwords.is_empty() {
+        secrets.insert(&name, &of_adoption);
+    }
+
     let stores = Stores::of(cluster);
     let logins = cluster.constraints.member_logins.as_ref();
     InheritedSecrets {

@@ -6,6 +6,7 @@
 
 mod adoption;
 mod apache;
+mod clients;
 mod guarded;
 mod inherited;
 mod members;
@@ -19,6 +20,7 @@ mod stored;
 mod zones;
 
 pub(crate) use adoption::{read_config_maps, read_is_ephemeral};
+pub(crate) use clients::NamespaceCache;
 pub use guarded::Guarded;
 pub use members::{HttpMemberReader, MemberReader};
 pub(crate) use own_objects::live_object;
@@ -127,6 +129,7 @@ pub(crate) struct Reader {
     pub members: Arc<dyn MemberReader>,
     pub ensemble: Arc<dyn EnsembleAdmin>,
     pub zones: ZoneCache,
+    pub namespaces: NamespaceCache,
     pub clock: Clock,
 }
 

@@ -5,6 +5,7 @@ use super::adoption::observe_adoption;
 use super::shared_users::{read_backup, read_shared_users};
 use crate::crd::ZooKeeperCluster;
 use crate::crd::backup::RestoreFrom;
+use crate::objects::Kind;
 use crate::plan::adoption::ObservedAdoption;
 use crate::plan::shared_users::SharedUsers;
 use crate::reasons::BackupReason;
@@ -28,8 +29,11 @@ pub(super) async fn read_request(
     let written = RequestedCluster::parse(resource, settings)?;
     let (mut cluster, adoption) = if written.spec.adopt.is_some() {
         let adoption = observe_adoption(client, &written).await?;
-        let inheritance = adoption.record.inheritance.clone();
-        (RequestedCluster::parse_adopted(resource, settings, inheritance)?, Some(adoption))
+        let mut inheritance = adoption.record.inheritance.clone();
+        let passwords = inheritance.move_passwords_to(&Kind::AdoptionSecret.name(&written.name));
+        let mut cluster = RequestedCluster::parse_adopted(resource, settings, inheritance)?;
+        cluster.valid.constraints.store_passwords = passwords;
+        (cluster, Some(adoption))
     } else {
         (written, None)
     };

@@ -58,7 +58,8 @@ impl Reader {
         };
         let users = shared_users.nodes(cluster);
         let read = async {
-            self.ensemble.read_nodes(&ip, &tls, known_password(&superuser)?, &users).await
+            let password = known_password(&superuser)?;
+            self.ensemble.read_nodes(&ip, &tls, password, &users, &cluster.user_namespaces).await
         };
         match read.await {
             Ok(nodes) => ObservedNodes::Read { leader_ip: ip, nodes },

@@ -16,7 +16,7 @@ use crate::plan::shared_users::{ObservedAccess, SharedUsers, requested_cluster};
 use crate::spec::{ValidCluster, ValidUser, is_object_name};
 use futures::TryFutureExt;
 use futures::future::try_join_all;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{Namespace, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams, ObjectMeta};
 use kube::{Client, Resource, ResourceExt};
@@ -91,8 +91,20 @@ pub(crate) async fn read_shared_users(
         let resources =
             users.map(|users| users.into_iter().filter_map(|user| user.resource).collect());
         shared.resources.insert(namespace.clone(), resources);
+        // After its users: those of a new namespace must not appear with the UID of the former one.
+        if let Some(uid) = read_namespace_uid(client, namespace).await? {
+            shared.namespace_uids.insert(namespace.clone(), uid);
+        }
     }
     Ok(shared)
+}
+
+/// None if the namespace does not exist, or the operator may not read it.
+async fn read_namespace_uid(client: &Client, name: &str) -> Result<Option<String>, ObserveError> {
+    match Api::<Namespace>::all(client.clone()).get_metadata(name).await {
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(None),
+        found => Ok(found.map_err(read_error(format!("the namespace {name}")))?.uid()),
+    }
 }
 
 /// The ZooKeeperUsers of a namespace. None if the operator does not watch the namespace.

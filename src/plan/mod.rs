@@ -12,6 +12,7 @@ pub mod archive;
 pub(crate) mod bootstrap;
 pub mod certificates;
 pub(crate) mod client_certificate;
+pub(crate) mod defaults;
 pub(crate) mod drift;
 pub(crate) mod in_place;
 mod inherited_certificates;
@@ -34,6 +35,7 @@ pub mod shared_nodes;
 pub(crate) mod shared_users;
 pub(crate) mod stale;
 pub(crate) mod storage;
+mod teams;
 pub mod tenants;
 pub(crate) mod update;
 pub(crate) mod users;
@@ -321,7 +323,7 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
         shared_nodes,
         answers: answers.clone(),
         blocked_by: Vec::new(),
-        client_addresses: client_addresses(requested, observed, &roster),
+        client_addresses: client_addresses(&effective, observed, &roster),
         differing_claims,
         replaced,
         unavailable_passwords: secrets::unavailable_passwords(requested, observed),
@@ -381,6 +383,7 @@ fn effective(
         domain: addresses::domain(requested, observed),
         ..EffectiveCluster::as_requested(requested.clone())
     };
+    effective.apply_defaults(defaults::choose(requested, observed));
     if let Some(unsupported) = unsupported {
         effective.image.clone_from(&unsupported.image);
         if unsupported.by_spec {
@@ -390,7 +393,7 @@ fn effective(
     }
 
     let valid = &mut effective.valid;
-    valid.users.retain(|user| observed.shared_users.may_log_in(user, &shared_nodes.verified));
+    valid.users.retain(|user| observed.shared_users.may_log_in(user, shared_nodes));
     // The credentials belong to the earlier cluster's volumes, which this one does not own yet.
     if observed.cluster_id.is_none() && !bootstrap::older_claims(requested, observed).is_empty() {
         valid.when_deleted = Retention::Retain;

@@ -6,9 +6,10 @@
 use super::admission::{self, NextPod};
 use super::in_place::{PodPart, PodPatch};
 use super::own_objects::LiveObject;
-use super::{Action, Observed, Plan, Stage, Waiting, drift};
+use super::{Action, Observed, Plan, Stage, Waiting, defaults, drift};
 use crate::objects::{DesiredObject, Kind};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 /// A request of the planner.
 #[derive(Clone, Debug)]
@@ -21,6 +22,8 @@ pub(crate) enum Question {
     Admission(Box<NextPod>),
     /// Would Kubernetes accept this change of a running pod?
     PodPatch(PodPatch),
+    /// In which namespaces are the pods with these addresses?
+    Namespaces(BTreeSet<IpAddr>),
 }
 
 /// The answer to [`Question::PodPatch`].
@@ -45,6 +48,8 @@ pub(crate) struct Answers {
     pub admissions: BTreeMap<String, Result<(), String>>,
     /// The answer to each [`Question::PodPatch`], by the pod's name.
     pub patches: BTreeMap<(String, PodPart), Verdict>,
+    /// The answer to [`Question::Namespaces`]. It lacks the addresses of no known pod.
+    pub namespaces: Option<BTreeMap<IpAddr, String>>,
 }
 
 impl Answers {
@@ -85,8 +90,13 @@ pub(super) fn open_questions(observed: &Observed, draft: &Plan) -> Vec<Question>
     if needs_update_slot(draft) {
         return vec![Question::UpdateSlot];
     }
-    let pods = admission::pods_to_try(observed, draft);
-    pods.into_iter().map(|pod| Question::Admission(Box::new(pod))).collect()
+    let pods = admission::pods_to_try(observed, draft).into_iter();
+    let mut questions = Vec::from_iter(pods.map(|pod| Question::Admission(Box::new(pod))));
+    let addresses = defaults::addresses_to_locate(observed, draft);
+    if draft.answers.namespaces.is_none() && !addresses.is_empty() {
+        questions.push(Question::Namespaces(addresses));
+    }
+    questions
 }
 
 fn dry_runs(observed: &Observed, draft: &Plan) -> Vec<Question> {

@@ -4,6 +4,7 @@
 //! might be neither isolated nor limited.
 
 use super::Observed;
+use super::teams::Teams;
 use super::tenants::UserNodes;
 use crate::crd::ZooKeeperClusterStatus;
 use crate::reasons::WarningReason;
@@ -16,7 +17,7 @@ use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant};
 /// A znode as the superuser has read it.
 #[derive(Clone, Debug, Default)]
 pub struct Znode {
-    /// Its data. Empty below [`ROOT`], where the data is not read.
+    /// Its data. Empty for the root of a tenant, whose data is not read.
     pub data: Vec<u8>,
     /// Its ACL.
     pub acl: Vec<Acl>,
@@ -217,6 +218,8 @@ pub(crate) struct SharedNodes {
     pub writes: Vec<NodeWrite>,
     /// The names of the users whose znodes are verified.
     pub verified: BTreeSet<String>,
+    /// The namespaces that get no login, because they were created again.
+    pub recreated: BTreeSet<String>,
     /// Whether the spec lets any namespace have users.
     pub is_shared: bool,
     /// The message of the warning `SharedNodesUnverified`.
@@ -234,16 +237,24 @@ impl SharedNodes {
             ObservedNodes::NotRead => {}
             ObservedNodes::Failed(failure) => plan.record(Err(failure)),
             ObservedNodes::Read { nodes, .. } => {
-                let users = observed.shared_users.nodes(cluster);
-                let difference = Difference::new(nodes, is_shared.then_some(&users));
-                let verified = users.iter().filter(|user| difference.verifies(user));
-                plan.verified = verified.map(|user| user.tenant().to_string()).collect();
-                plan.has_obstacle = difference.obstacle.is_some();
+                let mut users = observed.shared_users.nodes(cluster);
+                let teams = Teams::check(cluster, &observed.shared_users, &users, nodes);
+                users.retain(|user| !teams.recreated.contains(&user.namespace));
+                let mut difference = Difference::new(nodes, is_shared.then_some(&users));
+                if difference.obstacle.is_none() {
+                    difference.writes.extend(teams.writes.iter().cloned());
+                }
+                users.retain(|user| {
+                    difference.verifies(user) && !teams.unknown.contains(&user.namespace)
+                });
+                plan.verified = users.iter().map(|user| user.tenant().to_string()).collect();
+                let obstacle = difference.obstacle.or_else(|| teams.problem(cluster));
+                plan.has_obstacle = obstacle.is_some();
                 // Otherwise the last problem stays until the writes have succeeded.
                 if plan.has_obstacle || difference.writes.is_empty() {
-                    plan.problem = difference.obstacle.as_deref().map(describe_problem);
+                    plan.problem = obstacle.as_deref().map(describe_problem);
                 }
-                plan.writes = difference.writes;
+                (plan.writes, plan.recreated) = (difference.writes, teams.recreated);
             }
         }
         plan

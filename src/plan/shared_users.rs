@@ -3,6 +3,7 @@
 use super::drift::user_secret_differs;
 use super::observed::UserPassword;
 use super::own_objects::OwnObjects;
+use super::shared_nodes::SharedNodes;
 use super::tenants::UserNodes;
 use super::users::needs_certificate;
 use crate::crd::ZooKeeperUser;
@@ -71,6 +72,8 @@ fn login(namespace: &str, name: &str, owner: Option<String>) -> ValidUser {
 pub(crate) struct SharedUsers {
     /// Those of each namespace that the cluster's spec allows. None: the operator may not read them.
     pub resources: BTreeMap<String, Option<Vec<ZooKeeperUser>>>,
+    /// The UID of each of these namespaces, if the operator can read it.
+    pub namespace_uids: BTreeMap<String, String>,
     /// The tenants whose resources this release cannot parse.
     pub unparsed: BTreeSet<String>,
     /// The names of all users in the members' Secret, also those without a password now.
@@ -130,11 +133,11 @@ impl SharedUsers {
         nodes.collect()
     }
 
-    /// Whether the members may have this login. A new tenant has to be among those with `verified` znodes.
-    pub(super) fn may_log_in(&self, user: &ValidUser, verified: &BTreeSet<String>) -> bool {
+    /// Whether the members may have this login. The znodes of a new tenant have to be verified.
+    pub(super) fn may_log_in(&self, user: &ValidUser, nodes: &SharedNodes) -> bool {
+        let is_ready = self.known.contains(&user.name) || nodes.verified.contains(&user.name);
         !matches!(user.source, PasswordSource::Shared(_))
-            || self.known.contains(&user.name)
-            || verified.contains(&user.name)
+            || (is_ready && !nodes.recreated.contains(&user.namespace))
     }
 }
 

@@ -8,7 +8,7 @@ use super::observed::Observed;
 use super::questions::Answers;
 use super::version::UnsupportedVersion;
 use crate::crd::spec::UpdatePolicy;
-use crate::crd::status::UpdateState;
+use crate::crd::status::{UpdateState, ZooKeeperClusterStatus};
 use crate::crd::{RELEASE, ZooKeeperCluster};
 use crate::objects::RenderedConfig;
 use crate::spec::{EffectiveCluster, RequestedCluster};
@@ -128,7 +128,7 @@ pub(crate) fn has_free_slot<'a>(
         if is_left_alone || !is_updating(other) {
             continue;
         }
-        if is_degraded(other) {
+        if other.status.as_ref().is_some_and(ZooKeeperClusterStatus::has_fault) {
             return false;
         }
         updating += 1;
@@ -144,11 +144,4 @@ pub(crate) fn is_updating(cluster: &ZooKeeperCluster) -> bool {
 /// The state of a cluster's update in its status.
 pub(crate) fn update_state(cluster: &ZooKeeperCluster) -> Option<UpdateState> {
     Some(cluster.status.as_ref()?.update.as_ref()?.state)
-}
-
-fn is_degraded(cluster: &ZooKeeperCluster) -> bool {
-    let conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-    conditions
-        .flatten()
-        .any(|condition| condition.type_ == "Degraded" && condition.status == "True")
 }

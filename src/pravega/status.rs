@@ -3,6 +3,7 @@
 use super::{Refusal, serves_pravega};
 use crate::crd::status::{MemberMode, MemberStatus};
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
+use crate::reasons::Reason;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -117,7 +118,13 @@ impl PravegaStatus {
             } else if let Some(own) =
                 status.conditions.iter().flatten().find(|condition| condition.type_ == own_type)
             {
-                self.set_condition(type_, &own.status, &own.reason, &own.message, now);
+                // pravega's users stop at an error.
+                let state = if own.reason == Reason::AccessUndecided.name() {
+                    "False"
+                } else {
+                    &own.status
+                };
+                self.set_condition(type_, state, &own.reason, &own.message, now);
             }
         }
     }

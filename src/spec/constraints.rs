@@ -37,6 +37,8 @@ pub struct Constraints {
     pub client_trust_store: Option<Store>,
     /// The logins between members, as long as they have not ended.
     pub member_logins: Option<MemberLogins>,
+    /// The entries that the adoption's Secret has for the stores' passwords, or gets with the approval.
+    pub store_passwords: BTreeMap<String, String>,
     /// Whether access lists are not checked.
     pub skips_acl: bool,
     /// Whether another tool may still list a StatefulSet of this name, and prune it.
@@ -122,6 +124,7 @@ impl Constraints {
             client_certificates,
             client_trust_store: client_tls.trust_store,
             member_logins: None,
+            store_passwords: BTreeMap::new(),
             skips_acl,
             protects_stateful_set: spec.compatibility.is_some(),
             inherited_objects: BTreeSet::new(),

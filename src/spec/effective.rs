@@ -1,6 +1,6 @@
 //! The settings that are in effect, from which the objects are built.
 
-use super::{ClusterMember, RequestedCluster, ValidCluster, ValidRestore};
+use super::{ClusterMember, RequestedCluster, SafeDefaults, ValidCluster, ValidRestore};
 use crate::crd::ZooKeeperClusterSpec;
 use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
 use std::ops::Deref;
@@ -24,6 +24,10 @@ pub struct EffectiveCluster {
     pub restore_from: Option<ValidRestore>,
     /// The DNS domain of the members' names. A new one takes effect once its names resolve.
     pub domain: String,
+    /// The safe defaults that are filled in.
+    pub defaults: SafeDefaults,
+    /// The fields of `spec.services` whose type is refused, because it would admit everybody.
+    pub unexposed: Vec<&'static str>,
 }
 
 impl Deref for EffectiveCluster {
@@ -35,11 +39,12 @@ impl Deref for EffectiveCluster {
 }
 
 impl EffectiveCluster {
-    /// The cluster once everything that it asks for is in effect.
+    /// The cluster once everything that it asks for is in effect, without safe defaults.
     pub fn as_requested(requested: RequestedCluster) -> Self {
         let RequestedCluster { valid, spec, image, peer_tls, peer_login, restore_from } = requested;
         let domain = valid.settings.cluster_domain.clone();
-        Self { valid, spec, image, peer_tls, peer_login, restore_from, domain }
+        let (defaults, unexposed) = Default::default();
+        Self { valid, spec, image, peer_tls, peer_login, restore_from, domain, defaults, unexposed }
     }
 
     /// Address of the client service, as host:port.

@@ -27,6 +27,8 @@ pub struct ValidKerberos {
     pub removes_host: bool,
     /// Whether identities lack the client's realm.
     pub removes_realm: bool,
+    /// The principals that need no tenant. None: all.
+    pub owner_principals: Option<Vec<String>>,
     namespace_principals: Vec<NamespacePrincipals>,
 }
 
@@ -88,7 +90,14 @@ pub(super) fn parse(given: Kerberos) -> Result<ValidKerberos, InvalidSpec> {
     }
     let namespace_principals = given.namespace_principals.unwrap_or_default();
     check_teams_are_disjoint(&namespace_principals)?;
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._$/@*".contains(c);
+    if !given.owner_principals.iter().flatten().all(|principal| principal.chars().all(is_plain)) {
+        return Err(invalid(
+            "write each of auth.kerberos.ownerPrincipals as NAME@REALM, NAME/HOST@REALM, NAME/*@REALM or *",
+        ));
+    }
     Ok(ValidKerberos {
+        owner_principals: given.owner_principals,
         namespace_principals,
         secret: given.keytab_ref.name,
         key: given.keytab_ref.key.unwrap_or_else(|| "keytab".to_owned()),

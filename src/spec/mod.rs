@@ -9,6 +9,7 @@
 mod adoption;
 mod backup;
 mod constraints;
+mod defaults;
 mod effective;
 mod groups;
 mod kerberos;
@@ -20,6 +21,7 @@ pub use crate::crd::survey::{Inheritance, WayBack};
 pub use backup::{ValidBackup, ValidRestore};
 pub(crate) use backup::{parse_restore, parse_zxid};
 pub use constraints::Constraints;
+pub use defaults::SafeDefaults;
 pub use effective::EffectiveCluster;
 pub use groups::{MemberGroup, ROLES, ValidVolume};
 pub(crate) use groups::{VOLUMES, group_name, role_label};

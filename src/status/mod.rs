@@ -3,6 +3,7 @@
 //! The previous status provides only the cluster id, the transition times of conditions, and the
 //! last known data of members that do not answer. After a failure, the other fields stay.
 
+mod access;
 mod adoption;
 mod archive;
 mod certificates;
@@ -525,6 +526,8 @@ fn evaluate_conditions(
     };
 
     let stalled = stalled::cause(observed, plan, degraded.as_ref());
+    // Such an ensemble works as before, so it is neither unready nor stalled.
+    let degraded = degraded.or_else(|| access::undecided(observed, plan));
     let as_expected = || Reason::AsExpected.with("no action is needed");
     let mut conditions = vec![
         condition_state("Ready", is_ready, readiness),

@@ -1,6 +1,6 @@
 //! Problems that need a person, and what to do about them.
 
-use super::{adoption, disks, kerberos, last_known};
+use super::{access, adoption, disks, kerberos, last_known};
 use crate::crd::names::{
     ANNOTATION_ADOPT, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, LABEL_CLUSTER, PORT_ADMIN,
 };
@@ -58,6 +58,7 @@ pub(super) fn worst_problem(
         .or_else(|| wrong_cluster_domain(cluster, observed))
         .or_else(|| settings_rejected(observed, plan))
         .or_else(|| spec_not_applied(plan))
+        .or_else(|| access::refused_exposure(plan))
         .or_else(|| kerberos::problem(observed, plan))
         .or_else(|| one_member_unreachable(observed, plan))
 }

@@ -15,8 +15,9 @@ pub(super) const CONDITION: &str = "Stalled";
 const PATIENCE: SignedDuration = SignedDuration::from_mins(3);
 
 /// The problems that only a person's decision ends.
-const NEEDS_DECISION: [Reason; 5] = [
+const NEEDS_DECISION: [Reason; 6] = [
     Reason::AdoptionRefused,
+    Reason::ExposureRefused,
     Reason::RestartWouldLoseData,
     Reason::TooFewVoters,
     Reason::UnsupportedVersionChange,
@@ -67,11 +68,12 @@ pub(super) fn by_spec(
 
 /// Whether the cluster has been degraded for [`PATIENCE`], without a change that could help.
 fn has_lasted(observed: &Observed) -> bool {
-    let Some(since) = observed.status.as_ref().and_then(|status| status.true_since("Degraded"))
-    else {
+    let Some(status) = observed.status.as_ref().filter(|status| status.has_fault()) else {
         return false;
     };
+    // `Degraded` may have been True for another reason, while the cluster was ready.
+    let since = status.true_since("Degraded").max(status.false_since("Ready"));
     let sets = observed.objects.stateful_sets.values().filter_map(|set| set.changed);
-    let mut times = sets.chain(observed.objects.config.changed).chain([since]);
+    let mut times = sets.chain(observed.objects.config.changed).chain(since);
     times.all(|time| observed.now.duration_since(time) >= PATIENCE)
 }

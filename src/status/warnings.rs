@@ -217,9 +217,9 @@ fn setting_warnings(
     if let Some(problem) = &plan.shared_nodes.problem {
         all.push((WarningReason::SharedNodesUnverified, problem.clone()));
     }
-    if !cluster.user_namespaces.is_empty() && !cluster.authentication_required {
+    if !cluster.user_namespaces.is_empty() && !plan.effective.authentication_required {
         let message = "the ensemble is shared, and a team can avoid its limits by connecting without \
-                       a login: set auth.requireAuthentication";
+                       a login: set auth.requireAuthentication to true";
         all.push((WarningReason::SharedWithoutLogin, message.to_owned()));
     }
     if has_foreign_discovery(observed) {

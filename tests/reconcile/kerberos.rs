@@ -176,3 +176,35 @@ async fn a_field_that_would_add_a_setting_or_stop_a_member_is_refused() {
         cluster.assert_degraded("InvalidSpec");
     }
 }
+
+#[tokio::test]
+async fn sharing_admits_only_listed_principals_unless_an_upgrade_keeps_the_ensemble_open() {
+    let owners = |cluster: &TestCluster| {
+        let config = cluster.config_file("zoo.cfg");
+        config
+            .lines()
+            .find_map(|line| Some(line.strip_prefix("kerberos.ownerPrincipals=")?.to_owned()))
+    };
+    let mut cluster = without_keytab().await;
+    store_keytab(&mut cluster, 1).await;
+    assert_eq!(owners(&cluster).as_deref(), Some("*"));
+    let mut upgraded = cluster.fork();
+    let share =
+        |resource: &mut Value| resource["spec"]["auth"]["userNamespaces"] = json!(["team-a"]);
+    cluster.edit(share);
+    cluster.settle_ready().await;
+    assert_eq!(owners(&cluster).as_deref(), Some(""));
+
+    upgraded.edit(share);
+    upgraded.edit(|resource| resource["spec"]["auth"]["requireAuthentication"] = json!(true));
+    upgraded.state().clients.principals = ["hdfs/one@EXAMPLE.COM".to_owned()].into();
+    upgraded.forget_safe_defaults();
+    upgraded.settle_ready().await;
+    assert_eq!(owners(&upgraded).as_deref(), Some("*"));
+    assert!(upgraded.assert_degraded("AccessUndecided").ends_with("access: hdfs/one@EXAMPLE.COM"));
+    let listed = json!(["hdfs/*@EXAMPLE.COM", "bob@EXAMPLE.COM"]);
+    upgraded.edit(|resource| resource["spec"]["auth"]["kerberos"]["ownerPrincipals"] = listed);
+    upgraded.settle_ready().await;
+    assert_eq!(owners(&upgraded).as_deref(), Some("hdfs/*@EXAMPLE.COM,bob@EXAMPLE.COM"));
+    assert!(!upgraded.is_true("Degraded"));
+}

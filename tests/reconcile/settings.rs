@@ -103,3 +103,20 @@ async fn a_key_that_the_members_do_not_know_causes_one_warning() {
     let cluster = TestCluster::ready(json!({"replicas": 3, "config": {"maxClientCnxn": 9}})).await;
     assert_eq!(cluster.events("SettingUnknown"), ["in spec.config, maxClientCnxn is unknown"]);
 }
+
+#[tokio::test]
+async fn a_new_ensemble_without_a_memory_limit_refuses_writes_before_its_node_is_full() {
+    let server = json!({"name": "zookeeper", "resources": {"limits": {"memory": "8Gi"}}});
+    for (pod, expected) in [
+        (json!({}), Some(1_u64 << 30)),
+        (json!({"resources": {"requests": {"memory": "4Gi"}}}), Some(4 << 30)),
+        (json!({"resources": {"limits": {"memory": "4Gi"}}}), None),
+        (json!({"overrides": {"spec": {"containers": [server]}}}), None),
+    ] {
+        let cluster = TestCluster::ready(json!({"replicas": 3, "pod": pod})).await;
+        let config = cluster.config_file("zoo.cfg");
+        let number = |key| config.lines().find_map(|line| line.strip_prefix(key)?.parse().ok());
+        assert_eq!(number("memoryLimitBytes="), expected, "{pod}");
+        assert_eq!(number("commitLogMaxBytes="), expected.map(|bytes| bytes / 8), "{pod}");
+    }
+}

@@ -480,12 +480,70 @@ async fn namespaces_share_a_quarter_of_the_memory_unless_the_owner_sets_their_si
 }
 
 #[tokio::test]
-async fn sharing_without_a_required_login_is_a_warning() {
+async fn sharing_requires_a_login_unless_the_spec_or_an_upgrade_keeps_the_ensemble_open() {
+    let requires_login = |cluster: &TestCluster| {
+        let requires = cluster.config_file("zoo.cfg").contains("enforce.auth.enabled=true");
+        assert_eq!(cluster.warning("SharedWithoutLogin").is_none(), requires);
+        requires
+    };
+    let shared = json!({"userNamespaces": ["team-a"]});
     let mut cluster = shared_cluster().await;
-    assert!(cluster.warning("SharedWithoutLogin").is_some());
+    assert!(requires_login(&cluster));
+    cluster.edit(|resource| resource["spec"]["auth"]["requireAuthentication"] = json!(false));
+    cluster.settle_ready().await;
+    assert!(!requires_login(&cluster) && !cluster.is_true("Degraded"));
+
+    let mut cluster = TestCluster::upgraded(json!({"replicas": 3})).await;
+    cluster.set("auth", shared.clone());
+    cluster.settle_ready().await;
+    assert!(requires_login(&cluster));
+
+    let spec = json!({"replicas": 3, "auth": shared, "networkPolicy": {"mode": "Disabled"}});
+    let mut cluster = TestCluster::upgraded(spec).await;
+    cluster.state().clients.anonymous = [[10, 9, 0, 1].into()].into();
+    cluster.settle_ready().await;
+    assert!(!requires_login(&cluster));
+    assert!(cluster.assert_degraded("AccessUndecided").ends_with("access: the address 10.9.0.1"));
     cluster.edit(|resource| resource["spec"]["auth"]["requireAuthentication"] = json!(true));
     cluster.settle_ready().await;
-    assert_eq!(cluster.warning("SharedWithoutLogin"), None);
+    assert!(requires_login(&cluster) && !cluster.is_true("Degraded"));
+}
+
+#[tokio::test]
+async fn a_namespace_that_is_created_again_inherits_nothing_without_the_owners_consent() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    let create_again = async |cluster: &mut TestCluster, uid: Option<&str>, is_noticed| {
+        cluster.state().remove_objects("/namespaces/team-a/");
+        if is_noticed {
+            cluster.settle_ready().await;
+        }
+        cluster.state().namespace_uids.insert("team-a".to_owned(), uid.map(str::to_owned));
+        create_user(cluster, "orders");
+        reconcile_user(cluster).await;
+        cluster.settle_ready().await;
+    };
+    create_again(&mut cluster, Some("without-data"), true).await;
+    assert!(has_login(&cluster));
+
+    cluster.state().znodes.insert(format!("{PATH}/secret"), Default::default());
+    for (uid, is_noticed, cause) in [
+        (Some("another"), true, "team-a was created again"),
+        (Some("another"), false, "team-a was created again"),
+        (None, true, "the right to get that namespace"),
+    ] {
+        let mut cluster = cluster.fork();
+        create_again(&mut cluster, uid, is_noticed).await;
+        assert!(!has_login(&cluster));
+        assert!(cluster.warning("SharedNodesUnverified").expect("a warning").contains(cause));
+        assert!(reconcile_user(&cluster).await.1.contains("ask the ensemble's owner"));
+        if uid.is_some() {
+            assert_eq!(cluster.state().tenant_count(), 0);
+            cluster.state().znodes.get_mut("/namespaces/team-a").expect("a znode").data.clear();
+            cluster.settle_ready().await;
+            assert!(has_login(&cluster) && cluster.warnings().is_empty());
+        }
+    }
 }
 
 #[tokio::test]

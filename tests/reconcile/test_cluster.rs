@@ -78,6 +78,36 @@ impl TestCluster {
         cluster
     }
 
+    /// A ready cluster as a release without safe defaults has left it.
+    pub(crate) async fn upgraded(spec: Value) -> Self {
+        let mut open = spec.clone();
+        open["auth"]["requireAuthentication"] =
+            json!(spec["auth"]["requireAuthentication"] == true);
+        let mut cluster = Self::ready(open).await;
+        cluster.set_spec(spec);
+        cluster.forget_safe_defaults();
+        cluster.settle_ready().await;
+        cluster
+    }
+
+    /// Stores the objects as if a release without safe defaults had applied the spec's `auth`.
+    pub(crate) fn forget_safe_defaults(&self) {
+        let auth = self.object(CLUSTER)["spec"]["auth"].take();
+        self.edit_object(CONFIG_MAP, |config| {
+            let text = &mut config["data"]["rendered.json"];
+            let mut stored: Value =
+                serde_json::from_str(text.as_str().expect("a file")).expect("JSON");
+            stored["request"].as_object_mut().expect("a request").remove("defaults");
+            stored["request"]["spec"]["auth"] = auth;
+            *text = json!(stored.to_string());
+        });
+        self.edit_object(STATEFUL_SET, |set| {
+            let annotations = set["metadata"]["annotations"].as_object_mut().expect("annotations");
+            annotations.remove("zookeeper.ensemble.dev/safe-defaults");
+        });
+        self.state().remove_objects("/networkpolicies/");
+    }
+
     fn with_new_operator(api: FakeApi, settings: OperatorSettings) -> Self {
         Self { operator: new_operator(&api, settings.clone(), Arc::default()), api, settings }
     }

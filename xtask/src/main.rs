@@ -95,7 +95,7 @@ enum Task {
     },
     /// Generate the CustomResourceDefinition from the operator's types
     Crds,
-    /// Copy the version to the files that contain it, and generate deploy/operator.yaml from the chart
+    /// Copy the version to the files that contain it, and generate deploy/crds.yaml and deploy/operator.yaml from the chart
     Manifest {
         /// Change nothing and fail if a committed file is stale
         #[arg(long)]

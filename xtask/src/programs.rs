@@ -64,6 +64,13 @@ pub(crate) const COSIGN: Program = Program {
     avoidable_minutes: Some(8),
 };
 
+pub(crate) const KUBE_ROUTER: Program = Program {
+    name: "kube-router",
+    version: "2.1.0",
+    source: Source::Go("github.com/cloudnativelabs/kube-router/v2/cmd/kube-router"),
+    avoidable_minutes: None,
+};
+
 /// It stores each object as a file, which tests read and damage. MinIO and SeaweedFS have formats of their own.
 pub(crate) const S3_SERVER: Program = Program {
     name: "s3s-fs",

@@ -2,7 +2,8 @@
 
 use super::objects::{LiveObject, SourceKind, SourceObjects, SourceRef};
 use crate::names::{
-    ANNOTATION_FROZEN_AT, KEEP_ANNOTATIONS, LABEL_CLUSTER, PORT_METRICS, PORT_SECURE_CLIENT, ports,
+    ANNOTATION_FROZEN_AT, KEEP_ANNOTATIONS, LABEL_CLUSTER, LABEL_NEEDED_BY, PORT_METRICS,
+    PORT_SECURE_CLIENT, ports,
 };
 use k8s_openapi::api::core::v1::Container;
 use k8s_openapi::jiff::Timestamp;
@@ -62,6 +63,10 @@ pub(super) fn edits(name: &str, objects: &SourceObjects, container: &Container) 
         remove_from("finalizers", &|finalizer| finalizer == PRAVEGA_FINALIZER);
         if pravega_uid.is_none() {
             prepare["metadata"]["annotations"] = KEEP_ANNOTATIONS.into_iter().collect();
+        }
+        // `helm uninstall` reads those annotations only in its own copy of the objects.
+        if live["metadata"]["annotations"]["meta.helm.sh/release-name"].is_string() {
+            prepare["metadata"]["labels"][LABEL_NEEDED_BY] = json!(name);
         }
 
         match object.0 {

@@ -121,6 +121,35 @@ impl Inheritance {
     pub fn is_alone(&self) -> bool {
         self.defaults.replicas == 1
     }
+
+    /// Replaces each literal password by a reference to an entry of the Secret `secret`. Returns these entries.
+    /// Only the record may have a password: the rest gets into the status, a ConfigMap and Git.
+    pub fn move_passwords_to(&mut self, secret: &str) -> BTreeMap<String, String> {
+        let mut stores = Vec::new();
+        if let Some(tls) =
+            self.defaults.compatibility.as_mut().and_then(|kept| kept.client_tls.as_mut())
+        {
+            stores.extend(tls.key_store.as_mut().map(|store| ("client-key-store-password", store)));
+            stores.extend(
+                tls.trust_store.as_mut().map(|store| ("client-trust-store-password", store)),
+            );
+        }
+        if let Some(tls) = self.way_back.as_mut().and_then(|way_back| way_back.member_tls.as_mut())
+        {
+            stores.push(("member-key-store-password", &mut tls.key_store));
+            stores.push(("member-trust-store-password", &mut tls.trust_store));
+        }
+
+        let mut entries = BTreeMap::new();
+        for (key, store) in stores {
+            if let (Some(password), None) = (store.password.take(), &store.password_secret_ref) {
+                store.password_secret_ref =
+                    Some(SecretKeyRef { name: secret.to_owned(), key: Some(key.to_owned()) });
+                entries.insert(key.to_owned(), password);
+            }
+        }
+        entries
+    }
 }
 
 /// The settings that members need as long as Apache's server may run beside or after them.

@@ -785,7 +785,9 @@ pub fn accepts_setting(key: &str, value: &str) -> bool {
     // The API server checks this for a person's spec.
     let is_number = value.parse::<i64>().is_ok()
         || value.strip_prefix("0x").is_some_and(|digits| u64::from_str_radix(digits, 16).is_ok());
-    (is_number || !NUMERIC_KEYS.contains(&key)) && check_setting(key, &value.into()).is_ok()
+    (is_number || !NUMERIC_KEYS.contains(&key))
+        && !key.to_ascii_lowercase().ends_with("password")
+        && check_setting(key, &value.into()).is_ok()
 }
 
 /// The options that the cluster keeps of a Service. They include its annotations and source ranges,

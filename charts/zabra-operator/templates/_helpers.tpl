@@ -97,6 +97,10 @@ annotations: {{- toYaml . | nindent 2 }}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, create, patch, delete]
+# To notice that a team's namespace was created again. In a Role, this applies to its own namespace.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get]
 {{- end -}}
 
 {{- /* The operator's permissions in the namespaces that it manages. */ -}}

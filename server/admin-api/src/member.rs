@@ -14,8 +14,9 @@ use crate::memory::MemoryReport;
 use crate::observation::Observation;
 use crate::settings::SettingsReport;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
@@ -65,6 +66,9 @@ pub struct MemberReport {
     pub connections: usize,
     /// The number of clients without TLS.
     pub plaintext_clients: usize,
+    /// Who is connected. `None` without `admin.needClientAuth`, where anybody may read this page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients: Option<ClientsReport>,
     /// The error that keeps it from serving, such as a full disk.
     pub fault: Option<String>,
     /// Its disk. `None`: not measured yet.
@@ -110,6 +114,23 @@ impl MemberReport {
     pub fn has_data(&self) -> bool {
         self.last_zxid > Zxid::ZERO
     }
+}
+
+/// The clients that have a session on a member. Each list has at most [`ClientsReport::LEN_MAX`] entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ClientsReport {
+    /// The addresses of all.
+    pub addresses: BTreeSet<IpAddr>,
+    /// The addresses of those without a login.
+    pub anonymous: BTreeSet<IpAddr>,
+    /// The Kerberos principals that are neither tenants nor superusers.
+    pub principals: BTreeSet<String>,
+}
+
+impl ClientsReport {
+    /// Keeps the page small.
+    pub const LEN_MAX: usize = 100;
 }
 
 /// The best outcome of a user's logins.

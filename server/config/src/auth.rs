@@ -63,6 +63,8 @@ section! {
         /// Schemes of which a client must use one before the server answers it. `None`: no login is
         /// required.
         enforced_schemes: Option<Vec<String>> = computed(None);
+        /// Whether a shared ensemble serves clients without a login.
+        shares_with_anonymous: bool = computed(false);
         /// Serves clients whose SASL login failed, without an identity.
         allow_sasl_failed_clients: bool = flag("allowSaslFailedClients", false);
         /// Failed logins and new `digest` credentials that an address may send each second, after a
@@ -94,8 +96,9 @@ section! {
         super_user: Option<String> = text("superUser", "").optional();
         /// Requires a login by SASL.
         require_sasl: bool = protection("sessionRequireClientSASLAuth", false);
-        /// Requires a login by one of `enforce.auth.schemes`.
-        enforce: bool = protection("enforce.auth.enabled", false);
+        /// Requires a login by one of `enforce.auth.schemes`. Unless this is `false`, a shared ensemble
+        /// requires a password, ticket or certificate.
+        enforce: Option<bool> = protection("enforce.auth.enabled", false).optional();
         /// Schemes by which clients can log in.
         schemes: Vec<String> = words("enforce.auth.schemes", &[]);
     }
@@ -167,6 +170,7 @@ pub(crate) fn read(
     let super_users = logins.super_user.iter().cloned().chain(more);
     auth.sasl_super_users = super_users.filter(|user| !user.is_empty()).collect();
     auth.enforced_schemes = enforced_schemes(settings, &logins, &auth)?;
+    auth.shares_with_anonymous = logins.enforce == Some(false);
     Ok((auth, peer_auth::read(settings, &jaas)?))
 }
 
@@ -199,7 +203,7 @@ fn enforced_schemes(
 ) -> Result<Option<Vec<String>>> {
     let (key, schemes) = if logins.require_sasl {
         ("sessionRequireClientSASLAuth", vec!["sasl".to_owned()])
-    } else if logins.enforce {
+    } else if logins.enforce == Some(true) {
         ("enforce.auth.schemes", logins.schemes.clone())
     } else {
         return Ok(None);

@@ -1,12 +1,13 @@
 //! Logins of clients by Kerberos: the JAAS module, krb5.conf, and the keys about names.
 
 use crate::error::ConfigError;
-use crate::key::{flag, path, section, text};
+use crate::key::{flag, path, section, text, words};
 use crate::settings::{RawSettings, read_file};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zk_auth::jaas::Section;
 use zk_kerberos::{Capaths, Keytab, MemberNames, Naming};
+use zk_protocol::tenant::covers_principal;
 
 const SYSTEM_FILE: &str = "/etc/krb5.conf";
 const DEFAULT_SKEW_S: u32 = 300;
@@ -32,6 +33,9 @@ section! {
         /// Pattern for the first label of the members' host names, such as `zk-[0-9]+`. A member refuses
         /// a login for another member's name if that may be a replay. For members that share a keytab.
         member_pattern: Option<String> = text("kerberos.memberPattern", "").optional().only_here();
+        /// On a shared ensemble, the principals that may use the znodes outside of `/namespaces`, such
+        /// as `hbase/*@EXAMPLE.COM`, or `*` for all. Other principals log in only as tenants or superusers.
+        owner_principals: Vec<String> = words("kerberos.ownerPrincipals", &[]).only_here();
         /// Refuses a login that may be a replay from before the server's start. After a restart, a client
         /// whose clock is behind waits for as long as it is behind. Has no effect if TLS is required.
         refuses_older_logins: bool = flag("kerberos.refuseLoginsBeforeStart", true).only_here();
@@ -57,6 +61,8 @@ pub struct KerberosConfig {
     pub accepts_plaintext: bool,
     /// Whether logins from before the server's start are refused.
     pub refuses_older_logins: bool,
+    /// See [`KerberosConfig::is_owner`].
+    pub owner_principals: Vec<String>,
 }
 
 /// How clients reach this member.
@@ -76,6 +82,13 @@ struct Krb5Conf {
 }
 
 impl KerberosConfig {
+    /// Whether this principal belongs to the owner of a shared ensemble.
+    #[must_use]
+    pub fn is_owner(&self, principal: &str) -> bool {
+        let mut patterns = self.owner_principals.iter();
+        patterns.any(|pattern| pattern == "*" || covers_principal(pattern, principal))
+    }
+
     /// For the start of a server. Other commands need no keys, and may not be allowed to read them.
     ///
     /// # Errors
@@ -158,6 +171,7 @@ pub(crate) fn read(
         members,
         accepts_plaintext: exposure.accepts_plaintext,
         refuses_older_logins: keys.refuses_older_logins && exposure.accepts_plaintext,
+        owner_principals: keys.owner_principals,
     }))
 }
 

@@ -151,6 +151,12 @@ impl Frontend {
             if entry.header.op == OpCode::CLOSE_SESSION {
                 self.admission.shares.end_session(entry.header.client_id);
             }
+            if self.admission.shares.is_shared() {
+                let writer = origin.lock().and_then(|(_, state)| state.share());
+                let writer = writer.map(|share| share.namespace.name.as_str());
+                let path = paths_of(&entry.txn).next();
+                self.admission.shares.log_use.add(path, writer, entry.encoded_len(), now);
+            }
             // Pings report this without a lock: only after the events, but before the reply.
             self.replica.publish_applied(&db);
             if let Some((connection, state)) = origin.lock() {

@@ -5,11 +5,15 @@ use crate::connection::{
 };
 use crate::consensus::Activity;
 use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use zk_admin_api::commands::CutTimeouts;
+use zk_admin_api::member::ClientsReport;
 use zk_metrics::METRICS;
+use zk_protocol::client::describe::cut;
 use zk_protocol::ids::{ConnId, SessionId};
+use zk_protocol::tenant::Principal;
 use zk_tree::hash::HashMap;
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 
@@ -93,6 +97,31 @@ impl Connections {
         for connection in self.all() {
             connection.lock().stats = ConnectionStats::default();
         }
+    }
+
+    /// Who has a session here.
+    pub fn clients(&self) -> ClientsReport {
+        fn add<T: Ord>(set: &mut BTreeSet<T>, entry: T) {
+            set.insert(entry);
+            if set.len() > ClientsReport::LEN_MAX {
+                set.pop_last();
+            }
+        }
+
+        let mut report = ClientsReport::default();
+        for connection in self.all() {
+            let (state, address) = (connection.lock(), connection.peer.ip().to_canonical());
+            if !state.is_open() {
+                continue;
+            }
+            match (Principal::of(state.identities.all()), &state.identities.principal) {
+                (Principal::Anonymous, _) => add(&mut report.anonymous, address),
+                (Principal::User(_), Some(name)) => add(&mut report.principals, cut(name)),
+                _ => {}
+            }
+            add(&mut report.addresses, address);
+        }
+        report
     }
 
     /// Closes all connections. Their clients reconnect, and keep their sessions.

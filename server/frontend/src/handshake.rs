@@ -155,6 +155,12 @@ impl Frontend {
             connection.close(CloseReason::WatchesFull);
             return;
         }
+        if is_known && self.admission.shares.is_locked_out(session) {
+            tracing::warn!(peer = %connection.peer, %session,
+                "refusing a client: the client has resumed its session without a login for a whole session timeout, so this member lets the session expire");
+            connection.close(CloseReason::AuthFailed);
+            return;
+        }
 
         let timeout_ms = request
             .timeout_ms
@@ -327,6 +333,12 @@ impl Frontend {
         state.phase = Phase::Open;
         state.session.opened_at = Instant::now();
         self.admission.shares.set_stage(connection, Stage::WaitsForClient(state.session.opened_at));
+        if state.session.is_resumed
+            && state.standing == Standing::Newcomer
+            && !is_authenticated(state, &self.config.auth)
+        {
+            self.admission.shares.add_resumption_without_login(state);
+        }
         state.stats.last_op = "SESS";
         // Always true for a new session.
         if state.queue.has_passed_barrier {

@@ -2,11 +2,13 @@
 //! `AuthenticationHelper.java`, and the providers named at each scheme.
 
 use crate::audit::{Login, Outcome};
-use crate::connection::{CloseReason, ConnState, Connection, Wait, host_address, user_name};
+use crate::connection::{
+    CloseReason, ConnState, Connection, Standing, Wait, host_address, user_name,
+};
 use crate::credentials::Credentials;
 use crate::login_limit::LoginLimit;
 use crate::request::ClientRequest;
-use crate::sasl::{Exchange, Reply, Verifier};
+use crate::sasl::{Exchange, Reply, Verifier, is_stranger};
 use parking_lot::RwLock;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use zk_protocol::client::reply::Frame;
 use zk_protocol::client::{ErrorCode, Id, OpCode};
 use zk_protocol::ids::{Xid, Zxid};
 use zk_protocol::jute::{Reader, Record, text};
+use zk_protocol::tenant::Principal;
 use zk_tree::Tenants;
 
 /// While a required login is missing, further requests of a connection count as failed logins.
@@ -96,6 +99,14 @@ impl Logins {
             self.limit.charge(connection.peer.ip());
         }
         let ClientRequest { xid, op, body } = request;
+        // Such requests would keep the session alive for ever.
+        if tenants.is_some()
+            && state.session.opened_at.elapsed() > state.session.timeout()
+            && !is_authenticated(state, config)
+        {
+            refuse_unauthenticated(connection, state, xid);
+            return None;
+        }
         match op {
             OpCode::SASL => authenticate_sasl(config, tenants, self, connection, state, xid, body),
             _ => authenticate(config, self, connection, state, xid, body),
@@ -210,18 +221,21 @@ fn verify(
     }
 }
 
-/// Whether the client has authenticated with one of the required schemes. True if none is required.
+/// Whether the client has the login that the settings require, and the one that sharing requires: without
+/// it, a tenant would have no quota, and could use the owner's open znodes.
 pub(crate) fn is_authenticated(state: &ConnState, config: &AuthConfig) -> bool {
-    config.enforced_schemes.as_ref().is_none_or(|schemes| {
-        let proven = |id: &Id| schemes.contains(&id.scheme);
-        state.identities.all().iter().any(proven)
-    })
+    let ids = state.identities.all();
+    let has_scheme = |schemes: &Vec<String>| ids.iter().any(|id| schemes.contains(&id.scheme));
+    config.enforced_schemes.as_ref().is_none_or(has_scheme)
+        && (state.standing == Standing::Unshared
+            || config.shares_with_anonymous
+            || Principal::of(ids) != Principal::Anonymous)
 }
 
 /// Answers a request with an error and closes the connection, because a required login is missing.
 pub(crate) fn refuse_unauthenticated(connection: &Connection, state: &mut ConnState, xid: Xid) {
     warn!(peer = %connection.peer, session = %state.session.id,
-        "closing a client's connection: the client has not authenticated with any of enforce.auth.schemes");
+        "closing a client's connection: the client lacks the login that enforce.auth.schemes or a shared ensemble requires");
     fail_authentication(state, xid, ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH);
 }
 
@@ -347,8 +361,10 @@ fn authenticate_sasl(
             Outcome::Failure(reason.to_string())
         }
         Ok(Reply::Authenticated { user, principal, message }) => {
-            state.identities.principal =
-                principal.as_ref().map(|principal| principal.to_string().into());
+            let name = principal.as_ref().map(ToString::to_string);
+            state.identities.is_stranger =
+                name.as_ref().is_some_and(|name| is_stranger(config, name, &user));
+            state.identities.principal = name.map(Into::into);
             info!(peer = %connection.peer, session = %state.session.id, user = %user.escape_debug(),
                 principal = principal.map(tracing::field::display), "a client has logged in by SASL");
             let is_super = config.sasl_super_users.contains(&user);

@@ -63,6 +63,12 @@ impl Exchange {
     }
 }
 
+/// Whether a principal that has the name `user` needs a tenant to use a shared ensemble.
+pub(crate) fn is_stranger(config: &AuthConfig, principal: &str, user: &str) -> bool {
+    !config.sasl_super_users.iter().any(|name| name == user)
+        && !config.kerberos.as_ref().is_some_and(|kerberos| kerberos.is_owner(principal))
+}
+
 impl Verifier<'_> {
     /// Processes the client's next token, and returns the next step of the login. The error is the
     /// cause of a refusal.
@@ -116,7 +122,8 @@ impl Verifier<'_> {
     }
 
     /// The user that a principal logs in as: the tenant that lists it, or else its own `identity`.
-    /// Fails if two tenants list the principal, or if `identity` is a reserved name.
+    /// Fails if two tenants list the principal, if `identity` is a reserved name, or if the ensemble is
+    /// shared and nobody lists the principal.
     fn user_of(&self, principal: &Principal, identity: String) -> Result<String, String> {
         let name = principal.to_string();
         let tenants = self.tenants.into_iter().flat_map(Tenants::iter);
@@ -127,6 +134,11 @@ impl Verifier<'_> {
                 "two tenants: {one} and {other} both list the principal {principal}; remove the principal from one of them"
             )),
             (None, _) => match self.owner_of(&identity) {
+                None if self.tenants.is_some() && is_stranger(self.config, &name, &identity) => {
+                    Err(format!(
+                        "unlisted principal: the ensemble is shared, and neither a tenant nor kerberos.ownerPrincipals lists {principal}"
+                    ))
+                }
                 None => Ok(identity),
                 Some(owner) => Err(format!(
                     "reserved name: {principal} would become `{identity}`, the name of {owner}"

@@ -77,8 +77,9 @@ impl AdminServer {
         let url = format!("/{}", config.command_url.trim_matches('/'));
         let url = url.trim_end_matches('/');
         let list = get(list_commands(url));
+        let member_state = (Arc::clone(&context), certificates, config.need_client_auth);
         let mut app = Router::new()
-            .route("/member", get(member).with_state((Arc::clone(&context), certificates)))
+            .route("/member", get(member).with_state(member_state))
             .route("/proof", get(prove).with_state((Arc::clone(&context), address.port())))
             .route("/leave", post(leave).with_state(Arc::new(leave_handler)))
             .route(&format!("{url}/{{name}}"), commands)
@@ -163,9 +164,11 @@ async fn ready(State(context): State<Arc<AdminContext>>) -> Response {
 
 /// The status page that the operator reads.
 async fn member(
-    State((context, certificates)): State<(Arc<AdminContext>, Certificates)>,
+    State((context, certificates, is_private)): State<(Arc<AdminContext>, Certificates, bool)>,
 ) -> Json<Value> {
-    Json(json!(member_report(&context, &certificates)))
+    let mut report = member_report(&context, &certificates);
+    report.clients = is_private.then(|| context.frontend.connections.clients());
+    Json(json!(report))
 }
 
 /// Links to all commands. `url` has no slash at its end.

@@ -50,6 +50,7 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
         learners: learners.collect(),
         connections,
         plaintext_clients: frontend.stats.plaintext_clients().try_into().unwrap_or_default(),
+        clients: None,
         fault: status.fault.clone(),
         disk: disk_report(&status),
         memory: Some(memory_report(&status)),

@@ -40,6 +40,10 @@ pub(super) struct Containers {
     /// The thread that searches: there may be millions of containers and TTL nodes.
     search: Option<JoinHandle<Vec<String>>>,
     candidates: VecDeque<String>,
+    /// The namespace of the last deletion. A new search continues after it.
+    last_namespace: String,
+    /// Whether the last search has reached its limit.
+    has_more: bool,
 }
 
 impl Containers {
@@ -55,20 +59,20 @@ impl Containers {
             last_proposed: Zxid::ZERO,
             search: None,
             candidates: VecDeque::new(),
+            last_namespace: String::new(),
+            has_more: false,
         }
     }
 
     /// When to call [`Containers::due_deletions`] next, besides after each commit.
     pub(super) fn next_deadline(&self, applied: Zxid) -> Option<Instant> {
-        if applied < self.last_proposed {
-            None
-        } else if self.candidates.is_empty() && self.search.is_some() {
-            Some(Instant::now() + SEARCH_POLL_INTERVAL.min(self.check_interval))
-        } else if self.candidates.is_empty() {
-            self.next_check
-        } else {
-            Some(self.next_delete)
-        }
+        let search = match self.search {
+            Some(_) => Some(Instant::now() + SEARCH_POLL_INTERVAL.min(self.check_interval)),
+            None if self.has_more && self.candidates.is_empty() => Some(Instant::now()),
+            None => self.next_check,
+        };
+        let delete = (!self.candidates.is_empty()).then_some(self.next_delete);
+        if applied < self.last_proposed { None } else { search.into_iter().chain(delete).min() }
     }
 
     /// Starts a search for unused nodes when one is due, and returns the requests that delete the
@@ -80,15 +84,21 @@ impl Containers {
         if frontend.replica.applied() < self.last_proposed {
             return Vec::new();
         }
+        // Also during a backlog, which may be another namespace's.
+        if self.search.is_none() && self.is_search_due(now) {
+            (self.next_check, self.has_more) = (Some(now + self.check_interval), false);
+            self.start_search(frontend.replica.read().freeze(), zk_os::now());
+        }
         if self.candidates.is_empty() {
-            if self.search.is_none() && self.next_check <= Some(now) {
-                self.next_check = Some(now + self.check_interval);
-                self.start_search(frontend.replica.read().freeze(), zk_os::now());
-            }
             return Vec::new();
         }
         let paths = self.take_due(&frontend.replica.read(), now, zk_os::now());
         paths.iter().map(|path| delete_request(path)).collect()
+    }
+
+    fn is_search_due(&self, now: Instant) -> bool {
+        self.next_check.is_some_and(|due| due <= now)
+            || (self.has_more && self.candidates.is_empty())
     }
 
     pub(super) fn set_last_proposed(&mut self, zxid: Zxid) {
@@ -100,6 +110,7 @@ impl Containers {
         self.last_proposed = Zxid::ZERO;
         self.search = None;
         self.candidates.clear();
+        self.has_more = false;
     }
 
     /// Removes the candidates whose time has come, and returns those that are still unused.
@@ -113,6 +124,7 @@ impl Containers {
             let Some(path) = self.candidates.pop_front() else { break };
             if self.is_still_unused(database, &path, wall_now) {
                 self.next_delete += self.pause;
+                namespace_of(&path).clone_into(&mut self.last_namespace);
                 due.push(path);
             }
         }
@@ -122,7 +134,8 @@ impl Containers {
     /// Starts a thread that searches for nodes that are unused at `now`.
     fn start_search(&mut self, frozen: FrozenDatabase, now: WallMs) {
         let (never_used_max_ms, candidates_max) = (self.never_used_max_ms, self.candidates_max);
-        let search = move || find_unused(&frozen, now, never_used_max_ms, candidates_max);
+        let last = self.last_namespace.clone();
+        let search = move || find_unused(&frozen, now, never_used_max_ms, candidates_max, &last);
         match low_priority::spawn("containers", search) {
             Ok(search) => self.search = Some(search),
             Err(error) => {
@@ -138,17 +151,14 @@ impl Containers {
         node.is_some_and(|node| is_unused(&node, now, self.never_used_max_ms))
     }
 
-    /// Queues the paths that a finished search has found. If the search reached its limit, the next
-    /// one is due as soon as these nodes are deleted.
+    /// Replaces the candidates by those that a finished search has found.
     fn collect_candidates(&mut self, now: Instant) {
         let Some(search) = self.search.take_if(|search| search.is_finished()) else {
             return;
         };
-        self.candidates.extend(search.join().unwrap_or_default());
+        self.candidates = search.join().unwrap_or_default().into();
+        self.has_more = self.candidates.len() == self.candidates_max;
         self.next_delete = self.next_delete.max(now);
-        if self.candidates.len() == self.candidates_max {
-            self.next_check = Some(now);
-        }
     }
 }
 
@@ -161,23 +171,29 @@ fn delete_request(path: &str) -> Request {
     Request::internal(SessionId(0), OpCode::DELETE_CONTAINER, Bytes::from(body.into_vec()))
 }
 
-/// Returns the paths of at most `candidates_max` unused nodes. Namespaces take turns, so that the backlog
-/// of one delays no other. All nodes outside of them count as one more namespace.
+/// All nodes outside of the namespaces count as one more.
+fn namespace_of(path: &str) -> &str {
+    Tenant::of_path(path).map_or("", |(tenant, _)| tenant.namespace)
+}
+
+/// Returns the paths of at most `candidates_max` unused nodes. Namespaces take turns, beginning after
+/// `last_namespace`, so that the backlog of one delays no other.
 fn find_unused(
     frozen: &FrozenDatabase,
     now: WallMs,
     never_used_max_ms: i64,
     candidates_max: usize,
+    last_namespace: &str,
 ) -> Vec<String> {
     let nodes = frozen.containers().chain(frozen.ttls());
     let unused = nodes.filter(|node| is_unused(node, now, never_used_max_ms));
     let mut counts = BTreeMap::<String, usize>::new();
     let mut by_turn = BinaryHeap::new();
     for path in unused.map(|node| node.path()) {
-        let namespace = Tenant::of_path(&path).map_or("", |(tenant, _)| tenant.namespace);
+        let namespace = namespace_of(&path);
         let turn = counts.entry(namespace.to_owned()).or_default();
         *turn += 1;
-        by_turn.push((*turn, path));
+        by_turn.push((*turn, namespace <= last_namespace, path));
         if by_turn.len() > candidates_max {
             by_turn.pop();
         }
@@ -193,7 +209,7 @@ fn find_unused(
             "unused containers and TTL nodes are deleted late: they exceed znode.container.maxPerMinute"
         );
     }
-    by_turn.into_sorted_vec().into_iter().map(|(_, path)| path).collect()
+    by_turn.into_sorted_vec().into_iter().map(|(.., path)| path).collect()
 }
 
 /// Whether the node is to be deleted. A container that never had a child stays for
@@ -364,7 +380,9 @@ mod tests {
                 std::thread::yield_now();
                 containers.collect_candidates(now);
             }
-            assert_eq!(containers.next_check == Some(now), is_repeated);
+            assert!(!containers.is_search_due(now));
+            containers.candidates.clear();
+            assert_eq!(containers.is_search_due(now), is_repeated);
         }
     }
 

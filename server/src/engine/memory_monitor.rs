@@ -85,7 +85,8 @@ impl MemoryMonitor {
     fn measure(&self) -> Option<Measurement> {
         let configured = self.config.borrow().memory_limit_bytes;
         // Kubernetes can resize a running container.
-        let limit_bytes = configured.or_else(cgroup_limit_bytes).filter(|bytes| *bytes > 0)?;
+        let limits = configured.into_iter().chain(cgroup_limit_bytes());
+        let limit_bytes = limits.min().filter(|bytes| *bytes > 0)?;
         let tree_bytes = self.frontend.replica.read().tree.memory_bytes();
         Some(Measurement { tree_bytes, used_bytes: used_memory_bytes()?, limit_bytes })
     }

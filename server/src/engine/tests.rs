@@ -161,7 +161,7 @@ async fn nothing_is_applied_after_an_undecodable_transaction() {
     const UNDECODABLE: Zxid = Zxid(71);
     let mut server = SteppedServer::start().await;
     let engine = &mut server.engine;
-    for zxid in (1..=200).map(Zxid) {
+    for zxid in (2..=200).map(Zxid) {
         let header = TxnHeader {
             client_id: SessionId(zxid.0),
             cxid: Xid(0),

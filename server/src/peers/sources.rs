@@ -1,12 +1,20 @@
 //! Decides by its address whether a server without a certificate or a login may connect as a member.
 
 use super::address::resolve_within;
-use parking_lot::RwLock;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
+use parking_lot::{Mutex, RwLock};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 use zk_config::AllowedAddress;
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
+
+/// Longer than a resolver takes to give up.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(600);
+
+type Lookup = Shared<BoxFuture<'static, Vec<SocketAddr>>>;
 
 /// The addresses from which servers may connect.
 #[derive(Debug, Default)]
@@ -15,9 +23,28 @@ pub(super) struct Sources {
     pub(super) members: RwLock<Vec<(ServerId, String)>>,
     /// `quorum.allowedAddresses`.
     pub(super) allowed: RwLock<Vec<AllowedAddress>>,
+    /// The last lookup of each host. A lookup keeps its thread after a timeout, so strangers must not be able
+    /// to start any number of them.
+    pub(super) lookups: Mutex<BTreeMap<String, Lookup>>,
 }
 
 impl Sources {
+    /// The running lookup of a host, or a new one.
+    fn look_up(&self, host: String) -> Lookup {
+        let mut lookups = self.lookups.lock();
+        lookups.retain(|_, lookup| lookup.peek().is_none());
+        let lookup = lookups.entry(host).or_insert_with_key(|host| {
+            let name = HostPort::new(host.clone(), 0);
+            let lookup =
+                async move { resolve_within(&name, LOOKUP_TIMEOUT).await.unwrap_or_default() };
+            let lookup = lookup.boxed().shared();
+            // It has to end even if no caller waits any more. Otherwise a later one would get its old result.
+            tokio::spawn(lookup.clone());
+            lookup
+        });
+        lookup.clone()
+    }
+
     /// Whether the server that calls itself `id` may connect from `source`. `limit` is for each name.
     pub(super) async fn admit(&self, id: ServerId, source: IpAddr, limit: Duration) -> bool {
         let source = source.to_canonical();
@@ -39,7 +66,7 @@ impl Sources {
 
         for host in hosts {
             let addresses =
-                resolve_within(&HostPort::new(host, 0), limit).await.unwrap_or_default();
+                tokio::time::timeout(limit, self.look_up(host)).await.unwrap_or_default();
             if addresses.iter().any(|address| sends_from(address.ip().to_canonical(), source)) {
                 return true;
             }
@@ -66,6 +93,7 @@ mod tests {
         let sources = Sources {
             members: RwLock::new(members.collect()),
             allowed: RwLock::new(allowed.collect()),
+            ..Sources::default()
         };
         sources.admit(ServerId(id), source.parse().unwrap(), Duration::from_secs(60)).await
     }
@@ -92,6 +120,16 @@ mod tests {
                 "{id} from {source}"
             );
         }
+    }
+
+    #[tokio::test]
+    async fn callers_share_a_lookup_until_it_ends() {
+        let sources = Sources::default();
+        let look_up = || sources.look_up("localhost".to_owned());
+        let first = look_up();
+        assert!(first.ptr_eq(&look_up()));
+        assert!(!first.clone().await.is_empty());
+        assert!(!first.ptr_eq(&look_up()));
     }
 
     #[tokio::test]

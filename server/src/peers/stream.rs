@@ -126,7 +126,8 @@ impl PeerSecurity {
     ) -> Result<(), HandshakeError> {
         let address = from.to_canonical();
         let is_admitted = proof != Proof::None
-            || recent_ip.is_some_and(|recent| recent.to_canonical() == address)
+            || (!id.is_unlisted()
+                && recent_ip.is_some_and(|recent| recent.to_canonical() == address))
             || self.sources.admit(id, address, limit).await;
         if is_admitted { Ok(()) } else { Err(HandshakeError::UnknownAddress { id: id.0, address }) }
     }

@@ -21,7 +21,7 @@ const CLUSTER_ID: &str = "sample";
 fn config() -> String {
     let users = ["a.app", "a.other", "b.guest"].map(|user| format!("sasl.user.{user}=secret\n"));
     format!(
-        "{SUPER_DIGEST}{}standaloneEnabled=false\nreconfigEnabled=true\n\
+        "{SUPER_DIGEST}{}enforce.auth.enabled=false\nstandaloneEnabled=false\nreconfigEnabled=true\n\
          dynamicConfigFile=DIR/data/zoo.cfg.dynamic\ndataLogDir=DIR/log\npreAllocSize=4\n\
          extendedTypesEnabled=true\nenforceQuota=true\nmaxSessionTimeout=600000\nsyncLimit=120\n\
          archive.url=file://DIR/../archive\narchive.encryptionKeyFile=DIR/../key\narchive.standby=true\n\

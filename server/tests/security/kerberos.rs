@@ -165,7 +165,8 @@ fn an_unchecked_ticket_may_pass_through_the_hierarchy_or_the_configured_paths() 
 
 #[test]
 fn a_principal_is_a_tenant_while_exactly_one_tenant_stands_for_it() {
-    let (server, _dir) = start_without_kdc("superUser=root\nsasl.usersFile=DIR/users");
+    let (server, _dir) =
+        start_without_kdc("superUser=root\nsasl.usersFile=DIR/users\nkerberos.ownerPrincipals=*");
     let mut early = log_in(&server, "hbase/early").unwrap();
     let mut root = log_in(&server, "root").unwrap();
     let [orders, billing] =
@@ -201,7 +202,8 @@ fn a_principal_is_a_tenant_while_exactly_one_tenant_stands_for_it() {
 
 #[test]
 fn a_dropped_principal_cannot_keep_its_session_by_resuming_it_without_a_login() {
-    let (server, _dir) = start_without_kdc("superUser=root\nminSessionTimeout=4000");
+    let (server, _dir) =
+        start_without_kdc("superUser=root\nminSessionTimeout=4000\nenforce.auth.enabled=false");
     let (mut root, settings) = (log_in(&server, "root").unwrap(), "/zookeeper/config/tenants/a.b");
     assert_eq!(root.create_with_acl("/zookeeper/config/tenants", &OPEN), code::OK);
     assert_eq!(root.create(settings, br#"{"principals": ["flink@R"]}"#, 0).unwrap(), code::OK);
@@ -247,7 +249,21 @@ fn a_principal_is_a_tenant_or_a_superuser_only_if_configured() {
     assert!(jane.ask(op::WHO_AM_I, &[]).is_err());
     assert_eq!(log_in(&server, "jane.doe").err(), Some(code::SASL_REQUIRED));
     expect_cause(&server, "the name of a tenant");
-    assert_eq!(log_in(&server, "alice").unwrap().who_am_i(), ["sasl:alice"]);
+}
+
+#[test]
+fn on_a_shared_ensemble_only_listed_principals_get_the_owners_access() {
+    let (server, _dir) =
+        start_without_kdc("superUser=root\nkerberos.ownerPrincipals=alice@R,hdfs/*@R");
+    let [mut root, mut alice, mut bob] =
+        ["root", "alice", "bob"].map(|name| log_in(&server, name).unwrap());
+    assert_eq!(root.create_with_acl("/zookeeper/config/tenants", &OPEN), code::OK);
+    assert_eq!(root.create_with_acl("/owners", &OPEN), code::OK);
+    assert!(bob.ask(op::WHO_AM_I, &[]).is_err());
+    assert_eq!(log_in(&server, "bob").err(), Some(code::AUTH_FAILED));
+    expect_cause(&server, "neither a tenant nor kerberos.ownerPrincipals lists bob@R");
+    assert_eq!(alice.read("/owners"), code::OK);
+    assert_eq!(log_in(&server, "hdfs/one").unwrap().read("/owners"), code::OK);
 }
 
 #[test]

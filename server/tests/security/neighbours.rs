@@ -3,8 +3,8 @@
 use crate::security::access::Access;
 use crate::security::sasl::log_in;
 use crate::security::shares::{
-    A, B, anonymous, multi_read, set_data, set_limits_of_a, share, start, start_shared, superuser,
-    tenant, watch_subtree,
+    A, B, anonymous, multi_read, set_data, set_limits_of_a, share, start, start_by_default,
+    start_shared, superuser, tenant, watch_subtree,
 };
 use crate::tools::limits::assert_delayed;
 use harness::http::SUPER_DIGEST;
@@ -14,6 +14,7 @@ use harness::{
     Client, Connect, Encoder, Ensemble, PATIENCE, Programs, Server, Session, wait_until,
 };
 use std::fs;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use zk_protocol::client::ErrorCode;
 use zk_protocol::ids::SessionId;
@@ -105,6 +106,153 @@ fn a_revoked_tenant_loses_its_session_after_its_timeout_although_it_resumes_with
 }
 
 #[test]
+fn sharing_requires_a_login() {
+    let ensemble = start_by_default("S", "", |_| ());
+    let mut early = anonymous(&ensemble.members[0]);
+    assert_eq!(early.create("/owners", b"", PERSISTENT).unwrap(), code::OK);
+    let ensemble = share(ensemble);
+    let member = &ensemble.members[0];
+    let mut with_any_name = anonymous(member);
+    assert_eq!(with_any_name.auth("digest", "anybody:x"), code::OK);
+    for mut client in [early, anonymous(member), with_any_name] {
+        let reply = client.request(op::SET_DATA, &set_data("/owners", b"overwritten"));
+        assert_eq!(reply.error, code::SASL_REQUIRED);
+    }
+    assert_eq!(tenant(member, "a.app").unwrap().read(A), code::OK);
+}
+
+#[test]
+fn a_session_ends_without_a_login_although_no_member_knows_whose_it_is() {
+    let timeout = Duration::from_secs(2);
+    for stays_connected in [false, true] {
+        let mut ensemble = share(start_by_default("S", "minSessionTimeout=2000", |_| ()));
+        let member = &mut ensemble.members[0];
+        let [revoked, mut honest] = [(); 2].map(|()| {
+            let mut client =
+                Client::connect(member.client, &Connect::new_session(timeout)).unwrap();
+            assert_eq!(log_in(&mut client, "a.app", "secret").error, code::OK);
+            let lock = format!("{A}/{}", client.session.id);
+            assert_eq!(client.create(&lock, b"", EPHEMERAL).unwrap(), code::OK);
+            client
+        });
+        ensemble.members[0].kill();
+        ensemble.start_all().unwrap();
+        let member = &ensemble.members[0];
+
+        let resume = |session| Client::connect(member.client, &Connect::resume(session));
+        let mut kept = resume(&revoked.session);
+        let mut login = Encoder::default();
+        login.int(0).string("ip").buffer(b"");
+        wait_until("the lock's release", PATIENCE, || {
+            std::thread::sleep(timeout / 8);
+            let is_connected = |client: &mut Client| {
+                client.ask(op::AUTH, &login.0).is_ok_and(|reply| reply.error == code::OK)
+            };
+            if !(stays_connected && kept.as_mut().is_ok_and(is_connected)) {
+                kept = resume(&revoked.session);
+            }
+            honest = Client::connect(member.client, &Connect::resume(&honest.session)).unwrap();
+            assert_eq!(log_in(&mut honest, "a.app", "secret").error, code::OK);
+            honest.read(&format!("{A}/{}", revoked.session.id)) == code::NO_NODE
+        })
+        .unwrap();
+        assert_eq!(honest.read(&format!("{A}/{}", honest.session.id)), code::OK);
+    }
+}
+
+#[test]
+fn small_writes_beyond_the_share_of_the_log_wait_unless_others_leave_theirs_unused() {
+    let ensemble = start_shared("S", "");
+    let member = &ensemble.members[0];
+    let set_share = |tenant: &str, bytes: u64| {
+        let json = format!(r#"{{"namespace":{{"logBytesPerDay":{bytes}}}}}"#);
+        let settings = set_data(&format!("{SETTINGS_ROOT}/{tenant}"), json.as_bytes());
+        assert_eq!(superuser(member).request(op::SET_DATA, &settings).error, code::OK);
+    };
+    let mut a = tenant(member, "a.app").unwrap();
+    let mut write = |count| {
+        let began = Instant::now();
+        assert!(
+            (0..count).all(|_| a.request(op::SET_DATA, &set_data(A, &[0; 800])).error == code::OK)
+        );
+        began.elapsed()
+    };
+    set_share("a.app", 10_000);
+    set_share("b.app", 10_000_000);
+    write(100);
+    assert_eq!(member.metric("zk_throttled_ops"), Ok(0));
+
+    set_share("b.app", 10_000);
+    // At 4 KiB each second.
+    assert!(write(2) > Duration::from_secs(5));
+    assert_eq!(
+        tenant(member, "b.app").unwrap().request(op::SET_DATA, &set_data(B, b"")).error,
+        code::OK
+    );
+    member.wait_for_line(&["delaying writes", "logBytesPerDay"]).unwrap();
+}
+
+#[test]
+fn a_backlog_of_empty_containers_delays_no_ttl_node_of_another_namespace() {
+    let config = "extendedTypesEnabled=true\nznode.container.checkIntervalMs=100\n\
+                  znode.container.maxPerMinute=600\nznode.container.maxNeverUsedIntervalMs=1";
+    let ensemble = start_shared("S", config);
+    let [mut a, mut b] = ["a.app", "b.app"].map(|user| tenant(&ensemble.members[0], user).unwrap());
+    let create = |multi: &mut Encoder, op, path: &str, mode| {
+        multi.multi_header(op).string(path).buffer(b"").acl(&[(ALL, "world", "anyone")]).int(mode);
+    };
+    let mut containers = Encoder::default();
+    (0..500).for_each(|n| create(&mut containers, op::CREATE_CONTAINER, &format!("{A}/{n:03}"), 4));
+    assert_eq!(a.request(op::MULTI, containers.multi_end()).error, code::OK);
+    let mut left = || (0..500).filter(|n| a.read(&format!("{A}/{n:03}")) == code::OK).count();
+    wait_until("a deletion", PATIENCE, || left() < 500).unwrap();
+
+    let (mut with_ttl, path) = (Encoder::default(), format!("{B}/lease"));
+    create(&mut with_ttl, op::CREATE_TTL, &path, 5);
+    assert_eq!(b.request(op::MULTI, with_ttl.long(1).multi_end()).error, code::OK);
+    wait_until("the node's end", 2 * PATIENCE, || b.read(&path) == code::NO_NODE).unwrap();
+    assert!(left() > 100);
+}
+
+#[test]
+fn a_namespace_gets_no_more_of_a_members_time_by_having_more_connections() {
+    const CONNECTIONS: usize = 64;
+    const BATCH: usize = 200;
+    let ensemble = start_shared("S", "maxClientCnxns=0");
+    let member = &ensemble.members[0];
+    let is_done = AtomicBool::new(false);
+    let batches = [AtomicUsize::new(0), AtomicUsize::new(0)];
+    let users = std::iter::repeat_n(("a.app", A, 0), CONNECTIONS).chain([("b.app", B, 1)]);
+    let clients: Vec<_> =
+        users.map(|(user, path, team)| (tenant(member, user).unwrap(), path, team)).collect();
+    let [crowd, single] = std::thread::scope(|scope| {
+        for (mut client, path, team) in clients {
+            let (is_done, batches) = (&is_done, &batches[team]);
+            scope.spawn(move || {
+                let mut reads = Encoder::default();
+                for _ in 0..BATCH {
+                    reads.multi_header(op::GET_DATA).string(path).boolean(false);
+                }
+                reads.multi_end();
+                while !is_done.load(Relaxed) {
+                    assert_eq!(client.request(op::MULTI_READ, &reads).error, code::OK);
+                    batches.fetch_add(1, Relaxed);
+                }
+            });
+        }
+        let counts = || batches.each_ref().map(|count| count.load(Relaxed));
+        let wait_for_crowd = |count| wait_until("reads", 4 * PATIENCE, || counts()[0] >= count);
+        let before = wait_for_crowd(500).map(|()| counts());
+        let after = wait_for_crowd(counts()[0] + 3000).map(|()| counts());
+        is_done.store(true, Relaxed);
+        let (before, after) = (before.unwrap(), after.unwrap());
+        [0, 1].map(|team| after[team] - before[team])
+    });
+    // In the order of their arrival, it would get one part in 65.
+    assert!(single * CONNECTIONS > 3 * crowd, "{single} of {crowd}");
+}
+
+#[test]
 fn watchers_whose_permission_checks_would_stall_the_member_are_closed_and_others_get_every_event() {
     const WRITES: usize = 1000;
     let ensemble = start("S", "failedLoginsPerSecond=0", |_| ());
@@ -144,6 +292,9 @@ fn a_namespace_that_has_used_its_share_of_the_log_can_still_lock_and_delete() {
     let ensemble = start_shared("S", "");
     let member = &ensemble.members[0];
     set_limits_of_a(member, r#"{"namespace":{"logBytesPerDay":3500000}}"#);
+    let large_share = br#"{"namespace":{"logBytesPerDay":1000000000}}"#;
+    superuser(member)
+        .request(op::SET_DATA, &set_data(&format!("{SETTINGS_ROOT}/b.app"), large_share));
     let [mut a, mut b] = ["a.app", "b.app"].map(|user| tenant(member, user).unwrap());
     let overwrite = |client: &mut Client, path, bytes| {
         let errors =

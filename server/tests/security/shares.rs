@@ -24,7 +24,16 @@ const LARGE: usize = 1_000_000;
 /// With this, a namespace may have 16 sessions, and 16 connections may wait for their login.
 pub(super) const FEW_SESSIONS: &str = "connectionMemoryMaxBytes=1048576";
 
+/// Clients without a login are served, also once the ensemble is shared.
 pub(super) fn start(layout: &str, config: &str, write_files: impl Fn(&Server)) -> Ensemble {
+    start_by_default(layout, &format!("enforce.auth.enabled=false\n{config}"), write_files)
+}
+
+pub(super) fn start_by_default(
+    layout: &str,
+    config: &str,
+    write_files: impl Fn(&Server),
+) -> Ensemble {
     let config = format!(
         "java.security.auth.login.config=DIR/jaas.conf\nmaxSessionTimeout=600000\n\
          authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\

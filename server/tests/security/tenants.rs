@@ -17,7 +17,7 @@ pub(super) fn start_shared(settings: &str) -> Ensemble {
     let users = ["a.app", "a.other", "b.ledger", "owner", "root"];
     let passwords = users.map(|user| format!("sasl.user.{user}=secret\n")).concat();
     let server = start(&format!(
-        "{passwords}superUser=root\nextendedTypesEnabled=true\n\
+        "{passwords}superUser=root\nextendedTypesEnabled=true\nenforce.auth.enabled=false\n\
          znode.container.checkIntervalMs=86400000"
     ));
     let mut root = user(&server, "root");

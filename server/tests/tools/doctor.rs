@@ -146,13 +146,12 @@ fn the_tools_work_on_a_shared_ensemble_and_words_that_list_its_paths_are_found()
         ("shell", "--user=super create /zookeeper/config/tenants"),
         ("shell", "--user=super ls -R /"),
         ("history", "--user=super /"),
-        ("shell", "get /zookeeper/config"),
         ("top", "--once"),
     ] {
         let (code, _, errors) = zk(name, line);
         assert_eq!(code, 0, "{name} {line}: {errors}");
     }
-    assert!(zk("shell", "ls /").2.contains("on a shared ensemble"));
+    assert!(zk("shell", "ls /").2.contains("requires a login"));
     let found = findings(&mut tool("doctor", &ensemble), "access");
     assert!(found.ends_with(": dump, wchp.\n") && found.lines().count() == 1, "{found}");
 }

@@ -12,17 +12,22 @@ use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, SHARING_WAITS, Tenant, TenantSett
 
 const ANY_VERSION: i32 = -1;
 
-/// Reads the znodes that these users depend on, and the settings of all other users.
+/// Reads the znodes that these users depend on, those of these namespaces, and the settings of all other users.
 ///
 /// # Errors
 /// The ensemble refused a request.
-pub async fn read_nodes(session: &Session, users: &[UserNodes]) -> Result<Znodes, EnsembleError> {
+pub async fn read_nodes(
+    session: &Session,
+    users: &[UserNodes],
+    namespaces: &BTreeSet<String>,
+) -> Result<Znodes, EnsembleError> {
     // Until this znode exists, anybody can still change the others.
     let Some((names, _)) = if_exists(session.children(SETTINGS_ROOT).await)? else {
         return Ok(Znodes::new());
     };
     let mut paths = BTreeSet::from([SETTINGS_ROOT.to_owned(), ROOT.to_owned(), quota_path()]);
     paths.extend(names.iter().filter_map(|name| Tenant::of_user(name)).map(Tenant::settings_path));
+    paths.extend(namespaces.iter().map(|namespace| format!("{ROOT}/{namespace}")));
     for user in users {
         paths.extend([user.parent_path(), user.path()]);
     }
@@ -33,13 +38,11 @@ pub async fn read_nodes(session: &Session, users: &[UserNodes]) -> Result<Znodes
     Ok(nodes.await?.into_iter().flatten().collect())
 }
 
-/// Reads a znode's ACL, stat and data. The data of znodes below [`ROOT`] is not read, and is left
-/// empty.
+/// Reads a znode's ACL, stat and data. The data of a tenant's root is not read, and is left empty.
 async fn read_node(session: &Session, path: &str) -> Result<Znode, RequestError> {
     let (acl, stat) = session.acl(path).await?;
     // Each tenant can store a megabyte in its own znode.
-    let is_below_root = path != ROOT && path.starts_with(ROOT);
-    let data = if is_below_root { None } else { session.data(path).await?.0 };
+    let data = if Tenant::of_path(path).is_some() { None } else { session.data(path).await?.0 };
     Ok(Znode { data: data.unwrap_or_default(), acl, stat })
 }
 

@@ -30,6 +30,8 @@ pub(crate) struct Environment {
     pub(crate) go_clients: Outcome<PathBuf>,
     /// The directory with cert-manager's program and its resource definitions.
     pub(crate) cert_manager: Outcome<PathBuf>,
+    /// The program that enforces NetworkPolicies.
+    pub(crate) kube_router: Outcome<PathBuf>,
     /// The class path of Solr.
     pub(crate) solr_classpath: Outcome<String>,
     /// The program `s3s-fs`.
@@ -69,6 +71,7 @@ impl Environment {
             old_curator_classpath: variable("E2E_OLD_CURATOR_CLASSPATH"),
             go_clients: variable("E2E_GO_CLIENTS").map(PathBuf::from),
             cert_manager: variable("E2E_CERT_MANAGER").map(PathBuf::from),
+            kube_router: variable("E2E_KUBE_ROUTER").map(PathBuf::from),
             solr_classpath: variable("E2E_SOLR_CLASSPATH"),
             s3_server: variable("S3_SERVER").map(PathBuf::from),
             plugin: PathBuf::from(variable("ZABRA_SERVER")?).with_file_name("kubectl-zk"),

@@ -34,7 +34,7 @@ pub(crate) fn in_node_network<T: Send + 'static>(
 }
 
 /// Runs `work` on a thread in the network namespace of a member's pod.
-fn in_pod_network<T: Send + 'static>(
+pub(crate) fn in_pod_network<T: Send + 'static>(
     pod_uid: &str,
     work: impl FnOnce() -> Outcome<T> + Send + 'static,
 ) -> Outcome<T> {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::reconcile::client_certificates::{Authority, put_tls_secret};
+use crate::reconcile::fake_api::CONFIG_MAP;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use harness::sources::secured;
@@ -234,7 +235,14 @@ async fn javas_stores_are_opened_with_the_sources_passwords() {
     // The certificate in these stores has version 1, and names no host.
     let certificate = include_str!("../../../server/tests/golden/stores/server.pem");
     let mut cluster = planned_secured(|set| {
-        set_variable(set, "JVMFLAGS", "-Dzookeeper.ssl.quorum.hostnameVerification=false");
+        let flags = "-Dzookeeper.ssl.quorum.hostnameVerification=false -Dzookeeper.plugin.password=changeit";
+        set_variable(set, "JVMFLAGS", flags);
+        for store in ["CLIENT_KEYSTORE", "QUORUM_TRUSTSTORE"] {
+            let name = format!("ZOO_TLS_{store}_PASSWORD");
+            let variables = set["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap();
+            variables.retain(|variable| !variable["name"].as_str().unwrap().starts_with(&name));
+            variables.push(json!({"name": name, "value": "changeit"}));
+        }
     })
     .await
     .cluster;
@@ -268,6 +276,20 @@ async fn javas_stores_are_opened_with_the_sources_passwords() {
     for file in ["clients.pem", "members.pem"] {
         assert!(cluster.tls_file(file).contains(certificate), "{file}");
     }
+
+    // Two passwords are in no Secret of the source.
+    let assert_hidden = |cluster: &TestCluster| {
+        for path in [CLUSTER, CONFIG_MAP] {
+            assert!(!cluster.object(path).to_string().contains("changeit"), "{path}");
+        }
+    };
+    assert_hidden(&cluster);
+    cluster.set_adopt("goal", "Finish");
+    cluster.step_until(|status| status.plain_spec.is_some()).await;
+    assert_hidden(&cluster);
+    cluster.set_spec(cluster.status().adoption.unwrap().plain_spec.unwrap());
+    cluster.settle_ready().await;
+    assert_eq!(cluster.secret("demo-adoption", "client-key-store-password"), "changeit");
     assert!(!parse_config(&pod_volumes(&cluster, 1)).peer_tls.verify_hosts);
 }
 

@@ -577,6 +577,7 @@ impl State {
             cluster_id: None,
             voters: ensemble.voters().into_iter().map(reported).collect(),
             plaintext_clients: self.plaintext_clients,
+            clients: Some(self.clients.clone()),
             learners: learners
                 .map(|other| LearnerReport {
                     id: reported(*other),
@@ -923,8 +924,9 @@ impl EnsembleAdmin for FakeApi {
         _: &'a OperatorTls,
         _: &'a Password,
         _: &'a [UserNodes],
+        _: &'a BTreeSet<String>,
     ) -> BoxFuture<'a, Result<Znodes, EnsembleError>> {
-        std::future::ready(Ok(self.state().znodes.clone())).boxed()
+        std::future::ready(Ok(self.state().read_nodes())).boxed()
     }
 
     fn write_nodes<'a>(

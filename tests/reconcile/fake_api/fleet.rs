@@ -16,7 +16,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use kube::client::Body;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -427,8 +427,11 @@ impl EnsembleAdmin for Fleet {
         tls: &'a OperatorTls,
         password: &'a Password,
         users: &'a [UserNodes],
+        namespaces: &'a BTreeSet<String>,
     ) -> BoxFuture<'a, Result<Znodes, EnsembleError>> {
-        self.command(leader, move |api, ip| api.read_nodes(ip, tls, password, users).now_or_never())
+        self.command(leader, move |api, ip| {
+            api.read_nodes(ip, tls, password, users, namespaces).now_or_never()
+        })
     }
 
     fn write_nodes<'a>(

@@ -24,6 +24,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
 use zabra_operator::plan::Write;
 use zabra_operator::plan::shared_nodes::Znodes;
+use zk_admin_api::member::ClientsReport;
 
 /// The creation time of all objects.
 pub(crate) const CREATED: &str = "2026-01-01T00:00:00Z";
@@ -104,6 +105,10 @@ pub(crate) struct State {
     pub(crate) safety_checks: usize,
     /// The number of clients without TLS of each member.
     pub(crate) plaintext_clients: usize,
+    /// Who is connected to each member.
+    pub(crate) clients: ClientsReport,
+    /// The UIDs of the namespaces that were created again. None: the operator may not read the namespace.
+    pub(crate) namespace_uids: BTreeMap<String, Option<String>>,
     /// Server ids of the members that the operator cannot connect to.
     pub(crate) unreachable: BTreeSet<u8>,
     /// DNS resolves the names in this domain.
@@ -315,6 +320,28 @@ impl State {
     }
 
     fn get(&self, path: &str, query: &str) -> (StatusCode, Value) {
+        if let Some(name) =
+            path.strip_prefix("/api/v1/namespaces/").filter(|name| !name.contains('/'))
+        {
+            return match self
+                .namespace_uids
+                .get(name)
+                .cloned()
+                .unwrap_or(Some(format!("uid-{name}")))
+            {
+                Some(uid) => (StatusCode::OK, json!({"metadata": {"name": name, "uid": uid}})),
+                None => failure(StatusCode::FORBIDDEN),
+            };
+        }
+        if path == "/api/v1/pods" {
+            let has_address = |pod: &&Value| {
+                let address = pod["status"]["podIP"].as_str();
+                address
+                    .is_some_and(|address| query.contains(&format!("status.podIP%3D{address}%2C")))
+            };
+            let items = Vec::from_iter(self.objects.values().filter(has_address));
+            return (StatusCode::OK, json!({"metadata": {}, "items": items}));
+        }
         if [
             "/pods",
             "/persistentvolumeclaims",

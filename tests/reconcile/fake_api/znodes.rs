@@ -3,7 +3,7 @@
 use super::State;
 use zabra_operator::members::zookeeper::EnsembleError;
 use zabra_operator::plan::Write;
-use zabra_operator::plan::shared_nodes::{NodeChange, NodeWrite, Znode};
+use zabra_operator::plan::shared_nodes::{NodeChange, NodeWrite, Znode, Znodes};
 use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant, TenantSettings};
 
 impl State {
@@ -18,6 +18,20 @@ impl State {
     /// The number of tenants that have settings.
     pub(crate) fn tenant_count(&self) -> usize {
         self.znodes.keys().filter_map(|path| Tenant::of_settings_path(path)).count()
+    }
+
+    fn child_count(&self, path: &str) -> usize {
+        let is_child =
+            |child: &&String| child.rsplit_once('/').is_some_and(|(parent, _)| parent == path);
+        self.znodes.keys().filter(is_child).count()
+    }
+
+    pub(super) fn read_nodes(&self) -> Znodes {
+        let mut nodes = self.znodes.clone();
+        for (path, node) in &mut nodes {
+            node.stat.num_children = self.child_count(path).try_into().expect("few children");
+        }
+        nodes
     }
 
     pub(super) fn write_node(&mut self, write: &NodeWrite) -> Result<(), EnsembleError> {
@@ -51,6 +65,7 @@ impl State {
                 let node = self.znodes.remove(path).expect("the znode exists");
                 assert_eq!(node.stat.version, version, "{path}");
             }
+            NodeChange::DeleteIfEmpty if self.child_count(path) > 0 => {}
             NodeChange::DeleteIfEmpty => drop(self.znodes.remove(path)),
         }
         Ok(())

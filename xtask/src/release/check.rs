@@ -127,12 +127,14 @@ pub(crate) fn check(
     run(&kubectl, &["delete", "zk/demo"])?;
     run(&helm, &["uninstall", OPERATOR, "--namespace", OPERATOR_NAMESPACE, "--wait"])?;
 
-    let manifest = files.join("operator.yaml");
-    let apply = ["apply", "--server-side", "--filename"];
-    run(&kubectl, &[apply.as_slice(), &[&manifest.to_string_lossy()]].concat())?;
+    let [crds, manifest] = ["crds.yaml", "operator.yaml"]
+        .map(|name| format!("--filename={}", files.join(name).display()));
+    run(&kubectl, &["apply", "--server-side", &crds, &manifest])?;
     let example = project.root.join("deploy/examples/small.yaml");
     run(&kubectl, &["apply", "--filename", &example.to_string_lossy()])?;
     run(&kubectl, &["wait", "--for=condition=Ready", "zk/demo", "--timeout=180s"])?;
+    run(&kubectl, &["delete", &manifest])?;
+    run(&kubectl, &["wait", "--for=condition=Ready", "pod/demo-0", "--timeout=10s"])?;
     run(&kubectl, &["delete", "zk/demo"])?;
 
     let mut debian = Command::new("unshare");

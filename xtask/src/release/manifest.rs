@@ -1,4 +1,6 @@
-//! `deploy/operator.yaml`: the manifest for installing the operator without Helm.
+//! `deploy/crds.yaml` and `deploy/operator.yaml`: the manifests for installing the operator without Helm.
+//!
+//! They are two files, because deleting the CRDs with the operator would delete every ensemble.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,21 +13,28 @@ use local_cluster::project::Project;
 use super::version;
 use crate::names::{CHART, OPERATOR, OPERATOR_NAMESPACE};
 
-/// The committed manifest.
-const PATH: &str = "deploy/operator.yaml";
-
-/// Renders the manifest from a chart with its default values.
-pub(crate) fn render(helm: &Path, chart: &Path) -> Result<String> {
-    let rendered = command::output(
-        Command::new(helm)
-            .args(["template", OPERATOR])
-            .arg(chart)
-            .args(["--namespace", OPERATOR_NAMESPACE]),
-    )?;
-    Ok(from_helm(&rendered))
+/// Renders the manifests from a chart with its default values. Returns the name and the text of each.
+pub(crate) fn render(helm: &Path, chart: &Path) -> Result<[(&'static str, String); 2]> {
+    let template = |options: &[&str]| {
+        let mut helm = Command::new(helm);
+        helm.args(["template", OPERATOR]).arg(chart).args(["--namespace", OPERATOR_NAMESPACE]);
+        command::output(helm.args(options)).map(|rendered| from_helm(&rendered))
+    };
+    let origin = "# Generated from charts/zabra-operator by `cargo xtask manifest`.\n";
+    let crds = format!(
+        "# The CustomResourceDefinitions and their admission policies. Deleting them deletes every ensemble.\n{origin}{}",
+        template(&["--show-only", "templates/crd.yaml"])?
+    );
+    let operator = format!(
+        "# The operator:\n\
+         #   kubectl apply --server-side -f deploy/crds.yaml -f deploy/operator.yaml\n\
+         {origin}apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {OPERATOR_NAMESPACE}\n{}",
+        template(&["--set", "crds.install=false"])?
+    );
+    Ok([("crds.yaml", crds), ("operator.yaml", operator)])
 }
 
-/// Adds the Namespace and removes the labels and comments that only Helm needs.
+/// Removes the labels and comments that only Helm needs.
 fn from_helm(rendered: &str) -> String {
     let is_for_helm = |line: &&str| {
         let line = line.trim_start();
@@ -33,12 +42,7 @@ fn from_helm(rendered: &str) -> String {
             || line.starts_with("app.kubernetes.io/managed-by: Helm")
             || line.starts_with("# Source: ")
     };
-    let mut text = format!(
-        "# The operator and its CustomResourceDefinitions:\n\
-         #   kubectl apply --server-side -f deploy/operator.yaml\n\
-         # Generated from charts/zabra-operator by `cargo xtask manifest`.\n\
-         apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {OPERATOR_NAMESPACE}\n"
-    );
+    let mut text = String::new();
     for line in rendered.lines().filter(|line| !is_for_helm(line)) {
         text.push_str(line);
         text.push('\n');
@@ -47,15 +51,16 @@ fn from_helm(rendered: &str) -> String {
     text.replace("\n\n---\n", "\n---\n")
 }
 
-/// Writes the copies of the version and the committed manifest. With `check`, only fails if one is stale.
+/// Writes the copies of the version and the committed manifests. With `check`, only fails if one is stale.
 pub(crate) fn generate(project: &Project, helm: &Path, check: bool) -> Result<()> {
     version::update_copies(&project.root, check)?;
-    let path = project.root.join(PATH);
-    let rendered = render(helm, &project.root.join(CHART))?;
-    if !check {
-        fs::write(&path, rendered)?;
-    } else if fs::read_to_string(&path)? != rendered {
-        bail!("{PATH} is stale: run `cargo xtask manifest`");
+    for (name, rendered) in render(helm, &project.root.join(CHART))? {
+        let path = project.root.join("deploy").join(name);
+        if !check {
+            fs::write(&path, rendered)?;
+        } else if fs::read_to_string(&path)? != rendered {
+            bail!("deploy/{name} is stale: run `cargo xtask manifest`");
+        }
     }
     Ok(())
 }

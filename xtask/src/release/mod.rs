@@ -109,7 +109,9 @@ pub(crate) fn release(
         archives::copy_macos_archives(from, &dir, &options.platforms)?;
     }
     let chart = chart_for(project, registry)?;
-    fs::write(dir.join("operator.yaml"), manifest::render(&helm, &chart)?)?;
+    for (name, text) in manifest::render(&helm, &chart)? {
+        fs::write(dir.join(name), text)?;
+    }
     let compose = read_and_replace(
         &project.root.join("deploy/compose/compose.yaml"),
         &format!("{}:{VERSION}", server_image()),

@@ -13,7 +13,9 @@ use local_cluster::{Cluster, command};
 
 use super::{Form, Stage, next_dialect, nextest, upgrades};
 use crate::names::{VERSION, server_image};
-use crate::programs::{ACTIONLINT, CARGO_DENY, COSIGN, MDBOOK, Program, S3_SERVER, ZIZMOR};
+use crate::programs::{
+    ACTIONLINT, CARGO_DENY, COSIGN, KUBE_ROUTER, MDBOOK, Program, S3_SERVER, ZIZMOR,
+};
 use crate::up::EXAMPLE;
 use crate::upgrades::surface;
 use crate::{
@@ -493,6 +495,7 @@ impl Session<'_> {
         if self.form >= Form::Full {
             self.ensure_installed(&[
                 debian("tcpdump", "tcpdump"),
+                debian("ipset", "ipset"),
                 debian("prometheus", "prometheus"),
                 debian("javac", "default-jdk-headless"),
                 GO,
@@ -513,6 +516,7 @@ impl Session<'_> {
                     "E2E_OLD_CURATOR_CLASSPATH",
                     java::old_curator_jars(project, progress)?.join("*"),
                 )
+                .env("E2E_KUBE_ROUTER", KUBE_ROUTER.install(project, progress)?)
                 .env("E2E_CERT_MANAGER", cert_manager::build(project, progress, log)?)
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)
                 .env("ZABRA_SERVER", image::build_server(project, progress)?);

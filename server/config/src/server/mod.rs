@@ -64,7 +64,7 @@ section! {
         log_level: Option<&'static str> =
             choice("logLevel", LOG_LEVELS).optional().default_text("`--log-level`").only_here();
         /// Bytes of memory that the server may use. Near this limit, writes that add data are
-        /// refused. 0: memory never refuses writes.
+        /// refused. A lower limit of its cgroup overrides it. 0: memory never refuses writes.
         memory_limit_bytes: Option<u64> = number("memoryLimitBytes", 0, u64::MAX, 0).optional()
             .default_text("the limit of its cgroup").only_here();
         /// Clients, sessions and requests.

@@ -10,10 +10,13 @@
 //! | connections before their login, on a shared ensemble | [`newcomers`] | `accept` | it or an idle one is closed |
 //! | the sessions of a login, on a shared ensemble | [`shares`] | `Shares::assign` | closed |
 //! | a session whose watches keep being refused | [`lockouts`] | `handshake.rs` | closed |
+//! | a session that is resumed without a login, on a shared ensemble | [`shares`] | `handshake.rs` | closed |
 //! | its identities | `identityMaxBytes` | `Identities::try_add` | login refused |
 //! | **each request, before it is processed** | | | |
 //! | its length | `jute.maxbuffer` | `next_frame` | closed |
 //! | the rates of a user, subtree, tenant or namespace | [`rates`] | [`Admission::admit`] | [`Wait::Rate`] |
+//! | a namespace's small writes beyond its share of the log | [`log_use`] | `admit` | [`Wait::Rate`] |
+//! | the threads that a namespace keeps busy | `ports/turns.rs` | its task | it waits |
 //! | outstanding writes of ended connections | [`orphaned_writes`] | `admit` | [`Wait::Pause`] |
 //! | work while the locks are held once | [`ReadBudget`] | `admit` | [`Wait::NextTurn`] |
 //! | the connection's unsent replies | [`OUTPUT_HIGH_WATER`] | `admit` | [`Wait::Backlog`] |
@@ -61,6 +64,7 @@ mod connection_count;
 mod event_work;
 mod large_writes;
 mod lockouts;
+mod log_use;
 mod long_reads;
 mod memory;
 mod newcomers;
@@ -87,7 +91,7 @@ use crate::connection::{
     Budget, ClientPort, CloseReason, ConnState, Connection, LimitState, Queued, Wait,
 };
 use crate::connections::Connections;
-use crate::request::{Class, ClientRequest, class_of_op, is_set_watches};
+use crate::request::{Class, ClientRequest, class_of_op, is_limitable, is_set_watches};
 use connection_count::ConnectionCountLimit;
 use crossbeam_utils::CachePadded;
 use large_writes::LargeWrites;
@@ -246,6 +250,12 @@ impl Admission {
             return Err(Wait::Backlog);
         }
         self.rates.admit(from.connection, from.state, request, &mut waiting.next.rates)?;
+        if is_write
+            && is_limitable(op)
+            && let Some(share) = from.state.share()
+        {
+            self.shares.log_use.admit(&share.namespace.name, &mut waiting.next.log_ready_at)?;
+        }
         if self.memory.is_scarce(from.state)
             && from.db.is_some_and(|db| has_long_reply(db, from.state.identities.all(), op, body))
         {

@@ -5,6 +5,7 @@
 //! login or first request, its session is admitted to a share, and counts there until it ends.
 
 use super::FAILOVER_FACTOR;
+use super::log_use::LogUse;
 use super::newcomers::{Newcomers, Stage};
 use crate::connection::{
     Budget, CloseReason, ConnState, Connection, Namespace, Rates, Share, Standing, Total,
@@ -15,7 +16,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use zk_config::ClientConfig;
 use zk_metrics::METRICS;
 use zk_protocol::client::{Id, OpCode};
@@ -29,6 +30,11 @@ const BYTES_PER_SESSION: usize = 16 << 10;
 const NEWCOMERS_MAX: usize = 768;
 /// All clients without a login. No real namespace has a dot.
 const ANONYMOUS: Tenant<'_> = Tenant { namespace: ".anonymous", name: "" };
+/// Fewer resumptions without a login may be those of a client whose connections broke.
+const RESUMPTIONS_WITHOUT_LOGIN_MAX: u32 = 3;
+/// How long they count: longer than a client can keep a session by going round all members. A client that has
+/// logged in elsewhere may then return.
+const TIMEOUTS_REMEMBERED: u32 = 60;
 /// The namespace of the users that are no tenants.
 const OWNER: &str = ".owner";
 
@@ -39,6 +45,7 @@ pub(crate) struct Shares {
     sessions_max: AtomicUsize,
     /// See `Admission::set_member_missing`.
     pub(super) is_member_missing: AtomicBool,
+    pub(crate) log_use: LogUse,
     /// No other lock of the frontend is taken while this one is held.
     table: Mutex<Table>,
 }
@@ -52,7 +59,22 @@ struct Table {
     sessions: BTreeMap<SessionId, CountedSession>,
     /// The logins that each session has had on this member.
     owners: BTreeMap<SessionId, Vec<Owner>>,
+    /// The sessions that were resumed here, without the required login since.
+    lacking_login: BTreeMap<SessionId, Resumptions>,
     newcomers: Newcomers,
+}
+
+struct Resumptions {
+    count: u32,
+    first_at: Instant,
+    last_at: Instant,
+    timeout: Duration,
+}
+
+impl Resumptions {
+    fn is_over(&self, now: Instant) -> bool {
+        now >= self.last_at + self.timeout * TIMEOUTS_REMEMBERED
+    }
 }
 
 /// The login that a session belongs to.
@@ -108,6 +130,8 @@ impl Shares {
             if table.tenants.as_ref().map(Arc::as_ptr) != tenants.map(Arc::as_ptr) {
                 table.set_tenants(tenants);
                 self.is_shared.store(tenants.is_some(), Relaxed);
+                drop(table);
+                self.log_use.set_shares(tenants.map(Arc::as_ref));
             }
         }
     }
@@ -143,6 +167,35 @@ impl Shares {
         }
     }
 
+    /// Records that a session was resumed by a client that has yet to log in.
+    ///
+    /// Each resumption renews the session. So a revoked client could keep its locks for ever, once the
+    /// members that saw its login have restarted. Closing the session would be unsafe, because its client may
+    /// rely on them for another timeout.
+    pub(crate) fn add_resumption_without_login(&self, state: &ConnState) {
+        let now = state.session.opened_at;
+        let mut table = self.table.lock();
+        let first =
+            Resumptions { count: 1, first_at: now, last_at: now, timeout: state.session.timeout() };
+        let seen = match table.lacking_login.remove(&state.session.id) {
+            Some(seen) if !seen.is_over(now) => {
+                Resumptions { count: seen.count.saturating_add(1), last_at: now, ..seen }
+            }
+            _ => first,
+        };
+        table.lacking_login.insert(state.session.id, seen);
+    }
+
+    /// Whether the session has lacked its login for too long to be resumed here.
+    pub(crate) fn is_locked_out(&self, session: SessionId) -> bool {
+        self.is_shared()
+            && self.table.lock().lacking_login.get(&session).is_some_and(|seen| {
+                seen.count >= RESUMPTIONS_WITHOUT_LOGIN_MAX
+                    && seen.last_at >= seen.first_at + seen.timeout
+                    && !seen.is_over(Instant::now())
+            })
+    }
+
     /// Whether [`Shares::assign`] is due, although the connection's identities are unchanged.
     #[inline]
     pub(crate) fn is_outdated(&self, state: &ConnState) -> bool {
@@ -169,12 +222,12 @@ impl Shares {
         let login = match Principal::of(state.identities.all()) {
             Principal::Superuser => None,
             // The client has logged in by Kerberos before the tenants changed, or before there were any.
-            Principal::Tenant(_)
+            Principal::Tenant(_) | Principal::User(_)
                 if state.identities.has_outdated_tenant(self.tenants().as_deref()) =>
             {
                 report_closing(
                     connection,
-                    "the client is logged in as a tenant that does not list the client's Kerberos principal",
+                    "the tenant of the client's Kerberos principal has changed",
                 );
                 return state.abort(CloseReason::AuthFailed);
             }
@@ -228,6 +281,9 @@ impl Shares {
         }
 
         table.newcomers.remove((connection.peer.ip(), connection.id));
+        if Principal::of(state.identities.all()) != Principal::Anonymous {
+            table.lacking_login.remove(&state.session.id);
+        }
         if let Some(id) = login_of(state.identities.all()) {
             let owners = table.owners.entry(state.session.id).or_default();
             let principal = state.identities.principal_of(id).map(Box::from);
@@ -275,6 +331,7 @@ impl Shares {
         let mut table = self.table.lock();
         table.sessions.retain(|session, _| db.sessions().contains_key(session));
         table.owners.retain(|session, _| db.sessions().contains_key(session));
+        table.lacking_login.retain(|session, _| db.sessions().contains_key(session));
     }
 
     /// The sessions of revoked logins, except those that were checked against the credentials of `generation`.
@@ -379,6 +436,7 @@ impl Table {
     fn remove_session(&mut self, session: SessionId) {
         self.sessions.remove(&session);
         self.owners.remove(&session);
+        self.lacking_login.remove(&session);
     }
 
     /// Returns false, and changes nothing, if the share has too many sessions.

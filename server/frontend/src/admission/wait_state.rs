@@ -29,6 +29,8 @@ pub(crate) struct NextRequest {
     /// Whether it is a write that can't be decoded. `None` until that is checked.
     pub(crate) is_malformed: Option<bool>,
     pub(crate) rates: RateCheck,
+    /// When its namespace may add to the log again. `None` until that is checked.
+    pub(crate) log_ready_at: Option<Instant>,
     /// When the client is next told that the server is alive, during a wait for a rate.
     pub(crate) ping_due: Option<Instant>,
 }

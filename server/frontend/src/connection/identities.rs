@@ -24,6 +24,8 @@ pub(crate) struct Identities {
     pub(crate) sasl: Option<Box<Exchange>>,
     /// The name in the ticket of a login by Kerberos.
     pub(crate) principal: Option<Box<str>>,
+    /// Whether that principal needs a tenant to use a shared ensemble.
+    pub(crate) is_stranger: bool,
     /// The generation of the credentials that the first login was checked against.
     pub(crate) first_generation: Option<u32>,
     /// The number of `auth` and `sasl` requests.
@@ -43,6 +45,7 @@ impl Identities {
             bytes: 0,
             sasl: None,
             principal: None,
+            is_stranger: false,
             first_generation: None,
             login_requests: 0,
             delayed_until: None,
@@ -74,7 +77,7 @@ impl Identities {
 
     /// Whether the client logged in by Kerberos, and its principal's tenant has changed since.
     /// Either the client's tenant no longer lists the principal, or the client had no tenant and
-    /// one lists it now.
+    /// has or needs one now.
     pub(crate) fn has_outdated_tenant(&self, tenants: Option<&Tenants>) -> bool {
         let login = self.all.iter().find(|id| id.scheme == "sasl");
         let (Some(login), Some(principal), Some(tenants)) =
@@ -84,7 +87,10 @@ impl Identities {
         };
         match Tenant::of_user(&login.id) {
             Some(_) => !is_tenant_of(Some(tenants), login, Some(principal)),
-            None => tenants.iter().any(|(_, settings)| settings.stands_for(principal)),
+            None => {
+                self.is_stranger
+                    || tenants.iter().any(|(_, settings)| settings.stands_for(principal))
+            }
         }
     }
 

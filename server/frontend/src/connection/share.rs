@@ -3,8 +3,8 @@
 use super::bucket::{RateBuckets, Rates};
 use super::event_costs::EventCosts;
 use parking_lot::{Mutex, RwLock};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 use zk_tree::WatchAccount;
 
@@ -49,6 +49,10 @@ pub(crate) struct Namespace {
     pub(crate) large_write: Arc<Semaphore>,
     /// Only counts, with one permit for each byte.
     pub(crate) orphaned_bytes: Arc<Semaphore>,
+    /// See `ports/turns.rs`.
+    pub(crate) threads: OnceLock<Arc<Semaphore>>,
+    /// The time that its tasks have taken since they last yielded to the others.
+    pub(crate) slice_ns: AtomicU64,
 }
 
 impl Namespace {
@@ -63,6 +67,8 @@ impl Namespace {
             urgent_long_read: Arc::new(Semaphore::new(1)),
             large_write: Arc::new(Semaphore::new(1)),
             orphaned_bytes: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
+            threads: OnceLock::new(),
+            slice_ns: AtomicU64::new(0),
         }
     }
 }

@@ -7,6 +7,7 @@ mod secure;
 mod task;
 #[cfg(test)]
 mod timeout_tests;
+mod turns;
 mod words;
 mod writer;
 

@@ -6,6 +6,7 @@
 
 use super::guard::ConnectionGuard;
 use super::read_ahead::ReadAhead;
+use super::turns::TurnQueue;
 use super::words::{SlowAnswer, WordAnswer};
 use crate::admission::{CONNECT_BYTES_MAX, WaitState};
 use crate::connection::{CloseReason, Connection, IDLE_CAPACITY, Phase, Wait};
@@ -18,7 +19,7 @@ use std::io;
 use std::mem;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
@@ -42,6 +43,8 @@ const LINGER: Duration = Duration::from_secs(2);
 const LINGER_READS: u32 = 64;
 /// Rounds before the task yields to others.
 const ROUNDS: u32 = 16;
+/// The same on a shared ensemble: enough to read requests, send their replies, and find nothing more.
+const SHARED_ROUNDS: u32 = 3;
 
 thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
@@ -80,6 +83,7 @@ pub(super) struct Task<S> {
     /// Why those requests, or queued ones, wait.
     wait: Option<Wait>,
     waiting: WaitState,
+    turns: TurnQueue,
     connect_request: Option<Box<PendingConnect>>,
     /// A four-letter word to answer before the socket is shut down.
     slow_word: Option<SlowAnswer>,
@@ -119,6 +123,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             read_bytes: IDLE_CAPACITY,
             wait: None,
             waiting: WaitState::default(),
+            turns: TurnQueue::default(),
             connect_request: None,
             slow_word: None,
             sending: Vec::new(),
@@ -157,11 +162,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         }
     }
 
+    /// Works for the connection. On a shared ensemble, it waits for a turn of its namespace first.
+    fn poll(&mut self, cx: &mut Context<'_>, timer: Pin<&mut Sleep>) -> Poll<End> {
+        let namespace = || Some(Arc::clone(&self.connection.lock().share()?.namespace));
+        let Some(namespace) = self.frontend.admission.shares.is_shared().then(namespace).flatten()
+        else {
+            self.turns = TurnQueue::default();
+            return self.poll_rounds(ROUNDS, cx, timer);
+        };
+        let turn = ready!(self.turns.poll(&namespace, cx));
+        let end = self.poll_rounds(SHARED_ROUNDS, cx, timer);
+        turn.end(&namespace);
+        end
+    }
+
     /// Serves, sends and receives until nothing makes progress, or until the connection ends.
-    /// Yields to other tasks after [`ROUNDS`] rounds.
-    fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<End> {
+    /// Yields to other tasks after this many rounds.
+    fn poll_rounds(
+        &mut self,
+        rounds: u32,
+        cx: &mut Context<'_>,
+        mut timer: Pin<&mut Sleep>,
+    ) -> Poll<End> {
         self.connection.register_task(cx.waker());
-        for _ in 0..ROUNDS {
+        for _ in 0..rounds {
             let mut progress = self.connection.take_wake_up();
             progress |= self.waiting.poll_permits(cx);
             if progress || self.wait.is_some() || self.must_retry() {

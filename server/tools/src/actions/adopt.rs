@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use zabra_api::adoption::{AdoptionGoal, AdoptionPhase};
 use zabra_api::names::{LABEL_SERVES, SECURITY_CONTEXT_CONSTRAINTS};
+use zabra_api::reasons::Reason;
 use zabra_api::survey::{
     Adopter, LISTED_KINDS, LiveObject, Record, SourceKind, SourceObjects, SourceRef, named_objects,
     section, selects_pods, survey,
@@ -278,7 +279,10 @@ fn is_observed(resource: &ClusterResource) -> bool {
 /// The message of the condition that says what the operator does, or why it can't.
 fn reason_of(resource: &ClusterResource) -> String {
     let conditions = ["Degraded", "Progressing"].map(|name| resource.condition(name));
-    let active = conditions.into_iter().flatten().find(|condition| condition.status == "True");
+    let mut active = conditions.into_iter().flatten();
+    let active = active.find(|condition| {
+        condition.status == "True" && condition.reason != Reason::AccessUndecided.name()
+    });
     active
         .or(resource.condition("Ready"))
         .map(|condition| printable(&condition.message))

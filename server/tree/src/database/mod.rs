@@ -63,7 +63,7 @@ pub use watches::{
 
 use std::collections::VecDeque;
 use zk_protocol::ephemeral::EphemeralKind;
-use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_protocol::paths::CONFIG_NODE;
 
 /// The tree and the sessions after the transaction [`Database::last_processed`].
@@ -218,7 +218,7 @@ impl Database {
     }
 
     /// Makes this the state of a new ensemble at `zxid`: without sessions, ephemeral nodes and members.
-    /// If it has a secret, `secret` replaces the data, and counts as unchanged since 1970.
+    /// `secret` becomes the data of its secret, which counts as unchanged since 1970.
     /// `deleted` gets the path of each ephemeral node.
     pub fn start_new_ensemble(
         &mut self,
@@ -226,9 +226,8 @@ impl Database {
         secret: Vec<u8>,
         deleted: &mut dyn FnMut(&str),
     ) {
-        if let Some(old) = &mut self.tree.secret {
-            (old.data, old.stat.mtime) = (secret.into(), WallMs(0));
-        }
+        let stat = node::StatPersisted::created(zxid, WallMs(0), SessionId(0));
+        self.tree.secret = Some(secret::Secret { data: secret.into(), stat });
         let sessions = std::mem::take(&mut self.sessions);
         let owners: Vec<_> = self.tree.ephemerals.keys().copied().collect();
         for owner in owners {

@@ -32,6 +32,7 @@ fn check(suite: &Suite) -> Outcome {
         // All clients have one address.
         "config": {"maxClientCnxns": 0},
         "services": {"members": {"type": "NodePort"}},
+        "auth": {"requireAuthentication": false},
         "storage": {"data": {"size": "1Gi"}},
         "pod": {"resources": {"requests": {"cpu": "10m", "memory": "32Mi"}}},
     });

@@ -4,6 +4,7 @@ mod adoption;
 mod backup;
 mod cert_manager;
 mod clients;
+mod closed_network;
 mod data;
 mod deletion;
 mod encryption;
@@ -162,6 +163,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "an_operator_killed_at_every_write_is_replaced_by_one_that_completes_its_work",
         Alone(operator_crashes::run),
     ),
+    (
+        "an_enforced_default_policy_admits_only_the_namespaces_in_the_spec",
+        Alone(closed_network::run),
+    ),
     ("teams_share_an_ensemble_and_cannot_read_each_others_nodes", Alone(sharing::run)),
     (
         "the_solr_operators_resource_becomes_an_ensemble_in_which_solr_keeps_a_collection",
@@ -199,6 +204,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
     (
         "the_only_member_of_bitnamis_chart_is_adopted_with_one_outage",
         InLane(First, adoption::bitnami_alone),
+    ),
+    (
+        "helm_uninstall_deletes_nothing_of_an_adopted_ensemble",
+        InLane(First, adoption::bitnami_uninstalled),
     ),
     ("the_page_for_pravega_finishes_an_adoption", InLane(Second, adoption::pravega_page)),
     (

@@ -77,6 +77,7 @@ fn resource(image: &str) -> Value {
             "replicas": 1,
             "storage": {"data": {"size": "1Gi"}, "retention": {"whenDeleted": "Delete"}},
             "services": {"members": {"type": "NodePort", "annotations": {"e2e.ensemble.dev/of": "{pod}"}}},
+            "auth": {"requireAuthentication": false},
             "pod": {
                 "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
                 "terminationGracePeriodSeconds": 20,

@@ -165,7 +165,7 @@ impl Plan {
         let mut lines = vec![format!(
             "dataDir={DATA_DIR}\ntickTime={}\nsyncLimit={sync_limit}\ninitLimit={init_limit}\n\
              db.autocreate=false\nmaxClientCnxns=0\n4lw.commands.whitelist=*\n\
-             memoryLimitBytes={MEMORY_LIMIT_BYTES}\n{SUPER_DIGEST}\
+             memoryLimitBytes={MEMORY_LIMIT_BYTES}\nenforce.auth.enabled=false\n{SUPER_DIGEST}\
              ssl.quorum.keyStore.location=/key.pem\nssl.quorum.trustStore.location=/trust.pem",
             self.tick.as_millis()
         )];

@@ -101,6 +101,22 @@ pub(super) fn bitnami_alone(suite: &mut Suite) -> Outcome {
     })
 }
 
+pub(super) fn bitnami_uninstalled(suite: &mut Suite) -> Outcome {
+    run(suite, "bitnami-uninstalled", Source::Bitnami, |test| {
+        test.approve(&test.plan()?)?;
+        test.hold()?;
+        let kube = &test.suite.kube;
+        let kinds =
+            "statefulsets,services,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies";
+        let uids = || kube.run(&["get", kinds, "--output=jsonpath={.items[*].metadata.uid}"]);
+        let before = uids()?;
+        let outcome = kube.helm(&["uninstall", test.source.name(), "--namespace", &kube.namespace]);
+        ensure(outcome.is_err() && uids()? == before, || {
+            format!("Helm has deleted objects: {outcome:?}")
+        })
+    })
+}
+
 /// The page turns on the controller for pravega's resources, so no other case may have one meanwhile.
 pub(super) fn pravega_page(suite: &mut Suite) -> Outcome {
     let outcome = run(suite, "pravega-page", Source::Pravega, |test| test.follow_page());

@@ -6,7 +6,7 @@ mod samples;
 use super::backup::{apply_secrets, archive, start_s3};
 use super::users::connect;
 use crate::ensemble::{Ensemble, NAME, READY_TIMEOUT, member_report};
-use crate::kube::{Kube, OPERATOR_NAMESPACE, condition, is_true, run_command};
+use crate::kube::{Kube, OPERATOR_NAMESPACE, condition, degraded, is_true, run_command};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::{Writer, now};
@@ -60,6 +60,11 @@ fn upgrade_and_return(suite: &Suite) -> Outcome {
 
     let last = variable("LAST_RELEASE_VERSION")?;
     test.follow("UPGRADE_STEPS", env!("CARGO_PKG_VERSION"))?;
+    // The writer has no login, and is no pod.
+    wait_until("the status names who would lose access", READY_TIMEOUT, || {
+        let words = ["would lose access: the address ", "auth.requireAuthentication"];
+        degraded(&suite.kube.get(&["zk", NAME])?, "AccessUndecided", &words)
+    })?;
     test.follow("RETURN_STEPS", &last)?;
     for (name, writer) in [(NAME, test.writer), (PINNED, test.pinned_writer)] {
         suite.stop_and_verify(writer, &suite.wait_until_ready(name)?)?;

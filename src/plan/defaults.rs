@@ -1,0 +1,90 @@
+//! Decides which safe defaults apply. Nobody may be watching an upgrade of the operator, so neither that nor
+//! an adoption closes a running ensemble. Its status asks for a decision instead.
+
+use super::observed::{Observed, PodView};
+use super::{Plan, network};
+use crate::crd::names::ANNOTATION_SAFE_DEFAULTS;
+use crate::objects::Kind;
+use crate::spec::{RequestedCluster, SafeDefaults};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use zk_admin_api::member::ClientsReport;
+use zk_protocol::server_list::Role;
+
+/// The safe defaults for this pass. One that has applied, or that would have changed nothing, stays.
+pub(super) fn choose(requested: &RequestedCluster, observed: &Observed) -> SafeDefaults {
+    let stored = observed.objects.config.rendered.as_ref();
+    let voter_set = observed.objects.live.get(&Kind::StatefulSet(Role::Participant));
+    let is_marked = voter_set
+        .is_some_and(|set| set.json["metadata"]["annotations"][ANNOTATION_SAFE_DEFAULTS] == "true");
+    if is_marked || (observed.cluster_id.is_none() && requested.spec.adopt.is_none()) {
+        return SafeDefaults::ALL;
+    }
+    let applied = stored.map(|stored| stored.defaults()).unwrap_or_default();
+    let harmless =
+        SafeDefaults::harmless_for(stored.map_or(&requested.spec, |stored| stored.spec()));
+    // The source of an adoption has not run with this spec.
+    let is_adopting = requested.constraints.may_run_apache;
+    SafeDefaults {
+        limits: applied.limits,
+        login: applied.login || (harmless.login && !is_adopting),
+        principals: applied.principals || (harmless.principals && !is_adopting),
+    }
+}
+
+/// What is open although the spec does not ask for that.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Opening {
+    /// Every pod may connect, without a login.
+    Network,
+    /// A tenant may omit its login.
+    Anonymous,
+    /// Every Kerberos principal has the owner's access.
+    Principals,
+}
+
+/// The openings that the ensemble's owner has to decide about.
+pub(crate) fn openings(observed: &Observed, plan: &Plan) -> Vec<Opening> {
+    let cluster = &plan.effective;
+    if observed.cluster_id.is_none()
+        || cluster.is_stopped()
+        || observed.is_adoption_only_planned()
+        || observed.pods.values().any(PodView::runs_apache)
+    {
+        return Vec::new();
+    }
+    let harmless = SafeDefaults::harmless_for(&cluster.spec);
+    let is_network_open = !cluster.defaults.limits
+        && !cluster.authentication_required
+        && cluster.network_policy.as_ref().is_some_and(|policy| policy.clients.is_none())
+        && !network::access(cluster, observed, plan).is_isolated;
+    let all = [
+        (Opening::Network, is_network_open),
+        (Opening::Anonymous, !cluster.defaults.login && !harmless.login),
+        (Opening::Principals, !cluster.defaults.principals && !harmless.principals),
+    ];
+    all.into_iter().filter_map(|(opening, is_open)| is_open.then_some(opening)).collect()
+}
+
+/// The clients of all members. None if no member reports them.
+pub(crate) fn clients(observed: &Observed) -> Option<ClientsReport> {
+    let reports = observed.reports.values().flatten().filter_map(|report| report.clients.clone());
+    reports.reduce(|mut all, mut more| {
+        all.addresses.append(&mut more.addresses);
+        all.anonymous.append(&mut more.anonymous);
+        all.principals.append(&mut more.principals);
+        all
+    })
+}
+
+/// The addresses whose namespaces the status has to name.
+pub(super) fn addresses_to_locate(observed: &Observed, plan: &Plan) -> BTreeSet<IpAddr> {
+    let (openings, clients) = (openings(observed, plan), clients(observed).unwrap_or_default());
+    let mut addresses = match openings.first() {
+        Some(Opening::Network) => clients.addresses,
+        Some(Opening::Anonymous) => clients.anonymous,
+        Some(Opening::Principals) | None => BTreeSet::new(),
+    };
+    addresses.retain(|address| !address.is_loopback());
+    addresses
+}

@@ -1,0 +1,96 @@
+//! The defaults that close an ensemble.
+//!
+//! An ensemble that ran without them may have clients that they would lock out. So parsing leaves an unset
+//! field open, and `plan::defaults` decides which of them apply.
+
+use super::{EffectiveCluster, ValidCluster};
+use crate::crd::ZooKeeperClusterSpec;
+use crate::crd::spec::ServiceType;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// Which safe defaults apply. Each has an effect only where the spec is silent.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(default)]
+pub struct SafeDefaults {
+    /// Only the namespaces that the spec names connect, and members limit their memory.
+    pub limits: bool,
+    /// Sharing requires a login.
+    pub login: bool,
+    /// With sharing, a Kerberos principal has to be listed.
+    pub principals: bool,
+}
+
+impl SafeDefaults {
+    /// Those of a new ensemble.
+    pub const ALL: Self = Self { limits: true, login: true, principals: true };
+
+    /// Those that would change nothing for an ensemble that runs with this spec.
+    pub(crate) fn harmless_for(spec: &ZooKeeperClusterSpec) -> Self {
+        let auth = spec.auth.clone().unwrap_or_default();
+        let is_shared = auth.user_namespaces.is_some_and(|namespaces| !namespaces.is_empty());
+        let lists_owners = auth.kerberos.is_none_or(|kerberos| kerberos.owner_principals.is_some());
+        Self {
+            limits: false,
+            login: !is_shared || auth.require_authentication.is_some(),
+            principals: !is_shared || lists_owners,
+        }
+    }
+}
+
+impl EffectiveCluster {
+    /// Fills in these defaults.
+    pub(crate) fn apply_defaults(&mut self, defaults: SafeDefaults) {
+        let (valid, harmless) = (&mut self.valid, SafeDefaults::harmless_for(&self.spec));
+        self.defaults = defaults;
+        valid.authentication_required |= defaults.login && !harmless.login;
+        if let Some(kerberos) = &mut valid.kerberos
+            && defaults.principals
+            && !harmless.principals
+        {
+            kerberos.owner_principals = Some(Vec::new());
+        }
+
+        let names_clients = valid.authentication_required
+            || self.spec.auth.as_ref().is_some_and(|auth| auth.require_authentication.is_some())
+            || valid.network_policy.as_ref().is_some_and(|policy| policy.clients.is_some());
+        if !defaults.limits || names_clients {
+            return;
+        }
+        let alias = valid.alias_service.as_mut().map(|alias| ("alias", &mut alias.options));
+        let for_all = alias.into_iter().chain([("client", &mut valid.client_service)]);
+        let services = for_all.map(|(name, service)| {
+            (name, &mut service.type_, &service.load_balancer_source_ranges)
+        });
+        let members = valid
+            .member_services
+            .as_mut()
+            .map(|service| ("members", &mut service.type_, &service.load_balancer_source_ranges));
+        for (name, type_, ranges) in services.chain(members) {
+            let is_open = match type_.unwrap_or_default() {
+                ServiceType::ClusterIP => false,
+                ServiceType::NodePort => true,
+                ServiceType::LoadBalancer => ranges.as_ref().is_none_or(Vec::is_empty),
+            };
+            if is_open {
+                *type_ = None;
+                self.unexposed.push(name);
+            }
+        }
+    }
+}
+
+impl ValidCluster {
+    /// The cluster's namespace, and those that share it.
+    pub(crate) fn named_namespaces(&self) -> BTreeSet<&str> {
+        self.user_namespaces.iter().chain([&self.namespace]).map(String::as_str).collect()
+    }
+
+    /// Whether a Service takes clients from outside of Kubernetes.
+    pub(crate) fn is_exposed(&self) -> bool {
+        let alias = self.alias_service.as_ref().and_then(|alias| alias.options.type_);
+        let members = self.member_services.as_ref().and_then(|members| members.type_);
+        let types = [self.client_service.type_, alias, members];
+        types.into_iter().flatten().any(|type_| type_ != ServiceType::ClusterIP)
+    }
+}
