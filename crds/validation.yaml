@@ -2,6 +2,10 @@
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: config.zookeeper.ensemble.dev
 spec:
   matchConditions:
@@ -27,7 +31,7 @@ spec:
     message: a zoo.cfg value is one line without a backslash, of at most 1024 characters
   - expression: object.spec.config.all(key, key.matches('^[-._A-Za-z0-9]+$'))
     message: write the keys of config with letters, digits, '.', '_' and '-'
-  - expression: object.spec.config.all(key, !(key.lowerAscii() in ['digestauthenticationprovider.digestalg', 'digestauthenticationprovider.superdigest', 'digestauthenticationprovider.superdigestfile', 'x509authenticationprovider.usersonly', 'admin.enableserver', 'admin.serveraddress', 'admin.serverport', 'archive.credentialsdir', 'archive.encryptionkeyfile', 'archive.endpoint', 'archive.region', 'archive.retaincount', 'archive.retaindays', 'archive.standby', 'archive.url', 'clientport', 'clientportaddress', 'datadir', 'datalogdir', 'db.autocreate', 'dynamicconfigfile', 'electionalg', 'enforce.auth.enabled', 'enforce.auth.schemes', 'java.security.auth.login.config', 'java.security.krb5.realm', 'kerberos.memberpattern', 'kerberos.removehostfromprincipal', 'kerberos.removerealmfromprincipal', 'loglevel', 'metricsprovider.classname', 'metricsprovider.httphost', 'metricsprovider.httpport', 'peertype', 'quorumlistenonallips', 'reconfigenabled', 'sasl.serverconfig', 'sasl.usersfile', 'security.auth_to_local', 'sessionrequireclientsaslauth', 'skipreconfigacl', 'standaloneenabled']))
+  - expression: object.spec.config.all(key, !(key.lowerAscii() in ['digestauthenticationprovider.digestalg', 'digestauthenticationprovider.superdigest', 'digestauthenticationprovider.superdigestfile', 'x509authenticationprovider.usersonly', 'admin.enableserver', 'admin.serveraddress', 'admin.serverport', 'archive.credentialsdir', 'archive.encryptionkeyfile', 'archive.endpoint', 'archive.region', 'archive.retaincount', 'archive.retaindays', 'archive.standby', 'archive.url', 'clientport', 'clientportaddress', 'datadir', 'datalogdir', 'db.autocreate', 'dynamicconfigfile', 'electionalg', 'enforce.auth.enabled', 'enforce.auth.schemes', 'java.security.auth.login.config', 'java.security.krb5.realm', 'kerberos.memberpattern', 'kerberos.ownerprincipals', 'kerberos.removehostfromprincipal', 'kerberos.removerealmfromprincipal', 'loglevel', 'metricsprovider.classname', 'metricsprovider.httphost', 'metricsprovider.httpport', 'peertype', 'quorumlistenonallips', 'reconfigenabled', 'sasl.serverconfig', 'sasl.usersfile', 'security.auth_to_local', 'sessionrequireclientsaslauth', 'skipreconfigacl', 'standaloneenabled']))
     message: 'remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs, standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer and the metrics provider. The superuser, users, Kerberos and required logins are set in auth, the archive in backup, the log level in logLevel'
   - expression: object.spec.config.all(key, !(key.lowerAscii() in ['admin.forcehttps', 'admin.needclientauth', 'admin.portunification', 'admin.superuser', 'admin.trustloopback', 'client.portunification', 'client.requiretls', 'portunification', 'secureclientport', 'secureclientportaddress', 'sslquorum', 'client.certreload', 'sslquorumreloadcertfiles'])) && object.spec.config.all(key, !['ssl.'].exists(prefix, key.lowerAscii().startsWith(prefix)))
     message: 'remove this TLS key from config: the operator sets up TLS; spec.tls has its options'
@@ -77,6 +81,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: config.zookeeper.ensemble.dev
 spec:
   policyName: config.zookeeper.ensemble.dev
@@ -86,6 +94,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: objects.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -144,6 +156,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: objects.zookeeper.ensemble.dev
 spec:
   policyName: objects.zookeeper.ensemble.dev
@@ -153,6 +169,70 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  name: deletions.zookeeper.ensemble.dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: zookeeper.ensemble.dev/needed-by
+        operator: Exists
+    resourceRules:
+    - apiGroups:
+      - ''
+      - apps
+      - networking.k8s.io
+      - policy
+      apiVersions:
+      - v1
+      operations:
+      - DELETE
+      resources:
+      - configmaps
+      - networkpolicies
+      - poddisruptionbudgets
+      - secrets
+      - serviceaccounts
+      - services
+      - statefulsets
+      scope: Namespaced
+  paramKind:
+    apiVersion: zookeeper.ensemble.dev/v1beta1
+    kind: ZooKeeperCluster
+  validations:
+  - expression: oldObject.metadata.labels['zookeeper.ensemble.dev/needed-by'] != params.metadata.name || has(params.metadata.deletionTimestamp) || has(namespaceObject.metadata.deletionTimestamp) || has(request.options.preconditions) || (request.kind.kind == 'StatefulSet' && has(request.options.propagationPolicy) && request.options.propagationPolicy == 'Orphan')
+    message: an adopted ZooKeeperCluster uses this object. To make Helm forget the release, delete its Secrets with the label owner=helm. To delete the object anyway, remove its label zookeeper.ensemble.dev/needed-by
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  name: deletions.zookeeper.ensemble.dev
+spec:
+  paramRef:
+    parameterNotFoundAction: Allow
+    selector: {}
+  policyName: deletions.zookeeper.ensemble.dev
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: rights.zookeeperclusters.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -403,6 +483,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: rights.zookeeperclusters.zookeeper.ensemble.dev
 spec:
   policyName: rights.zookeeperclusters.zookeeper.ensemble.dev
@@ -412,6 +496,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: rights.zookeeperusers.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -463,6 +551,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: rights.zookeeperusers.zookeeper.ensemble.dev
 spec:
   policyName: rights.zookeeperusers.zookeeper.ensemble.dev
@@ -472,6 +564,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: rights.zookeeperbackups.zookeeper.ensemble.dev
 spec:
   matchConstraints:
@@ -513,6 +609,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: rights.zookeeperbackups.zookeeper.ensemble.dev
 spec:
   policyName: rights.zookeeperbackups.zookeeper.ensemble.dev
@@ -522,6 +622,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: rights.pravega.zookeeper.ensemble.dev
 spec:
   matchConstraints:

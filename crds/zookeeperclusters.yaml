@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false,ServerSideApply=true
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: zookeeperclusters.zookeeper.ensemble.dev
 spec:
   group: zookeeper.ensemble.dev
@@ -191,6 +195,19 @@ spec:
                         nullable: true
                         type: array
                         x-kubernetes-list-type: atomic
+                      ownerPrincipals:
+                        description: |-
+                          With `userNamespaces`, the principals that may use the nodes outside of `/namespaces`, or `*` for
+                          all. Any other principal needs a ZooKeeperUser. A change restarts the members one at a time.
+                          Defaults to none.
+                        items:
+                          maxLength: 253
+                          pattern: ^([*]|[-A-Za-z0-9._$]+(/([*]|[-A-Za-z0-9._]+))?@[-A-Za-z0-9._]+)$
+                          type: string
+                        maxItems: 64
+                        nullable: true
+                        type: array
+                        x-kubernetes-list-type: atomic
                       realm:
                         description: Realm of the members' principals, and the default realm of `authToLocal`.
                         maxLength: 253
@@ -306,7 +323,8 @@ spec:
                   requireAuthentication:
                     description: |-
                       Serves only clients that have logged in by Kerberos, as one of the users or as the
-                      superuser. A change restarts the members one at a time. Defaults to false.
+                      superuser. A change restarts the members one at a time. Defaults to true with `userNamespaces`,
+                      otherwise to false.
                     nullable: true
                     type: boolean
                   superuser:
@@ -857,7 +875,8 @@ spec:
                   clients:
                     description: |-
                       Who may connect to the ports for clients. An empty list excludes everybody. By default, other
-                      NetworkPolicies decide, and without any, everybody may connect.
+                      NetworkPolicies decide. Without any, the pods of this namespace and of `auth.userNamespaces` may
+                      connect, or everybody if a Service has the type NodePort or LoadBalancer.
                     items:
                       description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
                       properties:
@@ -963,7 +982,9 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   metrics:
-                    description: Who may read the metrics. The same rules hold as for `clients`.
+                    description: |-
+                      Who may read the metrics. An empty list excludes everybody. By default, other NetworkPolicies
+                      decide, and without any, everybody may.
                     items:
                       description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
                       properties:
@@ -1070,9 +1091,8 @@ spec:
                     x-kubernetes-list-type: atomic
                   mode:
                     description: |-
-                      Whether the operator may write a NetworkPolicy. Automatic: it does so if `clients` or `metrics` is
-                      set, if other policies isolate the members' pods, or if members use no TLS. Disabled: it never
-                      does. Defaults to Automatic.
+                      Whether the operator may write a NetworkPolicy. Automatic: it does. Disabled: it never does.
+                      Defaults to Automatic.
                     enum:
                     - Automatic
                     - Disabled
@@ -1725,7 +1745,9 @@ spec:
                         nullable: true
                         type: string
                       resources:
-                        description: 'CPU and memory. A resource without a request or a limit gets a request: 100m or 256Mi.'
+                        description: |-
+                          CPU and memory. A resource without a request or a limit gets a request: 100m or 256Mi. Without a
+                          memory limit, members refuse writes near their memory request, or near 1Gi if that is more.
                         nullable: true
                         properties:
                           claims:
@@ -2660,7 +2682,9 @@ spec:
                     nullable: true
                     type: string
                   resources:
-                    description: 'CPU and memory. A resource without a request or a limit gets a request: 100m or 256Mi.'
+                    description: |-
+                      CPU and memory. A resource without a request or a limit gets a request: 100m or 256Mi. Without a
+                      memory limit, members refuse writes near their memory request, or near 1Gi if that is more.
                     nullable: true
                     properties:
                       claims:
@@ -3032,7 +3056,8 @@ spec:
                       type:
                         description: |-
                           Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
-                          port of every node. LoadBalancer: reachable through the cloud's load balancer.
+                          port of every node. LoadBalancer: reachable through the cloud's load balancer. These two need
+                          `auth.requireAuthentication`, `networkPolicy.clients`, or a load balancer's source ranges.
                           Defaults to ClusterIP.
                         enum:
                         - ClusterIP
@@ -3070,7 +3095,8 @@ spec:
                       type:
                         description: |-
                           Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
-                          port of every node. LoadBalancer: reachable through the cloud's load balancer.
+                          port of every node. LoadBalancer: reachable through the cloud's load balancer. These two need
+                          `auth.requireAuthentication`, `networkPolicy.clients`, or a load balancer's source ranges.
                           Defaults to ClusterIP.
                         enum:
                         - ClusterIP
@@ -3120,7 +3146,8 @@ spec:
                       type:
                         description: |-
                           Type of the Service. ClusterIP: reachable inside Kubernetes only. NodePort: reachable through a
-                          port of every node. LoadBalancer: reachable through the cloud's load balancer.
+                          port of every node. LoadBalancer: reachable through the cloud's load balancer. These two need
+                          `auth.requireAuthentication`, `networkPolicy.clients`, or a load balancer's source ranges.
                           Defaults to ClusterIP.
                         enum:
                         - ClusterIP

@@ -33,3 +33,6 @@ expect("Degraded outweighs Ready and Paused", 2,
   status{Ready = "True", Degraded = "True", Paused = "True"}, "Degraded", "Degraded")
 expect("a paused ensemble is suspended", 2, status{Ready = "True", Paused = "True"}, "Suspended", "Paused")
 expect("a failed backup is degraded", 2, status{Ready = "False", Stalled = "True"}, "Degraded", "Stalled")
+local open = status{Ready = "True"}
+table.insert(open.conditions, {type = "Degraded", status = "True", reason = "AccessUndecided"})
+expect("an upgraded ensemble that is still open is healthy", 2, open, "Healthy", "Ready")

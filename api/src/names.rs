@@ -58,7 +58,7 @@ pub const ANNOTATION_RESTARTING: &str = in_api_group!("restarting");
 /// On the objects that an adopted ensemble shares with a former manager: the cluster's name. While the cluster
 /// exists, an admission policy refuses to delete them by their names alone.
 pub const LABEL_NEEDED_BY: &str = in_api_group!("needed-by");
-/// On a StatefulSet: the ensemble has had all safe defaults from its start.
+/// On a StatefulSet: the safe defaults that apply to the ensemble, separated by commas.
 pub const ANNOTATION_SAFE_DEFAULTS: &str = in_api_group!("safe-defaults");
 /// On a StatefulSet: its pods were stopped because they could not form their first quorum.
 pub const ANNOTATION_REBOOTSTRAP: &str = in_api_group!("rebootstrap");

@@ -25,7 +25,8 @@ data:
       {condition = "Ready", health = "Healthy"},
     }) do
       local condition = conditions[rule.condition]
-      if condition and condition.status == "True" then
+      -- An ensemble that is still open to everybody works as before, and must not hold up later waves.
+      if condition and condition.status == "True" and condition.reason ~= "AccessUndecided" then
         return {status = rule.health, message = condition.message}
       end
     end

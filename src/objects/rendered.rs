@@ -140,7 +140,12 @@ impl RenderedConfig {
         if before.renders_same_pods(newest) && before.zoo_cfg == newest.zoo_cfg {
             return self;
         }
-        let zoo_cfg = three_way_merge_lines(&self.zoo_cfg, &before.zoo_cfg, &newest.zoo_cfg);
+        let zoo_cfg = if before.image() == newest.image() {
+            three_way_merge_lines(&self.zoo_cfg, &before.zoo_cfg, &newest.zoo_cfg)
+        } else {
+            // Another server may have other defaults for the keys that an earlier release has omitted.
+            newest.zoo_cfg.clone()
+        };
         let templates = ROLES.map(|role| {
             let merged = three_way_merge(
                 "",
@@ -210,6 +215,11 @@ impl RenderedConfig {
     pub(crate) fn accepts_shared_users(&self) -> bool {
         let has = |key: &str| self.zoo_cfg.lines().any(|line| line.starts_with(key));
         has("sasl.usersFile=") && has("X509AuthenticationProvider.usersOnly=true")
+    }
+
+    /// Whether members refuse clients without a login.
+    pub(crate) fn requires_login(&self) -> bool {
+        self.zoo_cfg.lines().any(|line| line == "enforce.auth.enabled=true")
     }
 
     /// The hash of zoo.cfg, which the pods carry too.

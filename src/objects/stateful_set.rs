@@ -69,8 +69,8 @@ pub(super) fn stateful_set(
         }
         set["metadata"]["labels"][LABEL_NEEDED_BY] = cluster.name.as_str().into();
     }
-    if cluster.defaults.limits {
-        set["metadata"]["annotations"][ANNOTATION_SAFE_DEFAULTS] = "true".into();
+    if let Some(names) = cluster.defaults.to_annotation() {
+        set["metadata"]["annotations"][ANNOTATION_SAFE_DEFAULTS] = names.into();
     }
     if context.members.is_empty() && !cluster.is_stopped() {
         set["metadata"]["annotations"][ANNOTATION_REBOOTSTRAP] = "true".into();

@@ -4,7 +4,7 @@
 use super::observed::{Observed, PodView};
 use super::{Plan, network};
 use crate::crd::names::ANNOTATION_SAFE_DEFAULTS;
-use crate::objects::Kind;
+use crate::objects::{Kind, RenderedConfig};
 use crate::spec::{RequestedCluster, SafeDefaults};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,23 +13,33 @@ use zk_protocol::server_list::Role;
 
 /// The safe defaults for this pass. One that has applied, or that would have changed nothing, stays.
 pub(super) fn choose(requested: &RequestedCluster, observed: &Observed) -> SafeDefaults {
-    let stored = observed.objects.config.rendered.as_ref();
-    let voter_set = observed.objects.live.get(&Kind::StatefulSet(Role::Participant));
-    let is_marked = voter_set
-        .is_some_and(|set| set.json["metadata"]["annotations"][ANNOTATION_SAFE_DEFAULTS] == "true");
-    if is_marked || (observed.cluster_id.is_none() && requested.spec.adopt.is_none()) {
+    if observed.cluster_id.is_none() && requested.spec.adopt.is_none() {
         return SafeDefaults::ALL;
     }
-    let applied = stored.map(|stored| stored.defaults()).unwrap_or_default();
-    let harmless =
-        SafeDefaults::harmless_for(stored.map_or(&requested.spec, |stored| stored.spec()));
+    let stored = observed.objects.config.rendered.as_ref();
+    // The StatefulSet has a copy, for the loss of the ConfigMap.
+    let voter_set = observed.objects.live.get(&Kind::StatefulSet(Role::Participant));
+    let copy = voter_set
+        .and_then(|set| set.json["metadata"]["annotations"][ANNOTATION_SAFE_DEFAULTS].as_str());
+    let applied = stored.map(RenderedConfig::defaults).unwrap_or_default();
+    let applied = applied.union(SafeDefaults::from_annotation(copy.unwrap_or_default()));
     // The source of an adoption has not run with this spec.
-    let is_adopting = requested.constraints.may_run_apache;
-    SafeDefaults {
-        limits: applied.limits,
-        login: applied.login || (harmless.login && !is_adopting),
-        principals: applied.principals || (harmless.principals && !is_adopting),
+    if requested.constraints.may_run_apache {
+        return applied;
     }
+    applied.union(SafeDefaults::harmless_for(stored.map_or(&requested.spec, RenderedConfig::spec)))
+}
+
+/// Whether a Service may leave Kubernetes on the strength of a required login. Members require it only after
+/// their restart. A Service that has left already keeps its address.
+pub(super) fn may_rely_on_login(observed: &Observed) -> bool {
+    let Some(stored) = &observed.objects.config.rendered else {
+        return true;
+    };
+    let mut hashes = observed.pods.values().map(|pod| pod.config_hash.as_deref());
+    let mut types = observed.objects.live.values().map(|object| &object.json["spec"]["type"]);
+    (stored.requires_login() && hashes.all(|hash| hash == stored.config_hash()))
+        || types.any(|type_| type_ == "LoadBalancer" || type_ == "NodePort")
 }
 
 /// What is open although the spec does not ask for that.

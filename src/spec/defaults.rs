@@ -25,6 +25,28 @@ impl SafeDefaults {
     /// Those of a new ensemble.
     pub const ALL: Self = Self { limits: true, login: true, principals: true };
 
+    /// The value of the annotation that records them. None if none applies.
+    pub(crate) fn to_annotation(self) -> Option<String> {
+        let all = [("limits", self.limits), ("login", self.login), ("principals", self.principals)];
+        let names =
+            Vec::from_iter(all.into_iter().filter_map(|(name, applies)| applies.then_some(name)));
+        (!names.is_empty()).then(|| names.join(","))
+    }
+
+    pub(crate) fn from_annotation(text: &str) -> Self {
+        let has = |name| text.split(',').any(|listed| listed == name);
+        Self { limits: has("limits"), login: has("login"), principals: has("principals") }
+    }
+
+    /// Those of either.
+    pub(crate) fn union(self, other: Self) -> Self {
+        Self {
+            limits: self.limits || other.limits,
+            login: self.login || other.login,
+            principals: self.principals || other.principals,
+        }
+    }
+
     /// Those that would change nothing for an ensemble that runs with this spec.
     pub(crate) fn harmless_for(spec: &ZooKeeperClusterSpec) -> Self {
         let auth = spec.auth.clone().unwrap_or_default();
@@ -50,22 +72,29 @@ impl EffectiveCluster {
         {
             kerberos.owner_principals = Some(Vec::new());
         }
+    }
 
-        let names_clients = valid.authentication_required
-            || self.spec.auth.as_ref().is_some_and(|auth| auth.require_authentication.is_some())
-            || valid.network_policy.as_ref().is_some_and(|policy| policy.clients.is_some());
-        if !defaults.limits || names_clients {
+    /// Keeps each Service inside of Kubernetes that would admit everybody without the spec asking for that.
+    /// `may_rely_on_login` says whether a login that the spec requires is in effect already.
+    pub(crate) fn limit_exposure(&mut self, may_rely_on_login: bool) {
+        let valid = &mut self.valid;
+        let is_open_on_purpose =
+            self.spec.auth.as_ref().is_some_and(|auth| auth.require_authentication == Some(false));
+        if !self.defaults.limits
+            || is_open_on_purpose
+            || (valid.authentication_required && may_rely_on_login)
+            || valid.network_policy.as_ref().is_some_and(|policy| policy.clients.is_some())
+        {
             return;
         }
         let alias = valid.alias_service.as_mut().map(|alias| ("alias", &mut alias.options));
         let for_all = alias.into_iter().chain([("client", &mut valid.client_service)]);
         let services = for_all.map(|(name, service)| {
-            (name, &mut service.type_, &service.load_balancer_source_ranges)
+            (name, &mut service.type_, &mut service.load_balancer_source_ranges)
         });
-        let members = valid
-            .member_services
-            .as_mut()
-            .map(|service| ("members", &mut service.type_, &service.load_balancer_source_ranges));
+        let members = valid.member_services.as_mut().map(|service| {
+            ("members", &mut service.type_, &mut service.load_balancer_source_ranges)
+        });
         for (name, type_, ranges) in services.chain(members) {
             let is_open = match type_.unwrap_or_default() {
                 ServiceType::ClusterIP => false,
@@ -73,7 +102,7 @@ impl EffectiveCluster {
                 ServiceType::LoadBalancer => ranges.as_ref().is_none_or(Vec::is_empty),
             };
             if is_open {
-                *type_ = None;
+                (*type_, *ranges) = (None, None);
                 self.unexposed.push(name);
             }
         }

@@ -10,6 +10,10 @@ use zk_admin_api::member::ClientsReport;
 
 /// A Service has not got its type, because it would admit everybody.
 pub(super) fn refused_exposure(plan: &Plan) -> Option<Explanation> {
+    // Otherwise it only waits for the members' restart.
+    if plan.effective.authentication_required {
+        return None;
+    }
     let field = plan.effective.unexposed.first()?;
     Some(Reason::ExposureRefused.with(format!(
         "services.{field}.type would let everybody read and delete all data, so the Service stays inside of \

@@ -36,7 +36,7 @@ async fn members_get_users_and_new_passwords_without_a_restart() {
     assert_eq!(users(&cluster), [r"alice=her \\ secret", "bob@EXAMPLE==his:secret #1"]);
     let config = cluster.config_file("zoo.cfg");
     assert!(config.contains("\nsasl.usersFile=/auth/users\n"), "{config}");
-    assert!(!config.contains("enforce.auth"), "{config}");
+    assert!(config.contains("enforce.auth.enabled=false"), "{config}");
     // The operator does not watch Secrets, but reads them in each pass.
     cluster.put_secret("alice-zk", "password", "another");
     cluster.settle().await;
@@ -160,7 +160,7 @@ async fn required_authentication_admits_the_superuser_and_is_refused_without_use
     cluster.set("auth", json!({}));
     cluster.settle().await;
     let config = cluster.config_file("zoo.cfg");
-    assert!(!config.contains("sasl") && !config.contains("enforce.auth"), "{config}");
+    assert!(!config.contains("sasl") && config.contains("enforce.auth.enabled=false"), "{config}");
     assert_eq!(cluster.secret("demo-auth", "users"), "");
 }
 

@@ -201,6 +201,11 @@ async fn a_service_leaves_kubernetes_only_with_a_login_or_a_limit_on_its_clients
         for (field, value) in [("services", ranges), ("auth", login)] {
             let mut cluster = cluster.fork();
             cluster.set(field, value);
+            while field == "auth" && cluster.restarts().len() < 3 {
+                assert!(!cluster.object(&service(name)).to_string().contains("LoadBalancer"));
+                assert!(!admits(&cluster, "other", 2181));
+                cluster.run(1).await;
+            }
             cluster.settle_ready().await;
             assert_eq!(cluster.object(&service(name))["spec"]["type"], "LoadBalancer");
             assert!(admits(&cluster, "other", 2181));

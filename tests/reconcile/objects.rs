@@ -51,7 +51,7 @@ async fn the_objects_are_as_recorded() {
         }
     }
     let owned: Vec<Value> = owned.into_values().collect();
-    assert_eq!(owned.len(), 11);
+    assert_eq!(owned.len(), 12);
     insta::assert_snapshot!(serde_norway::to_string(&owned).expect("YAML"));
 }
 
@@ -60,6 +60,7 @@ async fn overrides_add_a_sidecar_and_members_get_services_of_their_own() {
     let mut cluster = TestCluster::ready(json!({
         "replicas": 2, "observers": {"replicas": 1},
         "services": {"members": {"type": "LoadBalancer", "host": "{pod}.example.com", "annotations": {"dns": "{ordinal}"}}},
+        "auth": {"requireAuthentication": false},
         "pod": {
             "priorityClassName": "high",
             "overrides": {"metadata": {"labels": {"zookeeper.ensemble.dev/cluster": "other"}},
@@ -90,10 +91,12 @@ async fn overrides_add_a_sidecar_and_members_get_services_of_their_own() {
 
 #[tokio::test]
 async fn addresses_for_clients_outside_of_kubernetes_can_be_ipv6() {
-    let mut cluster = TestCluster::ready(json!({"replicas": 3, "services": {
-        "client": {"ipFamilyPolicy": "PreferDualStack"},
-        "members": {"type": "LoadBalancer", "ipFamilyPolicy": "RequireDualStack"},
-    }}))
+    let mut cluster = TestCluster::ready(
+        json!({"replicas": 3, "auth": {"requireAuthentication": false}, "services": {
+            "client": {"ipFamilyPolicy": "PreferDualStack"},
+            "members": {"type": "LoadBalancer", "ipFamilyPolicy": "RequireDualStack"},
+        }}),
+    )
     .await;
     for ordinal in 0..3 {
         let service = path("services", &format!("demo-{ordinal}"));

@@ -272,3 +272,16 @@ async fn a_setting_that_is_named_like_the_memberships_version_is_not_taken_for_d
     cluster.settle_ready().await;
     assert!(cluster.config_file("zoo.cfg").contains("version=3.9"));
 }
+
+#[tokio::test]
+async fn a_new_image_in_the_spec_closes_no_shared_ensemble_whose_update_is_held() {
+    for sample in samples("shared") {
+        let mut cluster = open(&sample);
+        cluster.settle_ready().await;
+        cluster.set("image", json!(format!("example.com/zabra:{RELEASE}")));
+        cluster.settle_ready().await;
+        cluster.assert_restarts(3);
+        assert!(cluster.config_file("zoo.cfg").contains("\nenforce.auth.enabled=false\n"));
+        assert!(cluster.assert_degraded("AccessUndecided").contains("requireAuthentication"));
+    }
+}

@@ -497,6 +497,9 @@ async fn sharing_requires_a_login_unless_the_spec_or_an_upgrade_keeps_the_ensemb
     cluster.set("auth", shared.clone());
     cluster.settle_ready().await;
     assert!(requires_login(&cluster));
+    cluster.state().remove_objects("demo-config");
+    cluster.settle_ready().await;
+    assert!(requires_login(&cluster));
 
     let spec = json!({"replicas": 3, "auth": shared, "networkPolicy": {"mode": "Disabled"}});
     let mut cluster = TestCluster::upgraded(spec).await;

@@ -239,7 +239,7 @@ async fn javas_stores_are_opened_with_the_sources_passwords() {
         set_variable(set, "JVMFLAGS", flags);
         for store in ["CLIENT_KEYSTORE", "QUORUM_TRUSTSTORE"] {
             let name = format!("ZOO_TLS_{store}_PASSWORD");
-            let variables = set["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap();
+            let variables = set["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap();
             variables.retain(|variable| !variable["name"].as_str().unwrap().starts_with(&name));
             variables.push(json!({"name": name, "value": "changeit"}));
         }
@@ -276,6 +276,7 @@ async fn javas_stores_are_opened_with_the_sources_passwords() {
     for file in ["clients.pem", "members.pem"] {
         assert!(cluster.tls_file(file).contains(certificate), "{file}");
     }
+    assert!(!parse_config(&pod_volumes(&cluster, 1)).peer_tls.verify_hosts);
 
     // Two passwords are in no Secret of the source.
     let assert_hidden = |cluster: &TestCluster| {
@@ -290,7 +291,6 @@ async fn javas_stores_are_opened_with_the_sources_passwords() {
     cluster.set_spec(cluster.status().adoption.unwrap().plain_spec.unwrap());
     cluster.settle_ready().await;
     assert_eq!(cluster.secret("demo-adoption", "client-key-store-password"), "changeit");
-    assert!(!parse_config(&pod_volumes(&cluster, 1)).peer_tls.verify_hosts);
 }
 
 #[tokio::test]
