@@ -17,8 +17,9 @@ use zk_protocol::client::{Acl, ErrorCode, Id, OPEN_ACL, Perms};
 use zk_protocol::ids::Zxid;
 use zk_protocol::tenant::{ROOT, SETTINGS_ROOT};
 
-/// All passwords are `test`.
+/// All passwords are `test`. Strangers are admitted, so that only the nodes' access lists stop them.
 const CONFIG: &str = "sasl.user.a.app=test\nsasl.user.b.app=test\npreAllocSize=64\n\
+    enforce.auth.enabled=false\n\
     DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=\n\
     authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
     authProvider.2=org.apache.zookeeper.server.auth.X509AuthenticationProvider\n";

@@ -253,8 +253,11 @@ fn check_permissions(chart: &Chart) -> Result<()> {
     let objects = chart.render(&[r#"watchNamespaces=["one"]"#, r#"userNamespaces=["a-team"]"#])?;
     let role = find(&objects, "Role")?;
     let mut rules = role["rules"].as_array().into_iter().flatten();
-    let is_for_users =
-        |resource: &Value| resource == "secrets" || text(resource).starts_with("zookeeperusers");
+    let is_for_users = |resource: &Value| {
+        resource == "secrets"
+            || resource == "namespaces"
+            || text(resource).starts_with("zookeeperusers")
+    };
     ensure!(rules.all(|rule| is_for_users(&rule["resources"][0])), "a team's namespace has {role}");
     ensure!(variable(&objects, "USER_NAMESPACE")? == "a-team", "a team's users are not watched");
     Ok(())

@@ -38,6 +38,9 @@ fn main() -> ExitCode {
     if std::env::var_os("E2E_SHORT").is_none() {
         cases.extend(cases::OTHERS);
     }
+    if let Ok(parts) = std::env::var("E2E_ONLY") {
+        cases.retain(|(name, _)| parts.split(',').any(|part| name.contains(part)));
+    }
     let is_upgrade = std::env::var_os("UPGRADE_STEPS").is_some();
     if is_upgrade {
         cases = vec![cases::UPGRADE];

@@ -52,7 +52,10 @@ fn main() -> ExitCode {
 fn run_case(case: &Case) -> Outcome {
     let begun = Instant::now();
     let runtime = Runtime::new().context("can't start tokio")?;
-    let config = format!("{CONFIG}{}", case.config);
+    // Zabra's members may form the first quorum before Apache's have started.
+    let is_mixed = case.layout.contains('S') && case.layout.contains('J');
+    let passwords = if is_mixed { "keyedPasswordsDelayMs=-1\n" } else { "" };
+    let config = format!("{CONFIG}{passwords}{}", case.config);
     let mut ensemble = Ensemble::configure(&Programs::from_env()?, case.layout, &config)?;
     for server in &mut ensemble.members {
         server.options = OPTIONS.map(String::from).into();

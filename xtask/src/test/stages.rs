@@ -491,7 +491,6 @@ impl Session<'_> {
     fn e2e(&self, log: &Path) -> Result<()> {
         let Session { project, progress, .. } = *self;
         let mut tests = self.e2e_command()?;
-        tests.args(env::var_os("E2E_ONLY"));
         if self.form >= Form::Full {
             self.ensure_installed(&[
                 debian("tcpdump", "tcpdump"),
