@@ -21,25 +21,32 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let routers: Outcome<Vec<_>> =
         (1..=NODES).map(|node| Background::start(&mut router(&suite.environment, node)?)).collect();
     let routers = routers?;
-    let outcome = suite.run_in_own_namespace("stranger", &[], |stranger| {
+    let outcome = suite.run_in_own_namespace("outsider", &[], |stranger| {
         suite.run_in_own_namespace("closed", &[], |suite| check(suite, &stranger.kube))
     });
     if outcome.is_err() {
         routers.iter().flat_map(Background::output).for_each(|output| note!("{output}"));
     }
     drop(routers);
-    // The other cases connect from outside of all pods.
+    // The other cases connect from outside of all pods. kube-router's own cleanup crashes without IPVS.
+    let clean =
+        "iptables-save -t filter | grep -vE 'KUBE-(ROUTER|POD-FW|NWPLCY)' | iptables-restore";
     let cleaned = (1..=NODES).try_for_each(|node| {
-        run_command(router(&suite.environment, node)?.arg("--cleanup-config")).map(drop)
+        run_command(in_node(&suite.environment, node)?.args(["sh", "-c", clean])).map(drop)
     });
     outcome.and(cleaned)
 }
 
+fn in_node(environment: &Environment, node: u8) -> Outcome<Command> {
+    let mut command = Command::new("nsenter");
+    command.arg(format!("--net=/proc/{}/ns/net", environment.node_process_id(node)?));
+    Ok(command)
+}
+
 /// kube-router in a node's network, with only its firewall.
 fn router(environment: &Environment, node: u8) -> Outcome<Command> {
-    let mut command = Command::new("nsenter");
+    let mut command = in_node(environment, node)?;
     command
-        .arg(format!("--net=/proc/{}/ns/net", environment.node_process_id(node)?))
         .arg(environment.kube_router.clone()?)
         .args(["--run-router=false", "--run-service-proxy=false", "--enable-cni=false"])
         .arg(format!("--hostname-override=node{node}"))
