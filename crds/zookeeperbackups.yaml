@@ -55,7 +55,7 @@ spec:
           spec:
             description: |-
               Request to archive a snapshot now. The archive records the name, so a later resource of the same
-              name stands for the same moment.
+              name stands for the same moment. The snapshot stays until `kubectl zk archive delete-backup`.
             properties:
               clusterRef:
                 description: A ZooKeeperCluster with `spec.backup`, in the same namespace. Immutable.
@@ -100,7 +100,7 @@ spec:
                   encryptionKeySecretRef:
                     description: |-
                       Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
-                      cannot be restored. Defaults to no encryption.
+                      cannot be restored.
                     properties:
                       key:
                         description: Key of the entry.
@@ -158,7 +158,7 @@ spec:
               conditions:
                 description: |-
                   Ready: the snapshot is in the archive. Its reason is Pending, Running, Completed or Failed.
-                  The last two are final. Stalled: the backup has failed.
+                  A completed backup fails if the archive loses it. Stalled: the backup has failed.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

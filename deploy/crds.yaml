@@ -480,6 +480,13 @@ spec:
                   Adding or removing it restarts the members one at a time. Defaults to none.
                 nullable: true
                 properties:
+                  allowUnencrypted:
+                    description: |-
+                      Lets a new archive in object storage begin without `destination.encryptionKeySecretRef`. Whoever
+                      reads the bucket can then read all znodes. An existing archive continues without this field. A
+                      change restarts the members one at a time.
+                    nullable: true
+                    type: boolean
                   destination:
                     description: |-
                       Where the archive is written. Each ensemble needs its own. A change restarts the members one
@@ -503,7 +510,7 @@ spec:
                       encryptionKeySecretRef:
                         description: |-
                           Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
-                          cannot be restored. Defaults to no encryption.
+                          cannot be restored.
                         nullable: true
                         properties:
                           key:
@@ -566,6 +573,13 @@ spec:
                         and credentialsSecretRef need url
                       rule: 'has(self.volumeClaimRef) ? !(has(self.url) || has(self.endpoint)
                         || has(self.region) || has(self.credentialsSecretRef)) : has(self.url)'
+                  restoreBranch:
+                    description: |-
+                      The branch from which to rebuild if the archive has a fork. The condition Degraded names the
+                      branches. A change restarts the members one at a time.
+                    nullable: true
+                    pattern: ^[0-9a-f]{16}$
+                    type: string
                   restorePolicy:
                     default: Never
                     description: |-
@@ -611,6 +625,28 @@ spec:
                         weekday, such as "0 3 * * *"
                       rule: self.matches(r'(?i)^\s*@(hourly|daily|midnight|weekly|monthly|yearly|annually)\s*$')
                         || (self.matches(r'(?i)^\s*\S+(\s+\S+){4}\s*$') && self.matches(r'(?i)^\s*(0*([1-5]?[0-9]))?([-*?,](0*([1-5]?[0-9]))?|/0*[1-9][0-9]*)*\s+(0*(1?[0-9]|2[0-3]))?([-*?,](0*(1?[0-9]|2[0-3]))?|/0*[1-9][0-9]*)*\s+(0*([1-9]|[12][0-9]|3[01]))?([-*?,LW](0*([1-9]|[12][0-9]|3[01]))?|/0*[1-9][0-9]*)*\s+(0*([1-9]|1[0-2]))?([-*?,A-Z](0*([1-9]|1[0-2]))?|/0*[1-9][0-9]*)*\s+(0*([0-7]))?([-*?,A-Z#+](0*([0-7]))?|/0*[1-9][0-9]*)*\s*$'))
+                  sealingKeySecretRef:
+                    description: |-
+                      Entry of a Secret (by default `key`) with at least 32 random bytes. The operator seals the generated
+                      passwords and the clients' CA with it for the archive, and a rebuild brings them back. No pod
+                      mounts it. Setting or removing it restarts the members one at a time.
+                    nullable: true
+                    properties:
+                      key:
+                        description: Key of the entry.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                    required:
+                    - name
+                    type: object
                 required:
                 - destination
                 type: object
@@ -4272,7 +4308,7 @@ spec:
                       encryptionKeySecretRef:
                         description: |-
                           Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
-                          cannot be restored. Defaults to no encryption.
+                          cannot be restored.
                         nullable: true
                         properties:
                           key:
@@ -4360,6 +4396,12 @@ spec:
                     required:
                     - name
                     type: object
+                  branch:
+                    description: The branch to restore if the archive has a fork.
+                      The condition Degraded names the branches.
+                    nullable: true
+                    pattern: ^[0-9a-f]{16}$
+                    type: string
                   versions:
                     default: Raise
                     description: |-
@@ -4912,6 +4954,26 @@ spec:
                       type: object
                     type: array
                     x-kubernetes-list-type: atomic
+                  lastDrill:
+                    description: Last restore of the newest moment that gave the ensemble's
+                      tree.
+                    properties:
+                      durationSeconds:
+                        description: How long it took, rounded up.
+                        format: int64
+                        type: integer
+                      time:
+                        description: Time at which it ended.
+                        format: date-time
+                        type: string
+                      zxid:
+                        description: Last restored transaction.
+                        type: string
+                    required:
+                    - durationSeconds
+                    - time
+                    - zxid
+                    type: object
                   lastSnapshot:
                     description: Time of the newest snapshot in the archive.
                     format: date-time
@@ -4939,7 +5001,7 @@ spec:
                     format: date-time
                     type: string
                   verification:
-                    description: Last check that the archive can be restored.
+                    description: Last check of the archive's objects.
                     properties:
                       error:
                         description: Why the check failed. Unset if it passed.
@@ -5163,6 +5225,9 @@ spec:
                   at:
                     description: The requested moment.
                     type: string
+                  credentials:
+                    description: Whether that archive had sealed credentials, by `backup.sealingKeySecretRef`.
+                    type: boolean
                   rebuilt:
                     description: Whether it was the ensemble's own archive, by `backup.restorePolicy`.
                     type: boolean
@@ -5617,7 +5682,7 @@ spec:
           spec:
             description: |-
               Request to archive a snapshot now. The archive records the name, so a later resource of the same
-              name stands for the same moment.
+              name stands for the same moment. The snapshot stays until `kubectl zk archive delete-backup`.
             properties:
               clusterRef:
                 description: A ZooKeeperCluster with `spec.backup`, in the same namespace.
@@ -5664,7 +5729,7 @@ spec:
                   encryptionKeySecretRef:
                     description: |-
                       Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
-                      cannot be restored. Defaults to no encryption.
+                      cannot be restored.
                     properties:
                       key:
                         description: Key of the entry.
@@ -5727,7 +5792,7 @@ spec:
               conditions:
                 description: |-
                   Ready: the snapshot is in the archive. Its reason is Pending, Running, Completed or Failed.
-                  The last two are final. Stalled: the backup has failed.
+                  A completed backup fails if the archive loses it. Stalled: the backup has failed.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -5855,13 +5920,14 @@ spec:
   - expression: object.spec.config.all(key, !(key.lowerAscii() in ['digestauthenticationprovider.digestalg',
       'digestauthenticationprovider.superdigest', 'digestauthenticationprovider.superdigestfile',
       'x509authenticationprovider.usersonly', 'admin.enableserver', 'admin.serveraddress',
-      'admin.serverport', 'archive.credentialsdir', 'archive.encryptionkeyfile', 'archive.endpoint',
-      'archive.region', 'archive.retaincount', 'archive.retaindays', 'archive.standby',
-      'archive.url', 'clientport', 'clientportaddress', 'datadir', 'datalogdir', 'db.autocreate',
-      'dynamicconfigfile', 'electionalg', 'enforce.auth.enabled', 'enforce.auth.schemes',
-      'java.security.auth.login.config', 'java.security.krb5.realm', 'kerberos.memberpattern',
-      'kerberos.ownerprincipals', 'kerberos.removehostfromprincipal', 'kerberos.removerealmfromprincipal',
-      'loglevel', 'metricsprovider.classname', 'metricsprovider.httphost', 'metricsprovider.httpport',
+      'admin.serverport', 'archive.allowunencrypted', 'archive.credentialsdir', 'archive.encryptionkeyfile',
+      'archive.endpoint', 'archive.region', 'archive.retaincount', 'archive.retaindays',
+      'archive.sealedfile', 'archive.standby', 'archive.url', 'clientport', 'clientportaddress',
+      'datadir', 'datalogdir', 'db.autocreate', 'dynamicconfigfile', 'electionalg',
+      'enforce.auth.enabled', 'enforce.auth.schemes', 'java.security.auth.login.config',
+      'java.security.krb5.realm', 'kerberos.memberpattern', 'kerberos.ownerprincipals',
+      'kerberos.removehostfromprincipal', 'kerberos.removerealmfromprincipal', 'loglevel',
+      'metricsprovider.classname', 'metricsprovider.httphost', 'metricsprovider.httpport',
       'peertype', 'quorumlistenonallips', 'reconfigenabled', 'sasl.serverconfig',
       'sasl.usersfile', 'security.auth_to_local', 'sessionrequireclientsaslauth',
       'skipreconfigacl', 'standaloneenabled']))
@@ -6337,9 +6403,12 @@ spec:
       object.?metadata.?annotations[?'zookeeper.ensemble.dev/operator'].orValue(null) != variables.old.?metadata.?annotations[?'zookeeper.ensemble.dev/operator'].orValue(null) ? 'zookeeper.ensemble.dev/operator' : '',
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : '',
+      object.?spec.?backup.?allowUnencrypted.orValue(null) != variables.old.?spec.?backup.?allowUnencrypted.orValue(null) ? 'spec.backup.allowUnencrypted' : '',
       object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
+      object.?spec.?backup.?restoreBranch.orValue(null) != variables.old.?spec.?backup.?restoreBranch.orValue(null) ? 'spec.backup.restoreBranch' : '',
       object.?spec.?backup.?restorePolicy.orValue(null) != variables.old.?spec.?backup.?restorePolicy.orValue(null) ? 'spec.backup.restorePolicy' : '',
       object.?spec.?backup.?retention.orValue(null) != variables.old.?spec.?backup.?retention.orValue(null) ? 'spec.backup.retention' : '',
+      object.?spec.?backup.?sealingKeySecretRef.orValue(null) != variables.old.?spec.?backup.?sealingKeySecretRef.orValue(null) ? 'spec.backup.sealingKeySecretRef' : '',
       object.?spec.?compatibility.orValue(null) != variables.old.?spec.?compatibility.orValue(null) ? 'spec.compatibility' : '',
       object.?spec.?config.orValue(null) != variables.old.?spec.?config.orValue(null) ? 'spec.config' : '',
       object.?spec.?image.orValue(null) != variables.old.?spec.?image.orValue(null) ? 'spec.image' : '',
@@ -6387,8 +6456,11 @@ spec:
       object.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) != variables.old.?metadata.?labels[?'zookeeper.ensemble.dev/serves'].orValue(null) ? 'zookeeper.ensemble.dev/serves' : '',
       object.?spec.?adopt.orValue(null) != variables.old.?spec.?adopt.orValue(null) ? 'spec.adopt' : '',
       object.?spec.?auth.orValue(null) != variables.old.?spec.?auth.orValue(null) ? 'spec.auth' : '',
+      object.?spec.?backup.?allowUnencrypted.orValue(null) != variables.old.?spec.?backup.?allowUnencrypted.orValue(null) ? 'spec.backup.allowUnencrypted' : '',
       object.?spec.?backup.?destination.orValue(null) != variables.old.?spec.?backup.?destination.orValue(null) ? 'spec.backup.destination' : '',
+      object.?spec.?backup.?restoreBranch.orValue(null) != variables.old.?spec.?backup.?restoreBranch.orValue(null) ? 'spec.backup.restoreBranch' : '',
       object.?spec.?backup.?restorePolicy.orValue(null) != variables.old.?spec.?backup.?restorePolicy.orValue(null) ? 'spec.backup.restorePolicy' : '',
+      object.?spec.?backup.?sealingKeySecretRef.orValue(null) != variables.old.?spec.?backup.?sealingKeySecretRef.orValue(null) ? 'spec.backup.sealingKeySecretRef' : '',
       object.?spec.?compatibility.orValue(null) != variables.old.?spec.?compatibility.orValue(null) ? 'spec.compatibility' : '',
       object.?spec.?metadata.orValue(null) != variables.old.?spec.?metadata.orValue(null) ? 'spec.metadata' : '',
       object.?spec.?overrides.?clientService.orValue(null) != variables.old.?spec.?overrides.?clientService.orValue(null) ? 'spec.overrides.clientService' : '',

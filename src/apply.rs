@@ -170,7 +170,12 @@ impl Writer {
             // Afterwards, because a restart fails if its pod has changed.
             (action, self.refresh_users(&cluster.namespace, &plan.users).await)
         };
-        let archive = self.command_archivers(resource, observed, tls, &plan.archiving.commands);
+        let archive = async {
+            let sent =
+                self.command_archivers(resource, observed, tls, &plan.archiving.commands).await;
+            self.write_drill(cluster, plan.archiving.drill.as_ref()).await;
+            sent
+        };
         let others = Box::pin(futures::future::join(objects, archive));
         let nodes = self.write_nodes(observation, &plan.shared_nodes.writes);
 

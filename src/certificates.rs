@@ -113,6 +113,27 @@ impl CertificateFiles {
         Some(file.as_str())
     }
 
+    /// The files of the issuer and of its successor.
+    pub(crate) fn authorities_of(&self, usage: CertificateUse) -> BTreeMap<String, String> {
+        let names = [false, true].map(|is_next| usage.authority_file(is_next)).into_iter();
+        names
+            .filter_map(|name| Some((name.clone(), self.authorities.get(&name)?.clone())))
+            .collect()
+    }
+
+    /// Replaces the authorities by those of [`CertificateFiles::authorities_of`], and trusts no others.
+    pub(crate) fn replace_authorities(
+        &mut self,
+        usage: CertificateUse,
+        files: &BTreeMap<String, String>,
+    ) {
+        for name in [false, true].map(|is_next| usage.authority_file(is_next)) {
+            self.authorities.remove(&name);
+            self.authorities.extend(files.get(&name).map(|file| (name, file.clone())));
+        }
+        self.publish(usage, Vec::new());
+    }
+
     /// The members' key and certificate.
     pub fn certificate(&self, usage: CertificateUse) -> Option<&str> {
         self.members.get(&usage.key_file()).map(String::as_str)

@@ -10,6 +10,7 @@ pub use zabra_api as crd;
 use zabra_api::reasons;
 mod error_text;
 mod hex;
+mod sealing;
 pub mod spec;
 
 // Decisions. They are pure, except that `certificates` generates keys.

@@ -406,3 +406,24 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperArchiveVerificationFailed", name="bad", severity="warning"}', value: 1}
+  - name: ArchiveForked
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'archive_forked{job="zookeeper-members", name="good"}', values: '0x60'}
+      - {series: 'archive_forked{job="zookeeper-members", name="bad"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperArchiveForked", name="bad", severity="warning"}', value: 1}
+  - name: ArchiveDrillOld
+    interval: 4m
+    input_series:
+      - {series: 'archive_drill_timestamp_seconds{job="zookeeper-members", name="good"}', values: '0x360 86400x400'}
+      - {series: 'archive_drill_timestamp_seconds{job="zookeeper-members", name="bad"}', values: '0x760'}
+    promql_expr_test:
+      - expr: count by (alertname, name, severity) (ALERTS{alertname="ZooKeeperArchiveDrillOld", alertstate="firing"})
+        eval_time: 50h
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperArchiveDrillOld", name="bad", severity="warning"}', value: 1}

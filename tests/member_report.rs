@@ -35,7 +35,7 @@ fn the_reports_of_a_standby_a_failing_archiver_and_a_completed_backup_are_unders
 
     send("POST", "/commands/backup?name=now");
     let backup = wait_for("a backup in a working archive", LIMIT, || {
-        let archive = report().archive.filter(|archive| archive.active && archive.can_continue)?;
+        let archive = report().archive.filter(|archive| archive.active)?;
         let backup = archive.backup("now")?.clone();
         archive.restorable.and(archive.newest_snapshot).and(archive.lag_seconds)?;
         (backup.state == BackupState::Completed).then_some(backup)

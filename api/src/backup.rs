@@ -22,6 +22,16 @@ pub struct Backup {
     /// Where the archive is written. Each ensemble needs its own. A change restarts the members one
     /// at a time.
     pub destination: ArchiveLocation,
+    /// Lets a new archive in object storage begin without `destination.encryptionKeySecretRef`. Whoever
+    /// reads the bucket can then read all znodes. An existing archive continues without this field. A
+    /// change restarts the members one at a time.
+    #[serde(rename = "allowUnencrypted", skip_serializing_if = "Option::is_none")]
+    pub allows_unencrypted: Option<bool>,
+    /// Entry of a Secret (by default `key`) with at least 32 random bytes. The operator seals the generated
+    /// passwords and the clients' CA with it for the archive, and a rebuild brings them back. No pod
+    /// mounts it. Setting or removing it restarts the members one at a time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sealing_key_secret_ref: Option<SecretKeyRef>,
     /// When a snapshot is archived, as a cron expression of five fields in UTC. Transactions are
     /// archived all the time. A change restarts no member. Defaults to `0 3 * * *`.
     #[schemars(length(min = 1, max = 128))]
@@ -34,6 +44,11 @@ pub struct Backup {
     /// What a new ensemble does if the destination has data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
+    /// The branch from which to rebuild if the archive has a fork. The condition Degraded names the
+    /// branches. A change restarts the members one at a time.
+    #[schemars(regex(pattern = "^[0-9a-f]{16}$"))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore_branch: Option<String>,
 }
 
 /// What an ensemble without volumes of an earlier one does at its creation if the destination has data.
@@ -72,7 +87,7 @@ pub struct ArchiveLocation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<NameRef>,
     /// Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
-    /// cannot be restored. Defaults to no encryption.
+    /// cannot be restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption_key_secret_ref: Option<SecretKeyRef>,
     /// PersistentVolumeClaim in the same namespace that contains the archive. All members mount a
@@ -112,6 +127,10 @@ pub struct RestoreFrom {
     #[x_kube(validation = rules::moment_is_valid())]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
+    /// The branch to restore if the archive has a fork. The condition Degraded names the branches.
+    #[schemars(regex(pattern = "^[0-9a-f]{16}$"))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub branch: Option<String>,
     /// Versions of the nodes that were written after the restored moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub versions: Option<RestoredVersions>,
@@ -136,6 +155,9 @@ pub struct RestoredFrom {
     /// Whether it was the ensemble's own archive, by `backup.restorePolicy`.
     #[serde(rename = "rebuilt", skip_serializing_if = "Option::is_none")]
     pub is_rebuild: Option<bool>,
+    /// Whether that archive had sealed credentials, by `backup.sealingKeySecretRef`.
+    #[serde(rename = "credentials", skip_serializing_if = "Option::is_none")]
+    pub has_credentials: Option<bool>,
     /// The requested moment.
     pub at: String,
     /// Last restored transaction.
@@ -189,9 +211,24 @@ pub struct ArchiveStatus {
     /// Time of the newest snapshot in the archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_snapshot: Option<Time>,
-    /// Last check that the archive can be restored.
+    /// Last check of the archive's objects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,
+    /// Last restore of the newest moment that gave the ensemble's tree.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_drill: Option<Drill>,
+}
+
+/// Restore of the newest moment that gave the ensemble's tree.
+#[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Drill {
+    /// Time at which it ended.
+    pub time: Time,
+    /// How long it took, rounded up.
+    pub duration_seconds: i64,
+    /// Last restored transaction.
+    pub zxid: String,
 }
 
 /// Period that cannot be restored.
@@ -203,7 +240,7 @@ pub struct ArchiveGap {
     pub to: Time,
 }
 
-/// Check that an archive can be restored.
+/// Check of an archive's objects.
 #[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
 pub struct Verification {
     /// Time of the check.
@@ -215,7 +252,7 @@ pub struct Verification {
 
 custom_resource! {
     /// Request to archive a snapshot now. The archive records the name, so a later resource of the same
-    /// name stands for the same moment.
+    /// name stands for the same moment. The snapshot stays until `kubectl zk archive delete-backup`.
     #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
     #[kube(
         version = "v1beta1",
@@ -295,7 +332,7 @@ pub struct ZooKeeperBackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Ready: the snapshot is in the archive. Its reason is Pending, Running, Completed or Failed.
-    /// The last two are final. Stalled: the backup has failed.
+    /// A completed backup fails if the archive loses it. Stalled: the backup has failed.
     #[schemars(schema_with = "conditions")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conditions: Option<Vec<Condition>>,

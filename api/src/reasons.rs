@@ -169,6 +169,12 @@ named_enum! {
         ArchiveLagging,
         /// The last check of the archive failed.
         VerificationFailed,
+        /// Another history is archived at the same URL, and nobody has chosen one.
+        ArchiveForked,
+        /// The last restore for a test failed.
+        DrillFailed,
+        /// The condition ContinuousArchiving has been False for a quarter of an hour.
+        BackupFailing,
     }
 }
 
@@ -275,6 +281,10 @@ named_enum! {
         CertificateProblem,
         /// Expired data of the archive cannot be deleted.
         ArchiveGrowing,
+        /// No restore for a test has passed for two days.
+        DrillOverdue,
+        /// Credentials cannot be sealed for the archive, or a rebuild has not brought them back.
+        CredentialsNotKept,
         /// The operator may not read the ZooKeeperUsers of a namespace.
         NamespaceUnreadable,
         /// The operator cannot parse a ZooKeeperUser.

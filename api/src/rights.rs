@@ -72,10 +72,14 @@ const CLUSTER: Rules = &[
     // It names Secrets, and decides who gets at the data, as the superuser's password does.
     (Path("spec.auth"), &[READ_SECRETS]),
     // Without a Secret, an archive is reached by the pod's identity or by a volume.
+    (Path("spec.backup.allowUnencrypted"), &[PODS, READ_SECRETS]),
     (Path("spec.backup.destination"), &[PODS, READ_SECRETS]),
+    (Path("spec.backup.restoreBranch"), &[PODS, READ_SECRETS]),
     (Path("spec.backup.restorePolicy"), &[PODS, READ_SECRETS]),
     (Path("spec.backup.retention"), &[PODS]),
     (Path("spec.backup.schedule"), &[]),
+    // Whoever knows the key gets the passwords and the CA.
+    (Path("spec.backup.sealingKeySecretRef"), &[PODS, READ_SECRETS]),
     // It can turn off access lists.
     (Path("spec.compatibility"), &[PODS, READ_SECRETS]),
     // Some keys name files of the pod, or a superuser.

@@ -10,7 +10,7 @@ use kube::core::{Message, Rule};
 pub const LIFETIME_DAYS_MAX: i32 = 365;
 
 /// zoo.cfg keys that the operator sets.
-pub const RESERVED_KEYS: [&str; 43] = [
+pub const RESERVED_KEYS: [&str; 45] = [
     "DigestAuthenticationProvider.digestAlg",
     "DigestAuthenticationProvider.superDigest",
     "DigestAuthenticationProvider.superDigestFile",
@@ -18,12 +18,14 @@ pub const RESERVED_KEYS: [&str; 43] = [
     "admin.enableServer",
     "admin.serverAddress",
     "admin.serverPort",
+    "archive.allowUnencrypted",
     "archive.credentialsDir",
     "archive.encryptionKeyFile",
     "archive.endpoint",
     "archive.region",
     "archive.retainCount",
     "archive.retainDays",
+    "archive.sealedFile",
     "archive.standby",
     "archive.url",
     "clientPort",

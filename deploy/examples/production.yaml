@@ -3,7 +3,8 @@
 #
 # Before you apply it:
 # - Replace the user, the namespaces and the bucket, and choose storage classes that encrypt.
-# - Create the Secrets archive-credentials and archive-key: see docs/operate/backup.md.
+# - Create the Secrets archive-credentials, archive-key and sealing-key: see docs/operate/backup.md
+#   and docs/operate/rebuild.md.
 # - Use a namespace of its own: whoever may read Secrets or create pods there is the superuser.
 apiVersion: zookeeper.ensemble.dev/v1beta1
 kind: ZooKeeperCluster
@@ -41,8 +42,9 @@ spec:
           matchLabels: {kubernetes.io/metadata.name: monitoring}
 
   backup:
-    # After the loss of all volumes, this manifest restores the archive.
+    # After the loss of all volumes, this manifest restores the archive, with the passwords and CAs.
     restorePolicy: IfPresent
+    sealingKeySecretRef: {name: sealing-key}
     destination:
       url: s3://my-bucket/production
       region: eu-central-1

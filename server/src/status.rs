@@ -157,6 +157,9 @@ pub(crate) struct MemberStatus {
     pub(crate) heartbeat: Instant,
     /// When it last began to serve.
     pub(crate) serving_since: Instant,
+    /// The tree's last transaction when it last changed its state while it was synchronised. Once it
+    /// has stopped, no client has seen a later one here.
+    pub(crate) last_served: Option<Zxid>,
     /// On the leader: syncs and revalidations that wait for a quorum.
     pub(crate) pending_syncs: usize,
     /// Bytes of the committed transactions that are kept in memory for learners.
@@ -192,6 +195,7 @@ impl Default for MemberStatus {
             syncing_from: None,
             heartbeat: Instant::now(),
             serving_since: Instant::now(),
+            last_served: None,
             pending_syncs: 0,
             commit_log_bytes: 0,
             observation: None,

@@ -5,10 +5,11 @@ use crate::crd::names::ANNOTATION_TAKEN_AT;
 use crate::crd::{ZooKeeperBackup, ZooKeeperCluster};
 use crate::members::tls::OperatorTls;
 use crate::members::zookeeper::EnsembleError;
+use crate::objects::DesiredObject;
 use crate::plan::Observed;
 use crate::plan::archive::ArchiveCommand;
 use crate::reasons::EventReason;
-use crate::spec::ClusterMember;
+use crate::spec::{ClusterMember, ValidCluster};
 use kube::ResourceExt;
 use kube::api::{Api, Patch};
 use serde_json::json;
@@ -28,6 +29,16 @@ impl Writer {
         let written = backups.patch(&name, &patch_params(), &Patch::Merge(patch)).await;
         write_outcome(written.map(drop))
             .map_err(write_error(format!("annotate the ZooKeeperBackup {namespace}/{name}")))
+    }
+
+    /// A policy may refuse the CronJob. That must stop nothing else, so a later pass tries again, and the
+    /// status says in time that no drill passes.
+    pub(super) async fn write_drill(&self, cluster: &ValidCluster, drill: Option<&DesiredObject>) {
+        if let Some(drill) = drill
+            && let Err(error) = self.write_object(&cluster.namespace, drill).await
+        {
+            tracing::warn!(namespace = cluster.namespace, name = cluster.name, %error, "cannot write the CronJob of the drill");
+        }
     }
 
     /// Sends the commands in order, until one fails.

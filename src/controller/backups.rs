@@ -6,12 +6,21 @@ use crate::crd::names::ANNOTATION_TAKEN_AT;
 use crate::crd::{ZooKeeperBackup, ZooKeeperBackupStatus, ZooKeeperCluster};
 use crate::observe::{Observation, ObserveError, observe, read_cluster};
 use crate::plan::archive::ArchiveCommand;
+use crate::plan::observed::timestamp;
 use crate::reasons::BackupReason;
+use crate::spec::parse_zxid;
 use crate::status::{BackupProgress, backup_reason, backup_status};
+use k8s_openapi::jiff::SignedDuration;
 use kube::ResourceExt;
 use std::time::Duration;
 use zk_admin_api::archive::{BackupReport, BackupState};
-use zk_protocol::ids::WallMs;
+use zk_protocol::ids::{WallMs, Zxid};
+
+/// The archiving member checks the backups every few hours.
+const COMPLETED_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// A verification that ends so soon after a backup may have begun before it.
+const MARGIN: SignedDuration = SignedDuration::from_hours(1);
 
 fn pending(message: impl Into<String>) -> BackupProgress {
     BackupProgress::Pending(message.into())
@@ -30,7 +39,9 @@ fn delay(status: Option<&ZooKeeperBackupStatus>) -> Option<Duration> {
     match backup_reason(status) {
         BackupReason::Pending => Some(CHECK_INTERVAL),
         BackupReason::Running => Some(SLOW_POLL_INTERVAL),
-        BackupReason::Completed | BackupReason::Failed => None,
+        BackupReason::Completed => Some(COMPLETED_CHECK_INTERVAL),
+        // One that was completed returns if its archive does.
+        BackupReason::Failed => status?.completion_time.as_ref().map(|_| COMPLETED_CHECK_INTERVAL),
     }
 }
 
@@ -45,20 +56,57 @@ impl Operator {
         }
         let (namespace, name) =
             (backup.namespace().unwrap_or_default(), &backup.spec.cluster_ref.name);
-        let progress = match read_cluster(&self.client, &namespace, name).await? {
-            Some(resource) => {
-                if self.other_operators.responsible_namespace(&resource).await.is_some() {
-                    return Ok(Some(CHECK_INTERVAL));
-                }
-                self.request_backup(&resource, backup).await?
-            }
-            None => pending(format!("there is no ZooKeeperCluster {namespace}/{name}")),
+        let resource = read_cluster(&self.client, &namespace, name).await?;
+        if let Some(resource) = &resource
+            && self.other_operators.responsible_namespace(resource).await.is_some()
+        {
+            return Ok(Some(CHECK_INTERVAL));
+        }
+        let completed = backup.status.as_ref().filter(|status| status.completion_time.is_some());
+        let progress = match (&resource, completed) {
+            (Some(resource), None) => self.request_backup(resource, backup).await?,
+            (None, None) => pending(format!("there is no ZooKeeperCluster {namespace}/{name}")),
+            (_, Some(completed)) => match self.check_backup(resource.as_ref(), completed).await {
+                Some(progress) => progress,
+                None => return Ok(Some(COMPLETED_CHECK_INTERVAL)),
+            },
         };
         let status = backup_status(backup, (self.clock)(), progress);
         if backup.status.as_ref() != Some(&status) {
             self.writer.write_status(backup, &status).await?;
         }
         Ok(delay(Some(&status)))
+    }
+
+    /// Compares a backup that was completed with the named backups of its archive. None if no member
+    /// knows those.
+    async fn check_backup(
+        &self,
+        resource: Option<&ZooKeeperCluster>,
+        status: &ZooKeeperBackupStatus,
+    ) -> Option<BackupProgress> {
+        let Observation { cluster, observed, .. } =
+            observe(&self.reader, &self.settings, resource?).await.ok()?;
+        let member = cluster.member_of_pod(observed.archive_status()?.member.as_ref()?)?;
+        let report = observed.archive(member.id)?;
+        let is_same_archive = observed.has_destination(&cluster, &member.pod)
+            && cluster.backup.as_ref().map(|backup| &backup.destination) == status.archive.as_ref();
+        // The member may not have listed the archive since.
+        let is_checked = timestamp(report.verification.as_ref()?.time)
+            .duration_since(status.completion_time.as_ref()?.0)
+            > MARGIN;
+        let zxid = Zxid(parse_zxid(status.zxid.as_ref()?)?);
+
+        let status = Box::new(status.clone());
+        match report.named_backups.as_ref()?.contains(&zxid) {
+            _ if !is_same_archive => None,
+            true => Some(BackupProgress::Reported(status, BackupReason::Completed, None)),
+            false => is_checked.then(|| {
+                let message =
+                    "the archive no longer has this backup: it was deleted, lost or damaged";
+                BackupProgress::Reported(status, BackupReason::Failed, Some(message.to_owned()))
+            }),
+        }
     }
 
     /// Requests the backup unless a member reports it. So it is repeated if the archiver changes.

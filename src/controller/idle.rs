@@ -176,6 +176,7 @@ impl Operator {
             plan.archiving.member.as_ref().and_then(|member| observed.archive(member.id));
         // A failing archiver is replaced after some time, without any change of its report.
         let is_archive_unsettled = !plan.archiving.commands.is_empty()
+            || plan.archiving.drill.is_some()
             || archiver.is_some_and(|report| report.error.is_some() || report.lags());
         // These are reported after some time, without any change of an object.
         let awaits_timeout = observed.pods.values().any(|pod| !pod.ready)

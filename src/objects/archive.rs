@@ -1,5 +1,6 @@
 //! How a pod reaches archives: volumes, keys of zoo.cfg, and arguments of `init`.
 
+use super::config_map::SEALED_FILE;
 use crate::crd::backup::ArchiveLocation;
 use crate::spec::{EffectiveCluster, ValidBackup, ValidRestore};
 use k8s_openapi::api::core::v1::{
@@ -48,10 +49,24 @@ pub(super) fn write_settings(backup: &ValidBackup, mut line: impl FnMut(&str, &d
     for Setting { key, value, .. } in settings(DESTINATION, &backup.destination) {
         line(&format!("archive.{key}"), &value);
     }
+    if backup.allows_unencrypted {
+        line("archive.allowUnencrypted", &true);
+    }
+    if backup.sealing_key.is_some() {
+        line("archive.sealedFile", &format_args!("/conf/{SEALED_FILE}"));
+    }
     line("archive.retainDays", &backup.retain_days);
     line("archive.retainCount", &backup.retain_count);
     // The operator chooses the member that archives.
     line("archive.standby", &true);
+}
+
+/// The arguments of `zabra archive` for the destination, in a container with the server's mounts.
+pub(super) fn arguments(backup: &ValidBackup) -> impl Iterator<Item = String> {
+    settings(DESTINATION, &backup.destination).map(|Setting { key, option, value }| match key {
+        "url" => value,
+        _ => format!("--{option}={value}"),
+    })
 }
 
 /// Gives `init` the archive to restore, and the server the archive to write. Returns their volumes.
@@ -61,7 +76,7 @@ pub(super) fn attach(
     server: &mut Container,
 ) -> Vec<Volume> {
     let mut volumes = Vec::new();
-    if let Some(ValidRestore { archive, at, keeps_versions }) = &cluster.restore_from {
+    if let Some(ValidRestore { archive, at, keeps_versions, .. }) = &cluster.restore_from {
         let command = init.command.get_or_insert_default();
         for Setting { option, value, .. } in settings(SOURCE, archive) {
             command.push(format!("--restore-{option}={value}"));
@@ -80,7 +95,15 @@ pub(super) fn attach(
     let command = init.command.get_or_insert_default();
     if cluster.restores_if_present() {
         command.push("--restore-if-present".to_owned());
+        // Its `backupRef` names no completed backup.
+        if cluster.spec.restore_from.is_some() && cluster.restore_from.is_none() {
+            command.push("--restore-required".to_owned());
+        }
     }
+    let of_rebuild = cluster.backup.as_ref().and_then(|backup| backup.restore_branch.as_ref());
+    let branch =
+        of_rebuild.or(cluster.restore_from.as_ref().and_then(|restore| restore.branch.as_ref()));
+    command.extend(branch.map(|branch| format!("--restore-branch={branch}")));
     if cluster.restore_from.is_some() || cluster.backup.is_some() {
         command.push("--restore-report=/dev/termination-log".to_owned());
     }

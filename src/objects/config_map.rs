@@ -32,6 +32,9 @@ pub(crate) const FORMED_FILE: &str = "formed";
 /// The file with the consent to a recovery of the quorum, and its time.
 pub(crate) const RECOVERY_FILE: &str = "recovery";
 
+/// The file with the sealed credentials, which the archiving member uploads.
+pub(crate) const SEALED_FILE: &str = "sealed-credentials";
+
 /// The key with which an adoption keeps Apache's passwords of sessions. Its removal waits for the next
 /// restart, so that the end of an adoption causes no outage of an only member. `spec.config` can't
 /// have the prefix.
@@ -79,6 +82,7 @@ pub(super) fn config_map(cluster: &EffectiveCluster, context: &BuildContext<'_>)
             .into_iter()
             .chain(formed)
             .chain(recovery)
+            .chain(context.sealed_credentials.clone().map(|text| (SEALED_FILE, text)))
             .chain(cluster.constraints.adoption_id.clone().map(|id| (ADOPTION_ID_FILE, id)))
             .chain(cluster.kerberos.is_some().then(kerberos::jaas_file))
             .map(|(file, text)| (file.to_owned(), text))

@@ -7,6 +7,7 @@ mod cert_manager;
 mod certificates;
 mod config_map;
 mod discovery;
+mod drill;
 mod hash;
 mod kerberos;
 mod merge;
@@ -24,9 +25,11 @@ mod user_secret;
 pub(crate) use cert_manager::certificate;
 pub(crate) use certificates::certificate_secrets;
 pub(crate) use config_map::{
-    BOOTSTRAP_FILE, EmptyDiskVoters, FORMED_FILE, RECOVERY_FILE, RENDERED_FILE, ZOO_CFG_FILE,
+    BOOTSTRAP_FILE, EmptyDiskVoters, FORMED_FILE, RECOVERY_FILE, RENDERED_FILE, SEALED_FILE,
+    ZOO_CFG_FILE,
 };
 pub use config_map::{peer_login_in, peer_tls_in, zoo_cfg};
+pub(crate) use drill::drill;
 pub(crate) use hash::short_hash;
 pub(crate) use kerberos::stored_keytab;
 pub(crate) use network_policy::NetworkAccess;
@@ -104,6 +107,8 @@ pub enum Kind {
     Certificate,
     /// What an adoption has found. A Secret, because the source's pod template may contain passwords.
     AdoptionSecret,
+    /// Restores the archive every day, for a test.
+    Drill,
 }
 
 impl Kind {
@@ -161,6 +166,7 @@ impl Kind {
             }
             Self::NetworkPolicy => ("networking.k8s.io", "NetworkPolicy", "networkpolicies"),
             Self::StatefulSet(_) => ("apps", "StatefulSet", "statefulsets"),
+            Self::Drill => ("batch", "CronJob", "cronjobs"),
             Self::Certificate => ("cert-manager.io", "Certificate", "certificates"),
         };
         ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, "v1", kind), plural)
@@ -188,6 +194,11 @@ impl Kind {
             Self::CertificateSecret => format!("{cluster}-certificates"),
             Self::BindingSecret => format!("{cluster}-binding"),
             Self::AdoptionSecret => format!("{cluster}-adoption"),
+            // The name of a CronJob has at most 52 characters.
+            Self::Drill if cluster.len() > 46 => {
+                format!("{cluster:.40}{:.6}-drill", short_hash(cluster.as_bytes()))
+            }
+            Self::Drill => format!("{cluster}-drill"),
             Self::UserSecret => user_secret_prefix(cluster),
             Self::Certificate => format!("{cluster}-tls"),
             // A name that nobody chooses for a policy for clients.
@@ -288,6 +299,8 @@ pub(crate) struct BuildContext<'a> {
     pub had_quorum: bool,
     /// The text about the last recovery of the quorum, for the ConfigMap.
     pub recovery: Option<String>,
+    /// The credentials for the archive, sealed.
+    pub sealed_credentials: Option<String>,
     /// The members that get or keep a pod.
     pub members: &'a [ClusterMember],
     /// The members' names that pods of another controller hold.
@@ -362,6 +375,7 @@ pub(crate) fn desired_objects(
             Kind::MemberService(..)
             | Kind::UserSecret
             | Kind::Certificate
+            | Kind::Drill
             | Kind::AdoptionSecret => continue,
             Kind::BindingSecret => {
                 // The connect strings list these Services.

@@ -35,11 +35,14 @@ pub(super) const AUTH_DIRECTORY: &str = "/auth";
 const CERTIFICATE_VOLUME: &str = "certificates";
 /// The directory with the members' certificates.
 pub(super) const CERTIFICATE_DIRECTORY: &str = "/certificates";
+/// The volumes of the template that only a member needs.
+pub(super) const MEMBER_VOLUMES: [&str; 4] =
+    [CONFIG_VOLUME, AUTH_VOLUME, CERTIFICATE_VOLUME, DATA_VOLUME];
 /// How long a stopping member still serves at least. Its readiness probe has to fail twice, and
 /// kube-proxy reacts within a second.
 const PRE_STOP_SECONDS_MIN: i64 = 4;
-/// The part of the grace period that is reserved for the shutdown itself.
-const SHUTDOWN_SECONDS: i64 = 10;
+/// The part of the grace period that is reserved for the shutdown itself, with the last upload.
+const SHUTDOWN_SECONDS: i64 = 15;
 /// The path of the readiness probe. It returns 200 only while the member serves in a quorum.
 pub(crate) const READY_PATH: &str = "/ready";
 /// The name of the init container.

@@ -164,6 +164,7 @@ pub(crate) async fn observe(
         mut secrets,
         (certificate, cert_manager),
         isolated_pods,
+        drill,
     ) = futures::try_join!(
         try_join_all(others.map(|kind| read_object(client, cluster, kind))),
         read_services(client, cluster),
@@ -172,9 +173,11 @@ pub(crate) async fn observe(
         read_secrets(client, cluster),
         read_certificate(client, cluster),
         read_policies(client, cluster),
+        read_drill(client, cluster, status.is_some_and(|status| status.backup.is_some())),
     )?;
     check_expansion(client, cluster, &mut claims).await;
-    let all = others.into_iter().flatten().chain(services).chain(certificate).chain(sets);
+    let all =
+        others.into_iter().flatten().chain(services).chain(certificate).chain(drill).chain(sets);
     let (objects, foreign) = split_by_owner(cluster, all)?;
 
     if let Some(rendered) = &objects.config.rendered {
@@ -317,6 +320,23 @@ async fn read_object(
         .await
         .map_err(read_error(kind.describe(cluster)))?;
     Ok(object.map(|object| (kind, live_object(&object))))
+}
+
+/// Reads the CronJob of a cluster that has or `had_backup`. No repair may depend on the right to do so.
+async fn read_drill(
+    client: &Client,
+    cluster: &ValidCluster,
+    had_backup: bool,
+) -> Result<Option<(Kind, LiveObject)>, ObserveError> {
+    if cluster.backup.is_none() && !had_backup {
+        return Ok(None);
+    }
+    match read_object(client, cluster, Kind::Drill).await {
+        Err(ObserveError::Read { source, .. }) if matches!(&*source, kube::Error::Api(status) if status.code == 403) => {
+            Ok(None)
+        }
+        read => read,
+    }
 }
 
 /// Reads the Certificate that the operator requests from cert-manager. Most clusters need none, so

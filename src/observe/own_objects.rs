@@ -8,7 +8,7 @@ use crate::crd::names::{
 };
 use crate::objects::{
     BOOTSTRAP_FILE, FORMED_FILE, Kind, READY_PATH, RECOVERY_FILE, RENDERED_FILE, RenderedConfig,
-    ZOO_CFG_FILE, peer_login_in, peer_tls_in, to_json,
+    SEALED_FILE, ZOO_CFG_FILE, peer_login_in, peer_tls_in, to_json,
 };
 use crate::plan::membership::Membership;
 use crate::plan::own_objects::{
@@ -136,6 +136,7 @@ fn stored_config(config_map: ConfigMap) -> Result<StoredConfig, Unreadable> {
         peer_tls: file(ZOO_CFG_FILE).map(peer_tls_in),
         peer_login: file(ZOO_CFG_FILE).map(peer_login_in),
         changed: last_change(&config_map.metadata),
+        sealed_credentials: file(SEALED_FILE).map(str::to_owned),
         had_quorum: file(FORMED_FILE).is_some(),
         rendered: stored::parse(files, RENDERED_FILE, RenderedConfig::parse)?,
         recovery: stored::parse(files, RECOVERY_FILE, |text| {

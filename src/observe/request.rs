@@ -49,7 +49,7 @@ pub(super) async fn resolve_backup(
     client: &Client,
     mut cluster: RequestedCluster,
 ) -> Result<RequestedCluster, ObserveError> {
-    let Some(RestoreFrom { backup_ref: Some(reference), versions, .. }) =
+    let Some(RestoreFrom { backup_ref: Some(reference), versions, branch, .. }) =
         &cluster.spec.restore_from
     else {
         return Ok(cluster);
@@ -58,24 +58,29 @@ pub(super) async fn resolve_backup(
     let namespace = &cluster.namespace;
     let name = &reference.name;
     let status = read_backup(client, namespace, name).await?.and_then(|backup| backup.status);
-    if backup_reason(status.as_ref()) == BackupReason::Failed {
-        return Err(
-            invalid(format!("the ZooKeeperBackup {name} has failed: correct restoreFrom")).into()
-        );
-    }
-    let completed = status.filter(|status| backup_reason(Some(status)) == BackupReason::Completed);
-    let Some((archive, zxid)) = completed.and_then(|status| status.archive.zip(status.zxid)) else {
-        let message = format!(
-            "there is no completed ZooKeeperBackup {name}: wait for it, or correct restoreFrom. To \
-             rebuild from the cluster's own archive, remove restoreFrom"
-        );
-        return Err(ObserveError::IncompleteSpec(invalid(message)));
+    let reason = backup_reason(status.as_ref());
+    let completed = status.and_then(|status| status.archive.zip(status.zxid));
+    let (archive, zxid) = match (reason, completed) {
+        (BackupReason::Completed, Some(completed)) => completed,
+        // Its own archive comes first. If that is empty, `init` waits.
+        _ if cluster.restores_if_present() => return Ok(cluster),
+        (BackupReason::Failed, _) => {
+            let message = format!("the ZooKeeperBackup {name} has failed: correct restoreFrom");
+            return Err(invalid(message).into());
+        }
+        _ => {
+            let message = format!(
+                "there is no completed ZooKeeperBackup {name}: wait for it, or correct restoreFrom"
+            );
+            return Err(ObserveError::IncompleteSpec(invalid(message)));
+        }
     };
 
     cluster.spec.restore_from = Some(RestoreFrom {
         backup_ref: None,
         archive: Some(archive),
         at: Some(zxid),
+        branch: branch.clone(),
         versions: *versions,
     });
     cluster.restore_from = parse_restore(&cluster.spec)?;

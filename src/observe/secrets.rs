@@ -2,10 +2,11 @@
 
 use super::inherited::{self, tls_secret};
 use super::{ObserveError, get_existing, read_error};
-use crate::crd::common::list_item;
+use crate::crd::common::{SecretKeyRef, list_item};
 use crate::objects::{Kind, Password, known_users};
 use crate::plan::observed::{Secrets, SuperuserPassword, UserPassword};
 use crate::plan::ownership::{ForeignOwner, foreign_owner};
+use crate::sealing::SealingKey;
 use crate::spec::{Keytab, PasswordSource, ValidCluster, ValidUser, user_secret_name};
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::core::v1::Secret;
@@ -41,6 +42,7 @@ pub(crate) async fn read_secrets(
         .map(|user| user.secret())
         .chain([superuser_secret])
         .chain(cluster.kerberos.iter().map(|kerberos| own(kerberos.secret.as_str())))
+        .chain(cluster.sealing_key().map(|key| own(key.name.as_str())))
         .chain(certificate.as_deref().map(own))
         .chain(inherited::secret_names(cluster).map(own))
         .collect();
@@ -109,6 +111,9 @@ pub(crate) async fn read_secrets(
             .as_deref()
             .and_then(|name| found.get(&own(name)))
             .map(tls_secret),
+        sealing_key: cluster
+            .sealing_key()
+            .map(|named| sealing_key(found.get(&own(&named.name)), named)),
         keytab: cluster.kerberos.as_ref().map(|kerberos| {
             let secret =
                 found.get(&own(kerberos.secret.as_str())).ok_or("the Secret does not exist")?;
@@ -116,6 +121,12 @@ pub(crate) async fn read_secrets(
             Keytab::parse(&value.ok_or("the Secret has no such key")?.0)
         }),
     })
+}
+
+fn sealing_key(secret: Option<&Secret>, named: &SecretKeyRef) -> Result<SealingKey, &'static str> {
+    let data = secret.ok_or("the Secret does not exist")?.data.as_ref();
+    let value = data.and_then(|data| data.get(named.key.as_deref().unwrap_or("key")));
+    SealingKey::new(&value.ok_or("the Secret has no such key")?.0)
 }
 
 /// The password in a ZooKeeperUser's Secret. `NotGenerated` if the resource owns no such Secret;

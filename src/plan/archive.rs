@@ -1,12 +1,14 @@
-//! Chooses the member that writes the archive, and requests scheduled snapshots.
+//! Chooses the member that writes the archive, requests scheduled snapshots, and keeps the drill.
 //!
 //! This is independent of the `Action`: an ensemble is archived during every change,
 //! and no change waits for the archive.
 
+use super::drift::was_applied;
 use super::observed::Observed;
 use super::observed::timestamp;
 use super::quorum::Ensemble;
-use crate::spec::{ClusterMember, Schedule, ValidCluster, parse_zxid};
+use crate::objects::{self, DesiredObject, Kind};
+use crate::spec::{ClusterMember, EffectiveCluster, Schedule, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use zk_admin_api::archive::{ArchiveReport, BackupState, SCHEDULED_BACKUP_PREFIX};
 
@@ -41,6 +43,8 @@ pub(crate) struct Archiving {
     /// The commands in order. One that fails cancels the rest, so an archiver stops only after its
     /// successor has started.
     pub commands: Vec<(ClusterMember, ArchiveCommand)>,
+    /// The CronJob, if it has to be written or deleted.
+    pub drill: Option<DesiredObject>,
 }
 
 /// Chooses the archiver, and the commands that start it, request a due snapshot, and stop the
@@ -59,7 +63,7 @@ pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensem
     let Some((member, report)) = chosen else {
         return Archiving {
             member: active.find(|member| ensemble.serving.contains(&member.id)).cloned(),
-            commands: Vec::new(),
+            ..Archiving::default()
         };
     };
     let own = if report.active {
@@ -70,7 +74,30 @@ pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensem
     let mut commands = Vec::from_iter(own.map(|command| (member.clone(), command)));
     let others = active.filter(|other| *other != member);
     commands.extend(others.map(|other| (other.clone(), ArchiveCommand::Stop)));
-    Archiving { member: Some(member.clone()), commands }
+    Archiving { member: Some(member.clone()), commands, drill: None }
+}
+
+/// The CronJob of the drill, unless it is as the operator would write it. A person's changes stay until
+/// then, such as `suspend`.
+pub(super) fn drill(cluster: &EffectiveCluster, observed: &Observed) -> Option<DesiredObject> {
+    if cluster.paused
+        || !cluster.constraints.owns_objects
+        || observed.foreign.contains_key(&Kind::Drill)
+    {
+        return None;
+    }
+    // A stopped ensemble keeps its drill: its archive may be all that is left one day.
+    let backup = cluster.backup.as_ref();
+    let live = observed.objects.live.get(&Kind::Drill);
+    let mut archivers = observed.reports.values().flatten().flat_map(|report| &report.archive);
+    let has_archive = archivers.any(|report| report.restorable.is_some());
+    let wanted = objects::drill(cluster, backup);
+    let is_due = match (&wanted.body, live) {
+        (Some(body), Some(live)) => !was_applied(body, &live.json),
+        (Some(_), None) => has_archive,
+        (None, live) => live.is_some(),
+    };
+    is_due.then(|| DesiredObject { existing: observed.objects.version(Kind::Drill), ..wanted })
 }
 
 type Archiver<'a> = (ClusterMember, &'a ArchiveReport);
@@ -110,27 +137,14 @@ fn choose<'a>(
         .filter(|(member, report)| report.active || (was_chosen(member) && gap(member).is_none()))
         .min_by_key(|(member, report)| (!was_chosen(member), report.error.is_some()));
     let Some((member, report)) = current else {
-        // `None` and `false` sort first. In order of weight, the best member leaves no gap, can
-        // continue the archive, does not lead, has no error, and is an observer.
+        // `None` and `false` sort first. In order of weight, the best member leaves no gap, does
+        // not lead, has no error, and is an observer.
         return candidates.min_by_key(|(member, report)| {
-            (
-                gap(member),
-                !report.can_continue,
-                leads(member),
-                report.error.is_some(),
-                votes(member),
-            )
+            (gap(member), leads(member), report.error.is_some(), votes(member))
         });
     };
-    // A member with a new disk may be unable to recognise the archive. A gap is better than no archive.
-    let is_foreign = report.error.as_ref().is_some_and(|error| error.reason == "ForeignArchive");
     let mut successors = candidates.filter(|(other, standby)| {
-        let continues = if is_foreign {
-            standby.can_continue
-        } else {
-            gap(other).is_none() && (standby.can_continue || !report.can_continue)
-        };
-        other != member && standby.error.is_none() && continues
+        other != member && standby.error.is_none() && gap(other).is_none()
     });
     let successor = if leads(member) {
         successors.min_by_key(|(other, _)| votes(other))
@@ -170,9 +184,7 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
     };
     let (timeout, since) = match &report.error {
         _ if !report.active => (MEMBER_TIMEOUT, outage),
-        Some(error) if matches!(&*error.reason, "MemberFailed" | "ForeignArchive") => {
-            (MEMBER_TIMEOUT, timestamp(error.since))
-        }
+        Some(error) if error.reason == "MemberFailed" => (MEMBER_TIMEOUT, timestamp(error.since)),
         Some(error) if error.reason == "StorageFailed" => (STORAGE_TIMEOUT, timestamp(error.since)),
         // A hung mount causes no error. A slow first snapshot is not interrupted.
         None if report.lags()

@@ -64,7 +64,7 @@ pub(crate) fn has_drifted(body: &Value, live: &Value) -> bool {
 
 /// Whether `body` is what the operator wrote to `live` last, according to the hash in an
 /// annotation.
-fn was_applied(body: &Value, live: &Value) -> bool {
+pub(super) fn was_applied(body: &Value, live: &Value) -> bool {
     let hash = |object: &Value| object["metadata"]["annotations"][ANNOTATION_APPLIED_HASH].clone();
     hash(body) == hash(live)
 }

@@ -30,6 +30,7 @@ pub(crate) mod restart_permit;
 pub(crate) mod retention;
 pub(crate) mod rollout;
 pub mod scale;
+pub(crate) mod sealed_credentials;
 pub(crate) mod secrets;
 pub mod shared_nodes;
 pub(crate) mod shared_users;
@@ -359,6 +360,7 @@ fn draft(requested: &RequestedCluster, observed: &Observed, answers: &Answers) -
     };
     plan.action = adoption.and_then(|adoption| adoption.drain_before(&next)).unwrap_or(next);
 
+    plan.archiving.drill = archive::drill(&plan.effective, observed);
     let context = build_context(requested, observed, &plan, &plan.roster);
     plan.users = users::refresh(&plan.effective, observed, &plan.roster, &context);
     if is_update_complete(observed, &plan) {
@@ -456,6 +458,10 @@ fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) ->
     let context = build_context(requested, observed, plan, &plan.roster);
     if let Some(change) = users::due(&plan.effective, observed, &context) {
         return Action::IssueCredentials(change);
+    }
+    let connection = || crate::objects::connection_entries(&plan.effective, &context);
+    if let Some(action) = sealed_credentials::restore(&plan.effective, observed, connection) {
+        return action;
     }
 
     let mut differing = objects_to_write(requested, observed, plan, &plan.roster);
@@ -756,6 +762,7 @@ fn build_context<'a>(
         ),
         had_quorum: observed.cluster_id.is_some(),
         recovery: plan.recovery.as_ref().map(Recovery::text),
+        sealed_credentials: sealed_credentials::sealed(&plan.effective, observed),
         members: &roster.members,
         foreign_pods: &observed.foreign_pods,
         has_observers: members.any(|member| member.role == Role::Observer),

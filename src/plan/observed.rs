@@ -16,6 +16,7 @@ use crate::crd::names::is_log_volume;
 use crate::crd::status::UpdateState;
 use crate::objects::{Kind, Password};
 use crate::reasons::Reason;
+use crate::sealing::SealingKey;
 use crate::spec::{ClusterMember, Keytab, ServerId, VOLUMES, ValidCluster};
 use k8s_openapi::api::core::v1::{PodTemplateSpec, ResourceRequirements, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -215,6 +216,8 @@ pub(crate) struct Secrets {
     pub client_certificate: Option<TlsSecret>,
     /// The keytab that the spec names, or why it is unusable.
     pub keytab: Option<Result<Keytab, String>>,
+    /// The key of `backup.sealingKeySecretRef`, or why it is unusable.
+    pub sealing_key: Option<Result<SealingKey, &'static str>>,
     /// What the cluster has inherited from Apache's server.
     pub inherited: InheritedSecrets,
 }

@@ -133,6 +133,8 @@ pub(crate) struct StoredConfig {
     pub rendered: Option<RenderedConfig>,
     /// The last recovery of the quorum, running or complete.
     pub recovery: Option<Recovery>,
+    /// The credentials for the archive, sealed.
+    pub sealed_credentials: Option<String>,
 }
 
 /// The addresses that Kubernetes assigned to a Service.

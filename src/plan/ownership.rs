@@ -131,6 +131,8 @@ pub(crate) fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<Foreig
         Kind::NetworkPolicy => cluster.network_policy.is_some(),
         // The members keep the certificate that they have.
         Kind::Certificate => false,
+        // The status says that no drill passes.
+        Kind::Drill => false,
         // A person may provide the password in a Secret of this name.
         Kind::SuperuserSecret => false,
         Kind::ServiceAccount => cluster.uses_own_service_account(),

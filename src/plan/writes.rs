@@ -55,6 +55,7 @@ impl Plan {
         writes
             .extend(self.shared_nodes.writes.iter().map(|write| Write::Znode(write.path.clone())));
         writes.extend(self.archiving.commands.iter().map(|(member, _)| Write::Archiver(member.id)));
+        writes.extend(self.archiving.drill.iter().map(Write::desired));
         writes
     }
 

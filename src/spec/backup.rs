@@ -2,6 +2,7 @@
 
 use super::{InvalidSpec, Schedule, ValidCluster, invalid, is_object_name, uses_member_tls};
 use crate::crd::backup::{ArchiveLocation, RestorePolicy, RestoredVersions};
+use crate::crd::common::SecretKeyRef;
 use crate::crd::rules::{
     ARCHIVE_OR_BACKUP, ARCHIVE_URL, BACKUP_NEEDS_TLS, DESTINATION_IS_SOURCE, MOMENT, SCHEDULE,
     URL_OR_VOLUME_CLAIM,
@@ -22,6 +23,12 @@ pub struct ValidBackup {
     pub retain_count: i32,
     /// What a new ensemble does if the destination has data.
     pub restore_policy: RestorePolicy,
+    /// The branch from which to rebuild.
+    pub restore_branch: Option<String>,
+    /// Whether a new archive may begin without a key.
+    pub allows_unencrypted: bool,
+    /// The key with which credentials are sealed.
+    pub sealing_key: Option<SecretKeyRef>,
 }
 
 /// `spec.restoreFrom` with all defaults filled in.
@@ -31,6 +38,8 @@ pub struct ValidRestore {
     pub archive: ArchiveLocation,
     /// The last transaction to restore: a time, a zxid or `latest`.
     pub at: String,
+    /// The branch of an archive with a fork.
+    pub branch: Option<String>,
     /// Whether nodes with later writes keep their versions.
     pub keeps_versions: bool,
 }
@@ -39,6 +48,11 @@ impl ValidCluster {
     /// Whether a new ensemble restores its own archive, if that has data.
     pub(crate) fn restores_if_present(&self) -> bool {
         self.backup.as_ref().is_some_and(|backup| backup.restore_policy == RestorePolicy::IfPresent)
+    }
+
+    /// The key with which credentials are sealed for the archive.
+    pub(crate) fn sealing_key(&self) -> Option<&SecretKeyRef> {
+        self.backup.as_ref()?.sealing_key.as_ref()
     }
 
     /// Names the archive of `spec.backup` by all fields whose change begins another archive.
@@ -73,6 +87,18 @@ pub(super) fn parse_backup(
     {
         return Err(invalid(DESTINATION_IS_SOURCE));
     }
+    let destination = &backup.destination;
+    let mounted = [
+        destination.credentials_secret_ref.as_ref().map(|secret| &secret.name),
+        destination.encryption_key_secret_ref.as_ref().map(|secret| &secret.name),
+    ];
+    if let Some(key) = &backup.sealing_key_secret_ref
+        && (mounted.contains(&Some(&key.name)) || !is_object_name(&key.name))
+    {
+        return Err(invalid(
+            "name a Secret of its own in backup.sealingKeySecretRef: the members mount those of backup.destination",
+        ));
+    }
     let schedule = Schedule::parse(backup.schedule.as_deref().unwrap_or("0 3 * * *"));
     let schedule = schedule.map_err(|error| invalid(format!("{SCHEDULE}: {error}")))?;
     let retention = backup.retention.clone().unwrap_or_default();
@@ -82,6 +108,9 @@ pub(super) fn parse_backup(
         retain_days: retention.days.unwrap_or(7),
         retain_count: retention.count.unwrap_or(3),
         restore_policy: backup.restore_policy.unwrap_or_default(),
+        restore_branch: backup.restore_branch.clone(),
+        allows_unencrypted: backup.allows_unencrypted == Some(true),
+        sealing_key: backup.sealing_key_secret_ref.clone(),
     }))
 }
 
@@ -107,6 +136,7 @@ pub(crate) fn parse_restore(
     Ok(Some(ValidRestore {
         archive,
         at: restore.at.clone().unwrap_or_else(|| "latest".to_owned()),
+        branch: restore.branch.clone(),
         keeps_versions: restore.versions == Some(RestoredVersions::Keep),
     }))
 }

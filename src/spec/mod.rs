@@ -490,6 +490,7 @@ impl ValidCluster {
     pub fn names_secrets(&self) -> bool {
         self.superuser_secret.is_some()
             || self.kerberos.is_some()
+            || self.sealing_key().is_some()
             || !self.users.is_empty()
             || self.client_certificate_secret().is_some()
             || self.constraints.client_trust_store.is_some()

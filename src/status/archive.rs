@@ -3,12 +3,15 @@
 
 use super::{ConditionState, condition_state, earliest_time, single_condition, stored_time};
 use crate::crd::backup::{
-    ArchiveGap, ArchiveStatus, RestoredFrom, Verification, ZooKeeperBackup, ZooKeeperBackupStatus,
+    ArchiveGap, ArchiveStatus, Drill, RestoredFrom, Verification, ZooKeeperBackup,
+    ZooKeeperBackupStatus,
 };
+use crate::objects::Kind;
 use crate::plan::archive::CONDITION;
 use crate::plan::observed::{RestoreView, timestamp};
+use crate::plan::sealed_credentials::has_new;
 use crate::plan::{Observed, Plan};
-use crate::reasons::{BackupReason, Reason};
+use crate::reasons::{BackupReason, Explanation, Reason};
 use crate::spec::ValidCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use zk_admin_api::archive::{ArchiveReport, BackupReport, BackupState, LAG_SECONDS_MAX};
@@ -63,6 +66,11 @@ pub(super) fn archive_status(
             .as_ref()
             .map(|newest| stored_time(timestamp(newest.time))),
         verification,
+        last_drill: report.drill.as_ref().map(|drill| Drill {
+            time: stored_time(timestamp(drill.time)),
+            duration_seconds: drill.duration_seconds.ceil() as i64,
+            zxid: drill.at.zxid.to_string(),
+        }),
         ..status
     }
 }
@@ -82,7 +90,7 @@ pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Opti
         return None;
     }
 
-    let pod = observed.pods.get(&cluster.members.first()?.pod);
+    let pod = cluster.members.first().and_then(|first| observed.pods.get(&first.pod));
     match pod.and_then(|pod| pod.restore.as_ref()) {
         Some(RestoreView::Finished(_, Some(result))) => Some(RestoredFrom {
             time: result.time.as_ref().map(|time| stored_time(time.0)),
@@ -93,7 +101,7 @@ pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Opti
 }
 
 /// The condition `ContinuousArchiving`. It is true only while a member writes the spec's destination,
-/// without an error, a failed check or a lag.
+/// without an error, a fork, a failed check or drill, or a lag.
 pub(super) fn condition(
     cluster: &ValidCluster,
     observed: &Observed,
@@ -115,6 +123,12 @@ pub(super) fn condition(
         Reason::ArchivingFailed.with(format!("{pod} cannot write the archive: {}", error.message))
     } else if !report.active || report.restorable.is_none() {
         Reason::ArchiverStarting.with(format!("waiting for {pod} to begin archiving"))
+    } else if let Some(fork) = &report.fork {
+        Reason::ArchiveForked.with(format!(
+            "{fork}. Until then nothing expires, and a rebuild waits. Give the other ensemble another \
+             URL, and run: kubectl zk archive choose {} --namespace {} --branch ID",
+            cluster.name, cluster.namespace
+        ))
     } else if let Some(error) = failed_check {
         Reason::VerificationFailed.with(format!(
                 "the check of the archive failed: {error}. If objects are damaged or missing, a restore \
@@ -126,6 +140,12 @@ pub(super) fn condition(
                 "{pod} has not archived the last {LAG_SECONDS_MAX} s: check its connection to the storage"
             ),
         )
+    } else if let Some(error) = &report.drill_error {
+        Reason::DrillFailed.with(format!(
+            "the last restore for a test failed: {error}. Remove the cause, and run: kubectl zk archive \
+             drill {} --namespace {}",
+            cluster.name, cluster.namespace
+        ))
     } else if report.gaps.is_empty() {
         Reason::Archiving.with(format!("{pod} writes the archive"))
     } else {
@@ -134,6 +154,63 @@ pub(super) fn condition(
         ))
     };
     condition_state(CONDITION, explanation.reason == Reason::Archiving, explanation)
+}
+
+/// The problem of an archive that has been failing for so long that it is no short outage.
+pub(super) fn problem(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<Explanation> {
+    const PATIENCE: SignedDuration = SignedDuration::from_mins(15);
+    cluster.backup.as_ref()?;
+    let ConditionState { status, explanation, .. } = condition(cluster, observed, plan);
+    let is_long = observed.now.duration_since(observed.false_since(CONDITION)?) >= PATIENCE;
+    // After a stop, the condition has been False for all of its time.
+    let is_starting = observed.was_stopped() || explanation.reason == Reason::ArchiverStarting;
+    (status == Some(false) && is_long && !is_starting && !cluster.is_stopped())
+        .then(|| Reason::BackupFailing.with(explanation.message))
+}
+
+/// The warning that no drill has passed for long, although the archive is older.
+pub(super) fn overdue_drill(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<String> {
+    const AGE_MAX: SignedDuration = SignedDuration::from_hours(49);
+    let (_, report) = archiver(observed, plan)?;
+    let since = match &report.drill {
+        Some(drill) => timestamp(drill.time),
+        None => {
+            let job = observed.objects.live.get(&Kind::Drill);
+            let created = job.and_then(|job| Some(job.metadata.creation_timestamp.as_ref()?.0));
+            // A CronJob that is about to be written is not late.
+            created.or(observed.archive_status()?.member_since.as_ref().map(|since| since.0))?
+        }
+    };
+    (report.restorable.is_some() && observed.now.duration_since(since) > AGE_MAX).then(|| {
+        format!(
+            "no restore of the archive has passed for two days. Check the pods of the CronJob {}. If it \
+             does not exist, the operator's log says why",
+            Kind::Drill.name(&cluster.name)
+        )
+    })
+}
+
+/// The warning that a rebuild has locked out the clients of the lost ensemble.
+pub(super) fn new_credentials(cluster: &ValidCluster, observed: &Observed) -> Option<String> {
+    let restored = restored_from(cluster, observed)?;
+    let kinds = [Kind::SuperuserSecret, Kind::AuthoritySecret].into_iter();
+    let new = kinds.filter(|kind| has_new(cluster, observed, *kind));
+    let names = Vec::from_iter(new.map(|kind| kind.name(&cluster.name)));
+    (restored.is_rebuild == Some(true) && restored.has_credentials != Some(true) && !names.is_empty()).then(|| {
+        format!(
+            "the rebuilt ensemble has new credentials in {} and in its users' Secrets: clients with a copy \
+             of the old ones need the new ones. With backup.sealingKeySecretRef, the next rebuild keeps them",
+            names.join(", ")
+        )
+    })
 }
 
 /// The progress of a ZooKeeperBackup.

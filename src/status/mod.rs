@@ -526,8 +526,10 @@ fn evaluate_conditions(
     };
 
     let stalled = stalled::cause(observed, plan, degraded.as_ref());
-    // Such an ensemble works as before, so it is neither unready nor stalled.
-    let degraded = degraded.or_else(|| access::undecided(observed, plan));
+    // Such an ensemble serves its clients, so it is neither unready nor stalled.
+    let degraded = degraded
+        .or_else(|| archive::problem(cluster, observed, plan))
+        .or_else(|| access::undecided(observed, plan));
     let as_expected = || Reason::AsExpected.with("no action is needed");
     let mut conditions = vec![
         condition_state("Ready", is_ready, readiness),

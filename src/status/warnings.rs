@@ -45,6 +45,11 @@ pub(super) fn warnings(
         (WarningReason::ExpansionStalled, stalled_expansion(observed, &plan.roster)),
         (WarningReason::VolumesDiffer, kept_volumes(cluster, plan)),
         (WarningReason::ArchiveGrowing, archive::warning(observed, plan)),
+        (WarningReason::DrillOverdue, archive::overdue_drill(cluster, observed, plan)),
+        (
+            WarningReason::CredentialsNotKept,
+            crate::plan::sealed_credentials::problem(cluster, observed),
+        ),
         (WarningReason::RestoreSkipped, restore_skipped(cluster, observed)),
     ] {
         lasting.extend(message.map(|message| (reason, message)));
@@ -56,17 +61,23 @@ pub(super) fn warnings(
     all.extend(plan.roster.members.iter().filter_map(|member| recent_failure(observed, member)));
     all.extend(empty_start(plan));
     all.extend(replaced_credentials(cluster, observed, plan));
+    all.extend(archive::new_credentials(cluster, observed).map(|message| {
+        let until =
+            cluster.created.and_then(|created| created.checked_add(REPLACEMENT_REPORTED).ok());
+        warning(WarningReason::CredentialsNotKept, message, until)
+    }));
     all.retain(|warning| warning.until.as_ref().is_none_or(|until| observed.now < until.0));
     all
 }
 
 /// A node, or one of several zones, whose loss would end the quorum.
 fn failure_domain(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<String> {
-    if cluster.is_stopped() {
+    let ensemble = &plan.ensemble;
+    // An ensemble that grows, as after a restore, gets its other voters by itself.
+    if cluster.is_stopped() || ensemble.voters.len() < cluster.voters.count.into() {
         return None;
     }
 
-    let ensemble = &plan.ensemble;
     let voters = ensemble.voters.iter().filter_map(|id| cluster.member_with_id(*id));
     let voters: Vec<String> = voters.map(|member| member.pod).collect();
     let nodes: Vec<Option<&String>> = voters.iter().map(|pod| observed.node_of(pod)).collect();

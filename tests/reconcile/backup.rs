@@ -90,14 +90,12 @@ async fn a_new_leader_stops_archiving_once_a_member_with_complete_logs_has_start
 }
 
 #[tokio::test]
-async fn a_failure_of_every_archiver_causes_few_changes_and_leaves_the_ensemble_ready() {
+async fn a_failure_of_every_archiver_causes_few_changes_and_leaves_the_ensemble_ready_but_degraded()
+{
     let healthy = archived(3, 0).await;
-    for (cause, expected) in [
-        ("MemberFailed", [2, 6, 14].as_slice()),
-        ("StorageFailed", &[6, 14]),
-        ("WrongKey", &[]),
-        ("ForeignArchive", &[]),
-    ] {
+    for (cause, expected) in
+        [("MemberFailed", [2, 6, 14].as_slice()), ("StorageFailed", &[6, 14]), ("WrongKey", &[])]
+    {
         let cluster = healthy.fork();
         let (error, mut changes) = (failure(&cluster, cause), Vec::new());
         for minute in (0..28).step_by(2) {
@@ -109,26 +107,24 @@ async fn a_failure_of_every_archiver_causes_few_changes_and_leaves_the_ensemble_
         }
         assert_eq!(changes, expected, "{cause}");
         assert!(cluster.condition("ContinuousArchiving").message.ends_with("it broke"));
-        cluster.assert_ready();
+        assert!(cluster.is_true("Ready"));
+        assert!(cluster.assert_degraded("BackupFailing").ends_with("it broke"));
     }
 }
 
 #[tokio::test]
-async fn the_archiver_stays_until_another_member_can_reach_and_continue_the_archive() {
-    let healthy = archived(3, 0).await;
-    for cause in ["StorageFailed", "ForeignArchive"] {
-        let cluster = healthy.fork();
-        for id in 1..=3 {
-            report(&cluster, id, "error", failure(&cluster, cause));
-        }
-        cluster.run(1).await;
-        cluster.state().now += SignedDuration::from_hours(2);
-        cluster.run(1).await;
-        assert_eq!(active(&cluster), [1], "{cause}");
-        cluster.state().archivers.insert(2, json!({"canContinue": true}));
-        cluster.run(1).await;
-        assert_eq!(active(&cluster), [2], "{cause}");
+async fn the_archiver_stays_until_another_member_can_reach_the_archive() {
+    let cluster = archived(3, 0).await;
+    for id in 1..=3 {
+        report(&cluster, id, "error", failure(&cluster, "StorageFailed"));
     }
+    cluster.run(1).await;
+    cluster.state().now += SignedDuration::from_hours(2);
+    cluster.run(1).await;
+    assert_eq!(active(&cluster), [1]);
+    cluster.state().archivers.insert(2, json!({}));
+    cluster.run(1).await;
+    assert_eq!(active(&cluster), [2]);
 }
 
 #[tokio::test]
@@ -188,12 +184,14 @@ async fn a_growing_archive_leaves_a_cluster_idle_but_its_problems_reach_the_stat
 
     for (field, value, expected) in [
         ("gaps", json!([span]), "Archiving"),
+        ("drillError", json!("digest"), "DrillFailed"),
         ("lagSeconds", json!(61), "ArchiveLagging"),
         (
             "verification",
             json!({"time": "2026-01-01T00:09:00.5Z", "error": "checksum"}),
             "VerificationFailed",
         ),
+        ("fork", json!("several branches"), "ArchiveForked"),
         ("error", failure(&cluster, "WrongKey"), "ArchivingFailed"),
     ] {
         report(&cluster, 1, field, value);
@@ -239,7 +237,7 @@ fn create_backup(cluster: &TestCluster, of: &str) {
 }
 
 #[tokio::test]
-async fn a_backup_on_demand_survives_the_loss_of_the_archiver_and_is_final_once_completed() {
+async fn a_backup_on_demand_survives_the_loss_of_the_archiver_and_fails_if_the_archive_loses_it() {
     let cluster = archived(3, 0).await;
     create_backup(&cluster, "demo");
     for _ in 0..2 {
@@ -263,7 +261,106 @@ async fn a_backup_on_demand_survives_the_loss_of_the_archiver_and_is_final_once_
     assert_eq!(completed, expected);
     report(&cluster, 2, "backups", json!([]));
     assert_eq!(reconcile_backup(&cluster).await, completed);
+
+    report(&cluster, 2, "verification", json!({"time": "2026-01-01T06:00:00Z"}));
+    for (named, reason) in [(json!([]), "Failed"), (json!(["0x9"]), "Completed")] {
+        report(&cluster, 2, "namedBackups", named);
+        assert_eq!(ready(&reconcile_backup(&cluster).await)[1], reason);
+    }
     assert_eq!(requested_backups(&cluster), 2);
+}
+
+const DRILL: &str = "/apis/batch/v1/namespaces/default/cronjobs/demo-drill";
+
+#[tokio::test]
+async fn the_drill_has_the_archive_and_the_pods_overrides_but_nothing_of_a_member() {
+    let server = json!({"name": "zookeeper", "env": [{"name": "HTTPS_PROXY", "value": "proxy"}]});
+    let pod =
+        json!({"serviceAccountName": "backups", "overrides": {"spec": {"containers": [server]}}});
+    let mut cluster =
+        TestCluster::ready(json!({"replicas": 1, "pod": pod, "backup": backup()})).await;
+    let template = cluster.object(DRILL)["spec"]["jobTemplate"]["spec"]["template"].take();
+    let (spec, container) = (&template["spec"], &template["spec"]["containers"][0]);
+    let options =
+        ["--credentials-dir=/archive-credentials", "--encryption-key-file=/archive-key/key"];
+    assert_eq!(
+        container["command"],
+        json!(["/zabra", "archive", "drill", "s3://bucket/demo", options[0], options[1]])
+    );
+    assert_eq!(
+        (&container["env"], &spec["serviceAccountName"]),
+        (&server["env"], &json!("backups"))
+    );
+    let volumes = spec["volumes"].as_array().unwrap().iter().map(|volume| &volume["name"]);
+    assert_eq!(Vec::from_iter(volumes), ["archive-credentials", "archive-key"]);
+    assert!(!template["metadata"]["labels"].to_string().contains("zookeeper.ensemble.dev"));
+
+    cluster.state().now += SignedDuration::from_hours(50);
+    cluster.settle().await;
+    assert!(cluster.warnings().iter().any(|warning| warning.contains("demo-drill")));
+    let now = cluster.state().now.to_string();
+    let passed = json!({"time": now, "durationSeconds": 1.2, "at": at("0x9", "00:01:00"), "comparedAt": "0x9", "nodes": 5});
+    report(&cluster, 1, "drill", passed);
+    cluster.settle().await;
+    assert!(cluster.warnings().iter().all(|warning| !warning.contains("demo-drill")));
+    assert_eq!(
+        json!(cluster.status())["backup"]["lastDrill"],
+        json!({"time": now, "durationSeconds": 2, "zxid": "0x9"})
+    );
+
+    cluster.set_spec(size(1, 0));
+    cluster.settle_ready().await;
+    assert!(!cluster.state().objects.contains_key(DRILL));
+}
+
+#[tokio::test]
+async fn a_missing_backup_does_not_hold_up_a_rebuild_and_permits_no_empty_start() {
+    let mut backup = backup();
+    backup["restorePolicy"] = json!("IfPresent");
+    let spec =
+        json!({"replicas": 1, "backup": backup, "restoreFrom": {"backupRef": {"name": "gone"}}});
+    let cluster = TestCluster::new(spec);
+    cluster.run(8).await;
+    let pod = cluster.object(&crate::reconcile::fake_api::pod_path(0)).to_string();
+    assert!(pod.contains("--restore-if-present") && pod.contains("--restore-required"), "{pod}");
+}
+
+#[tokio::test]
+async fn a_rebuild_gets_the_sealed_credentials_back_before_it_seals_its_own() {
+    const CONFIG: &str = "/api/v1/namespaces/default/configmaps/demo-config";
+    let create = |key: &str, found: Option<&Value>| {
+        let mut backup = backup();
+        backup["sealingKeySecretRef"] = json!({"name": "seal"});
+        let cluster = TestCluster::new(
+            json!({"replicas": 1, "backup": backup, "auth": {"users": [{"name": "app"}]}}),
+        );
+        cluster.put_secret("seal", "key", &key.repeat(32));
+        cluster.state().restored_credentials = found.cloned();
+        cluster
+    };
+    let held = |cluster: &TestCluster| {
+        [("demo-superuser", "password"), ("demo-user-app", "password"), ("demo-binding", "ca.crt")]
+            .map(|(name, key)| {
+                cluster.object(&format!("/api/v1/namespaces/default/secrets/{name}"))["data"][key]
+                    .take()
+            })
+    };
+    let sealed =
+        |cluster: &TestCluster| cluster.object(CONFIG)["data"]["sealed-credentials"].take();
+    let mut lost = create("a", None);
+    lost.settle_ready().await;
+    assert!(sealed(&lost).is_string());
+    assert!(!lost.object(STATEFUL_SET).to_string().contains("\"seal\""));
+
+    let mut rebuilt = create("b", Some(&sealed(&lost)));
+    rebuilt.settle_ready().await;
+    assert!(held(&rebuilt).iter().zip(held(&lost)).all(|(new, old)| *new != old));
+    assert!(rebuilt.warnings().iter().any(|warning| warning.contains("Provide the old key")));
+    assert_eq!(sealed(&rebuilt), Value::Null);
+
+    rebuilt.put_secret("seal", "key", &"a".repeat(32));
+    rebuilt.settle_ready().await;
+    assert_eq!((held(&rebuilt), sealed(&rebuilt)), (held(&lost), sealed(&lost)));
 }
 
 #[tokio::test]
@@ -338,7 +435,6 @@ async fn a_failed_expiry_is_only_a_warning() {
 #[tokio::test]
 async fn an_archiver_that_keeps_lagging_is_replaced() {
     let cluster = archived(3, 0).await;
-    report(&cluster, 2, "canContinue", json!(true));
     report(&cluster, 1, "lagSeconds", json!(7200));
     for id in [1, 1, 2] {
         cluster.run(1).await;
@@ -354,7 +450,6 @@ async fn one_member_whose_logs_cover_a_new_gap_gets_the_chance_to_fill_it() {
     let until = json!({"zxid": "0x100000009", "time": cluster.state().now.to_string()});
     for (from, expected) in [("0x1", 1), ("0x100000001", 2), ("0x100000001", 2)] {
         for id in [1, 2] {
-            report(&cluster, id, "canContinue", json!(true));
             report(&cluster, id, "gaps", json!([{"from": at(from, "00:01:00"), "until": until}]));
         }
         cluster.settle().await;

@@ -114,6 +114,14 @@ async fn the_result_of_a_restore_outlives_its_pod_and_a_spec_that_differs_gets_a
         ]
     );
 
+    let mut restarted = cluster.fork();
+    let replicas = restarted.status().replicas;
+    for replicas in [Some(0), replicas] {
+        restarted.set("replicas", json!(replicas));
+        restarted.settle_ready().await;
+        assert_eq!(json!(restarted.status())["restoredFrom"], result);
+    }
+
     // A backup tool copies the volumes together with the resource, which still has restoreFrom.
     let mut copied = cluster.fork();
     copied.edit_object(&claim_path(0), |claim| {

@@ -79,6 +79,12 @@ pub(crate) const S3_SERVER: Program = Program {
     avoidable_minutes: None,
 };
 
+/// Installs MinIO, which has Object Lock, and returns its path.
+pub(crate) fn minio(project: &Project, progress: &Progress) -> Result<PathBuf> {
+    const PACKAGE: &[&str] = &["minio-server=2025.01.20.14.49.07"];
+    Ok(conda::download(project, progress, "MinIO", PACKAGE)?.join("minio"))
+}
+
 impl Program {
     /// Installs the program unless the cache has it, and returns its path.
     pub(crate) fn install(&self, project: &Project, progress: &Progress) -> Result<PathBuf> {

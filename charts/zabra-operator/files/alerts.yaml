@@ -159,6 +159,22 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.namespace }}/{{ $labels.name }} failed its check"
           description: "Run `kubectl -n {{ $labels.namespace }} describe zk {{ $labels.name }}`. The error is in status.backup.verification."
+      - alert: ZooKeeperArchiveForked
+        expr: max by (namespace, name) (archive_forked{job="zookeeper-members"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Another history is archived beside that of {{ $labels.namespace }}/{{ $labels.name }}"
+          description: "Run `kubectl -n {{ $labels.namespace }} describe zk {{ $labels.name }}`. The condition ContinuousArchiving names the branches."
+      - alert: ZooKeeperArchiveDrillOld
+        expr: time() - max by (namespace, name) (archive_drill_timestamp_seconds{job="zookeeper-members"}) > 86400
+        for: 25h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The daily restore of the archive of {{ $labels.namespace }}/{{ $labels.name }} does not pass"
+          description: "Run `kubectl zk archive drill {{ $labels.name }} -n {{ $labels.namespace }}`, which prints the cause."
       - alert: ZooKeeperSnapshotsFailing
         expr: max by (namespace, name, pod) (increase(snapshot_error_count{job="zookeeper-members"}[1h])) > 0
         for: 1m

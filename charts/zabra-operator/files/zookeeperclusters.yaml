@@ -443,6 +443,13 @@ spec:
                   Adding or removing it restarts the members one at a time. Defaults to none.
                 nullable: true
                 properties:
+                  allowUnencrypted:
+                    description: |-
+                      Lets a new archive in object storage begin without `destination.encryptionKeySecretRef`. Whoever
+                      reads the bucket can then read all znodes. An existing archive continues without this field. A
+                      change restarts the members one at a time.
+                    nullable: true
+                    type: boolean
                   destination:
                     description: |-
                       Where the archive is written. Each ensemble needs its own. A change restarts the members one
@@ -466,7 +473,7 @@ spec:
                       encryptionKeySecretRef:
                         description: |-
                           Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
-                          cannot be restored. Defaults to no encryption.
+                          cannot be restored.
                         nullable: true
                         properties:
                           key:
@@ -523,6 +530,13 @@ spec:
                     x-kubernetes-validations:
                     - message: set either url or volumeClaimRef; endpoint, region and credentialsSecretRef need url
                       rule: 'has(self.volumeClaimRef) ? !(has(self.url) || has(self.endpoint) || has(self.region) || has(self.credentialsSecretRef)) : has(self.url)'
+                  restoreBranch:
+                    description: |-
+                      The branch from which to rebuild if the archive has a fork. The condition Degraded names the
+                      branches. A change restarts the members one at a time.
+                    nullable: true
+                    pattern: ^[0-9a-f]{16}$
+                    type: string
                   restorePolicy:
                     default: Never
                     description: |-
@@ -564,6 +578,28 @@ spec:
                     x-kubernetes-validations:
                     - message: write backup.schedule as minute, hour, day, month and weekday, such as "0 3 * * *"
                       rule: self.matches(r'(?i)^\s*@(hourly|daily|midnight|weekly|monthly|yearly|annually)\s*$') || (self.matches(r'(?i)^\s*\S+(\s+\S+){4}\s*$') && self.matches(r'(?i)^\s*(0*([1-5]?[0-9]))?([-*?,](0*([1-5]?[0-9]))?|/0*[1-9][0-9]*)*\s+(0*(1?[0-9]|2[0-3]))?([-*?,](0*(1?[0-9]|2[0-3]))?|/0*[1-9][0-9]*)*\s+(0*([1-9]|[12][0-9]|3[01]))?([-*?,LW](0*([1-9]|[12][0-9]|3[01]))?|/0*[1-9][0-9]*)*\s+(0*([1-9]|1[0-2]))?([-*?,A-Z](0*([1-9]|1[0-2]))?|/0*[1-9][0-9]*)*\s+(0*([0-7]))?([-*?,A-Z#+](0*([0-7]))?|/0*[1-9][0-9]*)*\s*$'))
+                  sealingKeySecretRef:
+                    description: |-
+                      Entry of a Secret (by default `key`) with at least 32 random bytes. The operator seals the generated
+                      passwords and the clients' CA with it for the archive, and a rebuild brings them back. No pod
+                      mounts it. Setting or removing it restarts the members one at a time.
+                    nullable: true
+                    properties:
+                      key:
+                        description: Key of the entry.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                    required:
+                    - name
+                    type: object
                 required:
                 - destination
                 type: object
@@ -2916,7 +2952,7 @@ spec:
                       encryptionKeySecretRef:
                         description: |-
                           Entry of a Secret (by default `key`) that encrypts the archive. Without that key, the archive
-                          cannot be restored. Defaults to no encryption.
+                          cannot be restored.
                         nullable: true
                         properties:
                           key:
@@ -2996,6 +3032,11 @@ spec:
                     required:
                     - name
                     type: object
+                  branch:
+                    description: The branch to restore if the archive has a fork. The condition Degraded names the branches.
+                    nullable: true
+                    pattern: ^[0-9a-f]{16}$
+                    type: string
                   versions:
                     default: Raise
                     description: |-
@@ -3491,6 +3532,25 @@ spec:
                       type: object
                     type: array
                     x-kubernetes-list-type: atomic
+                  lastDrill:
+                    description: Last restore of the newest moment that gave the ensemble's tree.
+                    properties:
+                      durationSeconds:
+                        description: How long it took, rounded up.
+                        format: int64
+                        type: integer
+                      time:
+                        description: Time at which it ended.
+                        format: date-time
+                        type: string
+                      zxid:
+                        description: Last restored transaction.
+                        type: string
+                    required:
+                    - durationSeconds
+                    - time
+                    - zxid
+                    type: object
                   lastSnapshot:
                     description: Time of the newest snapshot in the archive.
                     format: date-time
@@ -3518,7 +3578,7 @@ spec:
                     format: date-time
                     type: string
                   verification:
-                    description: Last check that the archive can be restored.
+                    description: Last check of the archive's objects.
                     properties:
                       error:
                         description: Why the check failed. Unset if it passed.
@@ -3723,6 +3783,9 @@ spec:
                   at:
                     description: The requested moment.
                     type: string
+                  credentials:
+                    description: Whether that archive had sealed credentials, by `backup.sealingKeySecretRef`.
+                    type: boolean
                   rebuilt:
                     description: Whether it was the ensemble's own archive, by `backup.restorePolicy`.
                     type: boolean

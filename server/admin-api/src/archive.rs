@@ -11,14 +11,12 @@ pub const LAG_SECONDS_MAX: f64 = 60.0;
 /// The archive keeps no record of backups whose names begin like this. No ZooKeeperBackup has such a name.
 pub const SCHEDULED_BACKUP_PREFIX: &str = "scheduled_";
 
-/// A member's archiver. A standby reports only `active`, `can_continue`, `error` and `backups`.
+/// A member's archiver. A standby reports only `active`, `error` and `backups`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ArchiveReport {
     /// Whether this member writes the archive.
     pub active: bool,
-    /// Whether this member has proved that the archive has its ensemble's history.
-    pub can_continue: bool,
     /// The age of the oldest write that is not archived.
     pub lag_seconds: Option<f64>,
     /// Why the member cannot write to the archive.
@@ -37,6 +35,17 @@ pub struct ArchiveReport {
     pub verification: Option<VerificationReport>,
     /// The last backups that were requested since the member started.
     pub backups: Vec<BackupReport>,
+    /// The zxids of the named backups that can be restored. `None` until the archive was listed.
+    pub named_backups: Option<Vec<Zxid>>,
+    /// The archive's branches, unless only this member's counts.
+    pub fork: Option<String>,
+    /// The last drill that has passed.
+    pub drill: Option<DrillReport>,
+    /// Why a later drill has failed.
+    pub drill_error: Option<String>,
+    /// The sealed credentials that a rebuild has found, until the operator has sealed its own. Also on
+    /// a standby.
+    pub restored_credentials: Option<String>,
 }
 
 impl ArchiveReport {
@@ -78,6 +87,23 @@ pub struct VerificationReport {
     pub time: WallMs,
     /// Why it failed.
     pub error: Option<String>,
+}
+
+/// A restore of the newest moment that has given the ensemble's tree. Archives store it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DrillReport {
+    /// When it ended.
+    pub time: WallMs,
+    /// How long it took.
+    pub duration_seconds: f64,
+    /// The last restored transaction.
+    pub at: Position,
+    /// The last zxid for which the ensemble has recorded a digest. Releases of Apache's server before
+    /// 3.6 record none with their transactions.
+    pub compared_at: Zxid,
+    /// The size of the tree.
+    pub nodes: u64,
 }
 
 /// A requested backup. Its figures are known once it is completed.

@@ -324,10 +324,12 @@ mod tests {
         let position = json!({"zxid": "0x100000001", "time": time});
         let span = json!({"from": position, "until": position});
         let archive = json!({
-            "active": true, "canContinue": true, "lagSeconds": 0.5, "expiryError": null,
+            "active": true, "lagSeconds": 0.5, "expiryError": null,
             "error": {"reason": "StorageFailed", "message": "down", "since": time},
             "restorable": span, "gaps": [span], "newestSnapshot": position, "sizeBytes": 1,
             "verification": {"time": time, "error": null},
+            "namedBackups": ["0x1"], "fork": null, "restoredCredentials": null, "drillError": null,
+            "drill": {"time": time, "durationSeconds": 0.5, "at": position, "comparedAt": "0x1", "nodes": 4},
             "backups": [{
                 "name": "a", "state": "completed", "started": time, "error": null, "zxid": "0x1",
                 "sizeBytes": 1, "durationSeconds": 0.5, "range": span,

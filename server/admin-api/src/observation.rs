@@ -23,6 +23,9 @@ pub struct Observation {
     /// The last transaction that it has applied while it was in sync. That one is committed, so every later
     /// leader of the same ensemble has it.
     pub committed: Zxid,
+    /// Whether a leader has lacked that transaction for good. It then follows no leader any more.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_outlived_history: bool,
     /// The most memory that its process has used, without pages of files.
     pub peak_memory_bytes: u64,
     /// The snapshots that leaders have begun to send to it.

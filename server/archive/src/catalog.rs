@@ -1,93 +1,27 @@
-//! Names of objects, and what follows from a listing: restorable ranges, gaps and expiry. No I/O.
+//! What follows from the objects of one branch: restorable ranges, gaps and expiry. No I/O.
 
+use crate::names::{Kind, Object};
 use std::collections::BTreeSet;
 use zk_protocol::ids::{WallMs, Zxid};
 use zk_protocol::moment::{Position, Range};
 
 pub(crate) const DAY_MS: i64 = 86_400_000;
-/// An empty object with this suffix marks the object without it as damaged.
-pub(crate) const DAMAGED_SUFFIX: &str = ".damaged";
-/// A shorter log is replayed in seconds, however small its snapshot is.
-const LOG_BYTES_PER_SNAPSHOT_MIN: u64 = 256 << 20;
+/// A shorter log is replayed in seconds, however small its snapshot is. That holds for a log that
+/// has shrunk to a tenth by its compression, too.
+const LOG_BYTES_PER_SNAPSHOT_MIN: u64 = 64 << 20;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
-    Segment,
-    Snapshot,
-    GzipSnapshot,
-    SnappySnapshot,
+/// What an archive keeps.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Retention {
+    /// Each moment since this time.
+    pub(crate) since: WallMs,
+    /// So many snapshots, with the log after them.
+    pub(crate) count: usize,
+    /// Outweighs the others, but not the newest snapshot.
+    pub(crate) bytes_max: u64,
 }
 
-/// A snapshot or a log segment, as its name describes it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Object {
-    /// The transaction before a segment's first. For a snapshot, it equals `last`.
-    pub(crate) after: Zxid,
-    /// Its last transaction.
-    pub(crate) last: Zxid,
-    /// The time of a segment's last transaction, or when a snapshot was taken.
-    pub(crate) time: WallMs,
-    /// Its size in the storage.
-    pub bytes: u64,
-    pub(crate) checksum: u64,
-    pub(crate) kind: Kind,
-}
-
-impl Object {
-    /// The object's name within its history. The last zxid comes first, so that a listing can start
-    /// at a known position.
-    pub(crate) fn name(&self) -> String {
-        let (last, after) = (self.last.0, self.after.0);
-        let rest = format!("{}-{:016x}", self.time.0.max(0), self.checksum);
-        match self.kind {
-            Kind::Segment => format!("logs/{last:016x}-{after:016x}-{rest}"),
-            Kind::Snapshot => format!("snapshots/{last:016x}-{rest}"),
-            Kind::GzipSnapshot => format!("snapshots/{last:016x}-{rest}.gz"),
-            Kind::SnappySnapshot => format!("snapshots/{last:016x}-{rest}.snappy"),
-        }
-    }
-
-    /// The object that `name` describes, with the size `bytes`. `None` unless [`Object::name`]
-    /// returns exactly this name.
-    pub(crate) fn parse(name: &str, bytes: u64) -> Option<Self> {
-        let fields: Vec<&str> = name.split(['/', '-', '.']).collect();
-        let (kind, last, after, time, sum) = match fields[..] {
-            ["logs", last, after, time, sum] if after < last => {
-                (Kind::Segment, last, after, time, sum)
-            }
-            ["snapshots", at, time, sum] => (Kind::Snapshot, at, at, time, sum),
-            ["snapshots", at, time, sum, "gz"] => (Kind::GzipSnapshot, at, at, time, sum),
-            ["snapshots", at, time, sum, "snappy"] => (Kind::SnappySnapshot, at, at, time, sum),
-            _ => return None,
-        };
-        let object = Object {
-            after: Zxid(i64::from_str_radix(after, 16).ok()?),
-            last: Zxid(i64::from_str_radix(last, 16).ok()?),
-            time: WallMs(time.parse().ok()?),
-            bytes,
-            checksum: u64::from_str_radix(sum, 16).ok()?,
-            kind,
-        };
-        (object.name() == name).then_some(object)
-    }
-
-    pub(crate) fn is_snapshot(&self) -> bool {
-        self.kind != Kind::Segment
-    }
-
-    /// Whether it expires when `base` becomes the oldest snapshot. A segment that ends at the base
-    /// stays: members compare their logs with it.
-    pub(crate) fn precedes(&self, base: &Object) -> bool {
-        self.last < base.last
-            || (self.is_snapshot() && (self.last, self.time) < (base.last, base.time))
-    }
-
-    pub(crate) fn end(&self) -> Position {
-        Position { zxid: self.last, time: self.time }
-    }
-}
-
-/// The objects of an archive. Segments overlap if two members have uploaded at the same time.
+/// The objects of a branch. Segments overlap if two members have uploaded at the same time.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     /// Oldest first.
@@ -96,27 +30,27 @@ pub struct Catalog {
     pub(crate) segments: BTreeSet<Object>,
     /// Objects that failed a verification, and lost snapshots. No restore uses them.
     pub damaged: BTreeSet<Object>,
-    /// The listed names that describe neither a snapshot nor a segment.
-    pub(crate) unknown: BTreeSet<String>,
     /// At this time, the ensemble had no later transaction than this one.
     pub(crate) heartbeat: Option<Position>,
+    /// Of the history before this zxid, only named backups have to exist.
+    pub(crate) expired_before: Zxid,
 }
 
 impl Catalog {
-    fn set_of(&mut self, object: &Object) -> &mut BTreeSet<Object> {
+    pub(crate) fn insert(&mut self, object: Object) {
         match object.kind {
-            Kind::Segment => &mut self.segments,
-            _ => &mut self.snapshots,
+            Kind::Segment => _ = self.segments.insert(object),
+            Kind::Snapshot => _ = self.snapshots.insert(object),
+            Kind::Heartbeat => {
+                self.heartbeat = latest(self.heartbeat.into_iter().chain([object.end()]))
+            }
         }
     }
 
-    pub(crate) fn insert(&mut self, object: Object) {
-        self.set_of(&object).insert(object);
-    }
-
     pub(crate) fn remove(&mut self, object: &Object) {
-        self.set_of(object).remove(object);
-        self.damaged.remove(object);
+        for set in [&mut self.segments, &mut self.snapshots, &mut self.damaged] {
+            set.remove(object);
+        }
     }
 
     pub(crate) fn mark_damaged(&mut self, object: Object) {
@@ -141,8 +75,7 @@ impl Catalog {
 
     /// The last position that was ever archived, even if its object is lost.
     pub(crate) fn end(&self) -> Option<Position> {
-        let ends = self.objects().chain(&self.damaged).map(Object::end);
-        ends.chain(self.heartbeat).max_by_key(|end| (end.zxid, end.time))
+        latest(self.objects().chain(&self.damaged).map(Object::end).chain(self.heartbeat))
     }
 
     /// The last transaction that was ever archived, even if it can't be restored.
@@ -188,10 +121,12 @@ impl Catalog {
         ranges
     }
 
-    /// What can't be restored before, between and after the ranges.
+    /// What can't be restored before, between and after the ranges. Neither an expired period nor the
+    /// time before a rebuild is a gap.
     #[must_use]
     pub fn gaps(&self) -> Vec<Range> {
-        let ranges = self.ranges();
+        let mut ranges = self.ranges();
+        ranges.retain(|range| range.to.zxid >= self.expired_before);
         let first_lost = self.damaged.iter().find(|object| object.is_snapshot());
         let before_first = first_lost
             .zip(ranges.first())
@@ -201,8 +136,14 @@ impl Catalog {
         let after_each =
             ranges.iter().zip(gap_ends).map(|(range, to)| Range { from: range.to, to });
 
+        let is_rebuild = |gap: &Range| {
+            let mut snapshots = self.snapshots.iter();
+            snapshots.any(|first| (first.after, first.last) == (gap.from.zxid, gap.to.zxid))
+        };
         let gaps = before_first.into_iter().chain(after_each);
-        gaps.filter(|gap| gap.from.zxid < gap.to.zxid).collect()
+        gaps.filter(|gap| gap.from.zxid < gap.to.zxid && gap.to.zxid > self.expired_before)
+            .filter(|gap| !is_rebuild(gap))
+            .collect()
     }
 
     /// What can't be restored after the last range.
@@ -211,13 +152,15 @@ impl Catalog {
         (from.zxid < to.zxid).then_some(Range { from, to })
     }
 
-    /// Whether a restore of the last transaction would fail or take too long.
-    pub(crate) fn needs_snapshot(&self, now: WallMs) -> bool {
+    /// Whether a restore of the last transaction would fail or take too long, or the log could not
+    /// expire in time to stay below `bytes_max`.
+    pub(crate) fn needs_snapshot(&self, now: WallMs, bytes_max: u64) -> bool {
         let Some(newest) = self.snapshots.last() else {
             return true;
         };
         let log = || self.chain(newest.last);
         let log_bytes_max = newest.bytes.saturating_mul(4).max(LOG_BYTES_PER_SNAPSHOT_MIN);
+        let log_bytes_max = log_bytes_max.min(newest.bytes.max(bytes_max / 8));
         let is_newer = |object: &Object| (object.last, object.time) > (newest.last, newest.time);
 
         now.0.saturating_sub(newest.time.0) >= DAY_MS
@@ -226,22 +169,71 @@ impl Catalog {
             || self.damaged.iter().any(is_newer)
     }
 
-    /// The objects that are not needed for a restore to `oldest` or later, nor for one from the
-    /// newest `count` snapshots or from the `verified` one. Snapshots come first: an interrupted
-    /// deletion then leaves no gap.
-    pub(crate) fn expired(&self, verified: &Object, oldest: WallMs, count: usize) -> Vec<Object> {
-        // The new base is the oldest snapshot that stays, so it is one of the `count`.
-        let candidates = self.snapshots.len().saturating_sub(count.saturating_sub(1));
+    /// The oldest snapshot that has to stay with all later objects. It is not newer than the
+    /// `verified` one. `None` if that is not known to be any later than the first.
+    pub(crate) fn base(&self, verified: &Object, retention: Retention) -> Option<Object> {
+        let usable = || self.snapshots.iter().take_while(|base| *base <= verified);
+        // The base is one of the `count`.
+        let candidates = self.snapshots.len().saturating_sub(retention.count.saturating_sub(1));
         // All earlier snapshots must be old too: one member's clock can be wrong.
-        let is_old = |base: &&Object| *base <= verified && base.time <= oldest;
-        let Some(base) = self.snapshots.iter().take(candidates).take_while(is_old).last() else {
-            return Vec::new();
-        };
+        let by_age = usable().take(candidates).take_while(|base| base.time <= retention.since);
 
-        let others = self.segments.iter().chain(&self.damaged);
-        let others = others.filter(|object| object.precedes(base));
-        self.snapshots.range(..base).chain(others).copied().collect()
+        // The other half is for what arrives until the next expiry.
+        let fits = |base: &&Object| {
+            let kept = self.objects().filter(|object| !precedes(object, base));
+            total_bytes(kept) <= retention.bytes_max / 2
+        };
+        let by_size = (self.bytes() > retention.bytes_max / 2)
+            .then(|| usable().find(fits).or(usable().last()))
+            .flatten();
+        by_age.last().max(by_size).copied()
     }
+
+    /// The objects that expire when `base` becomes the oldest snapshot, except the snapshots of the
+    /// `named` backups. Snapshots come first: an interrupted deletion then leaves no gap.
+    pub(crate) fn expired(&self, base: &Object, named: &BTreeSet<Zxid>) -> Vec<Object> {
+        let kept = Vec::from_iter(named.iter().filter_map(|zxid| self.snapshot_at(*zxid)));
+        let all = self.snapshots.iter().chain(&self.segments).chain(&self.damaged);
+        all.filter(|object| precedes(object, base) && !kept.contains(object)).copied().collect()
+    }
+
+    pub(crate) fn snapshot_at(&self, zxid: Zxid) -> Option<&Object> {
+        self.snapshots.iter().find(|snapshot| snapshot.last == zxid)
+    }
+
+    /// A catalog with the same ranges and size, in which adjacent segments before the newest snapshot
+    /// are one. A member keeps this one, whose memory does not grow with the retention.
+    pub(crate) fn condensed(&self) -> Catalog {
+        let newest = self.snapshots.last().map_or(Zxid::ZERO, |snapshot| snapshot.last);
+        let mut segments: Vec<Object> = Vec::new();
+        for next in &self.segments {
+            match segments.last_mut() {
+                Some(open) if next.after <= open.last && next.last <= newest => {
+                    let end = if next.last > open.last { *next } else { *open };
+                    let bytes = open.bytes.saturating_add(next.bytes);
+                    *open = Object { bytes, ..end.following(open.start_point()) };
+                }
+                _ => segments.push(*next),
+            }
+        }
+        Catalog {
+            snapshots: self.snapshots.clone(),
+            segments: segments.into_iter().collect(),
+            damaged: self.damaged.clone(),
+            ..*self
+        }
+    }
+}
+
+/// Whether `object` expires when `base` becomes the oldest snapshot. A segment that ends at the base
+/// stays: members compare their logs with it.
+fn precedes(object: &Object, base: &Object) -> bool {
+    object.last < base.last
+        || (object.is_snapshot() && (object.last, object.time) < (base.last, base.time))
+}
+
+fn latest(positions: impl Iterator<Item = Position>) -> Option<Position> {
+    positions.max_by_key(|position| (position.zxid, position.time))
 }
 
 pub(crate) fn total_bytes<'a>(objects: impl Iterator<Item = &'a Object>) -> u64 {
@@ -251,18 +243,20 @@ pub(crate) fn total_bytes<'a>(objects: impl Iterator<Item = &'a Object>) -> u64 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::names::{Mark, Point, Writer};
     use proptest::prelude::*;
 
     /// A snapshot if both zxids are equal. Its time is its last zxid.
     fn object(after: i64, last: i64) -> Object {
-        Object {
-            after: Zxid(after),
-            last: Zxid(last),
-            time: WallMs(last),
-            bytes: 1,
-            checksum: 0xabc,
-            kind: if after == last { Kind::Snapshot } else { Kind::Segment },
-        }
+        let kind = if after == last { Kind::Snapshot } else { Kind::Segment };
+        let at = Point { zxid: Zxid(last), mark: Mark::default() };
+        Object { after: Zxid(after), bytes: 1, ..Object::at(kind, Writer(1), at, WallMs(last)) }
+    }
+
+    fn expired(catalog: &Catalog, verified: &Object, since: i64, count: usize) -> Vec<Object> {
+        let retention = Retention { since: WallMs(since), count, bytes_max: u64::MAX };
+        let base = catalog.base(verified, retention);
+        base.map_or(Vec::new(), |base| catalog.expired(&base, &BTreeSet::new()))
     }
 
     fn catalog(objects: &[(i64, i64)]) -> Catalog {
@@ -278,14 +272,36 @@ mod tests {
     }
 
     #[test]
-    fn only_exact_names_are_objects() {
-        let packed = Object { kind: Kind::GzipSnapshot, ..object(7, 7) };
-        for object in [object(1, 1 << 32), object(0, 0), packed] {
-            assert_eq!(Object::parse(&object.name(), 1), Some(object));
-            assert_eq!(Object::parse(&(object.name() + DAMAGED_SUFFIX), 1), None);
+    fn a_rebuild_is_no_gap_unless_the_end_before_it_is_lost() {
+        let mut catalog = catalog(&[(0, 0), (0, 4), (4, 6), (50, 55)]);
+        catalog.insert(Object { after: Zxid(6), ..object(50, 50) });
+        assert_eq!(zxids(&catalog.ranges()), [(0, 6), (50, 55)]);
+        assert_eq!(catalog.gaps(), []);
+        catalog.remove(&object(4, 6));
+        assert_eq!(zxids(&catalog.gaps()), [(4, 50)]);
+    }
+
+    #[test]
+    fn a_named_backup_outlasts_the_log_around_it_without_a_gap() {
+        let mut catalog = catalog(&[(0, 0), (0, 2), (2, 2), (2, 5), (5, 9), (8, 8)]);
+        for object in catalog.expired(&object(8, 8), &BTreeSet::from([Zxid(2)])) {
+            catalog.remove(&object);
         }
-        assert_eq!(Object::parse("logs/2-1-5-abc", 1), None);
-        assert_eq!(Object::parse(&object(2, 1).name(), 1), None);
+        catalog.expired_before = Zxid(8);
+        assert_eq!(zxids(&catalog.ranges()), [(2, 2), (8, 9)]);
+        assert_eq!(catalog.gaps(), []);
+    }
+
+    #[test]
+    fn a_limit_of_the_size_gives_up_the_oldest_part() {
+        let catalog = catalog(&[(0, 0), (0, 2), (2, 5), (4, 4), (5, 9), (8, 8)]);
+        let base = |bytes_max| {
+            let retention = Retention { since: WallMs(-1), count: 3, bytes_max };
+            catalog.base(&object(8, 8), retention).map(|base| base.last.0)
+        };
+        assert_eq!([12, 8, 4, 0].map(base), [None, Some(4), Some(8), Some(8)]);
+        let short = self::catalog(&[(0, 0), (0, 2), (2, 5)]);
+        assert_eq!([16, 8].map(|max| short.needs_snapshot(WallMs(5), max)), [false, true]);
     }
 
     #[test]
@@ -303,27 +319,27 @@ mod tests {
         catalog.remove(&object(4, 6));
         assert_eq!(catalog.ranges()[0].to.time, WallMs(4));
         assert_eq!(zxids(&catalog.gaps()), [(4, 6)]);
-        assert!(catalog.needs_snapshot(WallMs(99)));
+        assert!(catalog.needs_snapshot(WallMs(99), u64::MAX));
     }
 
     #[test]
     fn a_snapshot_is_due_daily_after_a_long_log_and_after_damage() {
         let mut long = catalog(&[(0, 0), (0, 4)]);
         let mut damaged = long.clone();
-        assert!(!long.needs_snapshot(WallMs(DAY_MS - 1)));
-        assert!(long.needs_snapshot(WallMs(DAY_MS)));
+        assert!(!long.needs_snapshot(WallMs(DAY_MS - 1), u64::MAX));
+        assert!(long.needs_snapshot(WallMs(DAY_MS), u64::MAX));
         long.insert(Object { bytes: LOG_BYTES_PER_SNAPSHOT_MIN, ..object(4, 5) });
-        assert!(long.needs_snapshot(WallMs(9)));
+        assert!(long.needs_snapshot(WallMs(9), u64::MAX));
         damaged.mark_damaged(object(3, 3));
-        assert!(damaged.needs_snapshot(WallMs(9)));
+        assert!(damaged.needs_snapshot(WallMs(9), u64::MAX));
         damaged.insert(object(4, 4));
-        assert!(!damaged.needs_snapshot(WallMs(9)));
+        assert!(!damaged.needs_snapshot(WallMs(9), u64::MAX));
     }
 
     #[test]
     fn age_count_and_verification_each_keep_a_snapshot() {
         let catalog = catalog(&[(0, 0), (0, 2), (2, 5), (4, 4), (5, 9), (8, 8)]);
-        let expired = |at, oldest, count| catalog.expired(&object(at, at), WallMs(oldest), count);
+        let expired = |at, oldest, count| expired(&catalog, &object(at, at), oldest, count);
         let before_4 = [object(0, 0), object(0, 2)];
         assert_eq!(expired(8, 7, 1), before_4);
         assert_eq!(expired(8, 99, 2), before_4);
@@ -338,7 +354,7 @@ mod tests {
         let slow = Object { time: WallMs(1), ..object(7, 7) };
         assert_eq!(catalog.snapshot_time(slow.end()), WallMs(8));
         catalog.insert(slow);
-        assert_eq!(catalog.expired(&slow, WallMs(3), 1), []);
+        assert_eq!(expired(&catalog, &slow, 3, 1), []);
     }
 
     proptest! {
@@ -359,10 +375,12 @@ mod tests {
                 let newest = ranges.last().map(|(_, to)| *to);
                 ranges.iter().flat_map(|(from, to)| oldest.max(*from)..=*to).chain(newest).collect()
             };
-            let before = restorable(&all);
+            let (before, condensed) = (restorable(&all), all.condensed());
+            prop_assert_eq!(zxids(&condensed.ranges()), zxids(&all.ranges()));
+            prop_assert_eq!(condensed.bytes(), all.bytes());
             for view in views {
                 let Some(verified) = view.snapshots.last() else { continue };
-                for object in view.expired(verified, WallMs(oldest), 1) {
+                for object in expired(&view, verified, oldest, 1) {
                     all.remove(&object);
                     prop_assert_eq!(&restorable(&all), &before);
                 }

@@ -7,6 +7,7 @@
 use crate::{ArchiveError, Result};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce};
 use ring::hkdf;
+use std::io::{self, Cursor, Read};
 use std::path::Path;
 
 pub(crate) const SALT_BYTES: usize = 32;
@@ -50,7 +51,7 @@ impl Cipher {
         Nonce::assume_unique_for_key(nonce)
     }
 
-    pub(crate) fn encrypt(&mut self, chunk: &mut Vec<u8>) -> Result<()> {
+    fn encrypt(&mut self, chunk: &mut Vec<u8>) -> Result<()> {
         let nonce = self.next_nonce();
         let sealed = self.key.seal_in_place_append_tag(nonce, Aad::empty(), chunk);
         sealed.map_err(ArchiveError::local)
@@ -61,5 +62,37 @@ impl Cipher {
         let nonce = self.next_nonce();
         let plain = self.key.open_in_place(nonce, Aad::empty(), chunk);
         plain.ok().map(|plain| plain.len())
+    }
+}
+
+/// The salt and the encrypted chunks of `content`.
+pub(crate) struct Encrypted<R> {
+    content: R,
+    /// `None` after the last chunk.
+    cipher: Option<Cipher>,
+    chunk: Cursor<Vec<u8>>,
+}
+
+impl<R: Read> Encrypted<R> {
+    pub(crate) fn new(key: &[u8], name: &str, content: R) -> Result<Self> {
+        let salt: [u8; SALT_BYTES] = random()?;
+        let cipher = Some(Cipher::new(key, &salt, name)?);
+        Ok(Encrypted { content, cipher, chunk: Cursor::new(salt.to_vec()) })
+    }
+}
+
+impl<R: Read> Read for Encrypted<R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        if self.chunk.position() == self.chunk.get_ref().len() as u64
+            && let Some(mut cipher) = self.cipher.take()
+        {
+            self.chunk.set_position(0);
+            let chunk = self.chunk.get_mut();
+            chunk.clear();
+            let len = self.content.by_ref().take(CHUNK_BYTES as u64).read_to_end(chunk)?;
+            cipher.encrypt(chunk).map_err(io::Error::other)?;
+            self.cipher = (len == CHUNK_BYTES).then_some(cipher);
+        }
+        self.chunk.read(out)
     }
 }

@@ -22,7 +22,7 @@ pub enum ArchiveError {
         fault: StorageFault,
     },
     /// The URL has no archive.
-    #[error("there is no archive at {0}, or its import is unfinished; check the URL")]
+    #[error("there is no archive at {0}; check the URL")]
     NotFound(String),
     /// A file with credentials or the key can't be used.
     #[error("{0}")]
@@ -38,16 +38,21 @@ pub enum ArchiveError {
         /// The mismatch, and what to do.
         problem: &'static str,
     },
-    /// Writing could mix two histories.
-    #[error(
-        "refusing to write to {url}: {problem}; an ensemble that is new, was restored or has lost \
-         transactions needs an unused URL"
-    )]
-    Foreign {
+    /// Its histories contradict each other, and nobody has chosen one.
+    #[error("the archive {url} has several branches: {branches}; choose one")]
+    Forked {
         /// The archive.
         url: String,
-        /// The evidence.
-        problem: &'static str,
+        /// A description of each.
+        branches: String,
+    },
+    /// It has nothing of this name.
+    #[error("the archive {url} has no {what}")]
+    Unknown {
+        /// The archive.
+        url: String,
+        /// The kind and the name.
+        what: String,
     },
     /// Another program has added or deleted objects.
     #[error("the archive {url} {problem}")]
@@ -109,12 +114,8 @@ impl ArchiveError {
         ArchiveError::Damaged { name: name.to_owned(), problem: problem.to_string() }
     }
 
-    /// Adds an object's name to the URL of a failed request.
-    pub(crate) fn naming(mut self, name: &str) -> Self {
-        if let ArchiveError::Storage { url, .. } = &mut self {
-            *url = format!("{url}/{name}");
-        }
-        self
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, ArchiveError::Storage { fault: StorageFault::NotFound, .. })
     }
 
     /// The `reason` in `/member`.
@@ -123,10 +124,11 @@ impl ArchiveError {
             ArchiveError::Storage { .. } => "StorageFailed",
             ArchiveError::InvalidSettings(_)
             | ArchiveError::InvalidSecret(_)
+            | ArchiveError::Unknown { .. }
             | ArchiveError::NotFound(_) => "InvalidSettings",
             ArchiveError::WrongKey { .. } => "WrongKey",
-            ArchiveError::Foreign { .. } => "ForeignArchive",
             ArchiveError::Changed { .. }
+            | ArchiveError::Forked { .. }
             | ArchiveError::Damaged { .. }
             | ArchiveError::Lost { .. } => "Damaged",
             ArchiveError::Local(_) => "MemberFailed",

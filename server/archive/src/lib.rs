@@ -4,15 +4,16 @@
 //!
 //! | module | content |
 //! | --- | --- |
-//! | `catalog`, `inventory` | the names of objects, what a listing proves, and what it must contain |
-//! | `store`, `encryption`, `objects` | the storage at a [`Location`]; uploads and downloads with checksums |
-//! | `read`, `discovery`, `verify`, `import` | [`Archive`] reads and verifies; [`import()`] archives a data directory once |
+//! | `names`, `branches`, `catalog` | *pure*: the names of objects, their histories, and what one history can restore |
+//! | `location`, `store`, `encryption` | the storage at a [`Location`] |
+//! | `objects`, `download`, `listing` | upload, download and list snapshots, segments and heartbeats |
+//! | `records`, `backups`, `journals`, `credentials` | the other objects |
+//! | `first_layout` | reads the archives of formats 1 and 2 |
+//! | `survey`, `read` | a [`Survey`] has all branches at a URL, and an [`Archive`] reads one |
+//! | `verify`, `drill`, `expiry`, `rebuild`, `import` | what can be done with a branch |
 //! | `status`, `archiver` | the state of a member's [`Archiver`] |
-//! | `local_log`, `shipping` | proves that the archive has the member's history, and ships the log. A new history begins with a snapshot, which is deleted if another archiver was first |
-//! | `upkeep` | uploads snapshots, verifies, and deletes expired objects |
-//! | `backups` | the moments of named backups |
-//! | `takeover` | lets a rebuilt ensemble continue the archive of a lost one |
-//! | `threads` | runs `shipping` and `upkeep` |
+//! | `local_log`, `append` | find where a member's log continues the archive |
+//! | `threads` | runs `shipping`, `snapshots` and `upkeep`, and the last upload |
 //!
 //! ```
 //! use zk_archive::{Archive, Location, Scope};
@@ -32,36 +33,51 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod append;
 mod archiver;
 mod backups;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod branches;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod catalog;
-mod discovery;
+mod credentials;
+mod download;
+mod drill;
 mod encryption;
 mod error;
+mod expiry;
+mod first_layout;
 mod import;
-mod inventory;
+mod journals;
+mod listing;
 mod local_log;
+mod location;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod names;
 mod objects;
-mod origin;
 mod read;
+mod rebuild;
+mod records;
 mod shipping;
+mod snapshots;
 mod status;
 mod store;
-mod takeover;
+mod survey;
 mod threads;
 mod upkeep;
 mod verify;
 
 pub use archiver::{ArchivedMember, Archiver, Committed};
 pub use backups::BackupRecord;
-pub use catalog::{Catalog, Object};
+pub use catalog::Catalog;
 pub use error::{ArchiveError, BackupRefused, StorageFault};
 pub use import::import;
-pub use origin::Origin;
-pub use read::{Archive, Secret};
-pub use store::Location;
-pub use takeover::Activity;
+pub use location::Location;
+pub use names::Object;
+pub use read::Archive;
+pub use rebuild::wait_for_silence;
+pub use records::Origin;
+pub use survey::{BranchSummary, Survey};
 pub use verify::Scope;
 
 use error::Result;

@@ -1,101 +1,134 @@
-//! Reads a member's own log for the archive.
+//! Reads a member's own files for the archive.
 
+use crate::names::{Mark, Point};
+use crate::objects::Objects;
 use crate::{ArchiveError, Result};
 use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::iter;
-use std::path::Path;
+use std::path::PathBuf;
 use zk_protocol::ids::Zxid;
+use zk_storage::snapshot::scan;
 use zk_storage::timeline::Transaction;
 use zk_storage::{LogReader, StorageError, list_gaps, list_snapshots, read_log};
 
-/// What a member's log has at and after the archive's last transaction.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Overlap {
-    /// The record with the same zxid.
-    pub(crate) record: Option<Bytes>,
-    /// The log passes that zxid without having it, so it is another history.
-    pub(crate) has_forked: bool,
-    /// The log has all committed transactions after it.
-    pub(crate) continues: bool,
-    /// The last transaction that was read of each epoch.
-    pub(crate) epoch_ends: Vec<Zxid>,
+/// A member's two directories `version-2`.
+pub(crate) struct LocalLog {
+    pub(crate) snapshots: PathBuf,
+    pub(crate) logs: PathBuf,
 }
 
-/// Compares the member's log with `head`, the archive's last transaction, and checks that the log
-/// continues from there to `committed`. This reads all of that log: a leader's snapshot leaves a
-/// hole, and the records before the hole may never have been committed.
-pub(crate) fn find_overlap(
-    snapshots: &Path,
-    logs: &Path,
-    head: Zxid,
-    committed: Zxid,
-) -> Result<Overlap> {
-    let gaps = list_gaps(snapshots)?;
-    let snapshots: Vec<Zxid> = list_snapshots(snapshots)?.iter().map(|file| file.zxid).collect();
-    // Where Java's files start a new epoch, only the leader's snapshot or its gap file shows a hole.
-    let known = [&snapshots[..], &gaps].concat();
-    let read = |reader: &mut LogReader| match reader.next().transpose() {
-        Err(error @ StorageError::Io { .. }) => Err(error),
-        // Damage is a hole, too.
+/// The next record. Damage is a hole, too.
+fn read(reader: &mut LogReader) -> Result<Option<(Zxid, Bytes)>> {
+    match reader.next().transpose() {
+        Err(error @ StorageError::Io { .. }) => Err(error.into()),
         next => Ok(next.unwrap_or_default()),
-    };
+    }
+}
 
-    let mut reader = read_log(logs, head)?;
-    let (mut overlap, mut last) = (Overlap::default(), head);
-    match read(&mut reader)? {
-        Some((zxid, record)) if zxid == head => overlap.record = Some(record),
-        Some((zxid, _)) if head < committed => {
-            let passes = reader.last_skipped().is_some_and(|before| reader.is_next(before, &known));
-            overlap.has_forked = passes && head.counter() > 0;
+impl LocalLog {
+    /// The marks of those of `zxids` that the log or a snapshot has.
+    pub(crate) fn marks(
+        &self,
+        objects: &Objects,
+        zxids: &BTreeSet<Zxid>,
+    ) -> Result<BTreeMap<Zxid, Mark>> {
+        let mut marks = BTreeMap::new();
+        let (Some(first), Some(last)) = (zxids.first(), zxids.last()) else {
+            return Ok(marks);
+        };
+        let mut reader = read_log(&self.logs, *first)?;
+        while let Some((zxid, record)) = read(&mut reader)?.filter(|(zxid, _)| zxid <= last) {
+            if zxids.contains(&zxid) {
+                marks.insert(zxid, objects.mark_of(&record));
+            }
+        }
+
+        for snapshot in list_snapshots(&self.snapshots)? {
+            if zxids.contains(&snapshot.zxid)
+                && !marks.contains_key(&snapshot.zxid)
+                && let Ok(file) = File::open(&snapshot.path)
+                && let Ok(checked) = scan(file, snapshot.zxid, &mut |_, _| {})
+                && let Some((_, digest)) = checked.digest.filter(|(at, _)| *at == snapshot.zxid)
+            {
+                marks.insert(snapshot.zxid, objects.mark_of_tree(Some(digest)));
+            }
+        }
+        Ok(marks)
+    }
+
+    /// The last transaction before `zxid` in the file that would have `zxid`.
+    pub(crate) fn point_before(&self, objects: &Objects, zxid: Zxid) -> Result<Option<Point>> {
+        let mut reader = read_log(&self.logs, zxid)?;
+        read(&mut reader)?;
+        let marks = self.marks(objects, &reader.last_skipped().into_iter().collect())?;
+        Ok(marks.into_iter().next().map(|(zxid, mark)| Point { zxid, mark }))
+    }
+
+    /// The log after `head`, if it has all transactions from there to `committed`. This reads all of
+    /// them: a leader's snapshot leaves a hole, and the records before the hole may never have been
+    /// committed.
+    pub(crate) fn tail_after(&self, head: Zxid, committed: Zxid) -> Result<Option<Tail>> {
+        let snapshots =
+            Vec::from_iter(list_snapshots(&self.snapshots)?.iter().map(|file| file.zxid));
+        // Where Java's files start a new epoch, only the leader's snapshot or its gap file shows a hole.
+        let known = [&snapshots[..], &list_gaps(&self.snapshots)?].concat();
+
+        let mut reader = read_log(&self.logs, head)?;
+        let (mut epoch_ends, mut last) = (Vec::new(), head);
+        if let Some((zxid, _)) =
+            read(&mut reader)?.filter(|(zxid, _)| *zxid != head && head < committed)
+        {
             // Otherwise, purged files may have had the rest of the epoch.
             let starts_here = zxid == head.next() || snapshots.contains(&head);
             if !starts_here || !reader.is_next(head, &known) {
-                return Ok(overlap);
+                return Ok(None);
             }
             last = zxid;
         }
-        _ => {}
-    }
 
-    while last < committed
-        && let Some((zxid, _)) = read(&mut reader)?
-        && reader.is_next(last, &known)
-    {
-        if zxid.epoch() != last.epoch() {
-            overlap.epoch_ends.push(last);
+        while last < committed
+            && let Some((zxid, _)) = read(&mut reader)?
+            && reader.is_next(last, &known)
+        {
+            if zxid.epoch() != last.epoch() {
+                epoch_ends.push(last);
+            }
+            last = zxid;
         }
-        last = zxid;
+        epoch_ends.push(last);
+        let logs = self.logs.clone();
+        Ok((last == committed).then_some(Tail { logs, last: head, reader: None, epoch_ends }))
     }
-    overlap.epoch_ends.push(last);
-    overlap.continues = last == committed;
-    Ok(overlap)
 }
 
 /// Follows the log while it grows. Valid only until the member stops serving.
 pub(crate) struct Tail {
-    pub(crate) last: Zxid,
+    logs: PathBuf,
+    last: Zxid,
     /// Never reads beyond the durable records: a reader that has reached the end stays there.
     reader: Option<LogReader>,
-    /// From [`find_overlap`]. In Java's files, they show if the rest of an epoch was purged since.
+    /// The last transaction of each epoch. In Java's files, they show if the rest of an epoch was purged since.
     epoch_ends: Vec<Zxid>,
 }
 
 impl Tail {
-    pub(crate) fn after(last: Zxid, epoch_ends: &[Zxid]) -> Self {
-        Tail { last, reader: None, epoch_ends: epoch_ends.to_vec() }
-    }
-
-    /// Returns the transactions after `self.last` up to `until`, which must be durable. The
-    /// iterator yields an error if one is missing.
-    pub(crate) fn read_until(
+    /// Returns the transactions after `head` up to `until`, which must be durable. The iterator
+    /// yields an error if one is missing.
+    pub(crate) fn read(
         &mut self,
-        logs: &Path,
+        head: Zxid,
         until: Zxid,
     ) -> Result<impl Iterator<Item = Result<Transaction>>> {
+        // An upload has failed.
+        if head != self.last {
+            (self.last, self.reader) = (head, None);
+        }
         match &mut self.reader {
             _ if until <= self.last => {}
-            Some(reader) => reader.refresh(logs)?,
-            None => self.reader = Some(read_log(logs, self.last.next())?),
+            Some(reader) => reader.refresh(&self.logs)?,
+            None => self.reader = Some(read_log(&self.logs, self.last.next())?),
         }
         Ok(iter::from_fn(move || (self.last < until).then(|| self.read_next())))
     }
@@ -139,52 +172,56 @@ mod tests {
         temp
     }
 
-    /// Returns `has_forked` and `continues`.
-    fn overlap(snapshot: i64, log: &[i64], head: i64, committed: i64) -> (bool, bool) {
-        let temp = write_files(snapshot, log);
-        let dir = temp.path();
-        let found = find_overlap(dir, dir, Zxid(zxid(head)), Zxid(zxid(committed))).unwrap();
-        assert_eq!(found.record.is_some(), log.contains(&head));
+    fn local(dir: &tempfile::TempDir) -> LocalLog {
+        LocalLog { snapshots: dir.path().into(), logs: dir.path().into() }
+    }
+
+    fn continues(snapshot: i64, log: &[i64], head: i64, committed: i64) -> bool {
+        let dir = write_files(snapshot, log);
+        let find =
+            || local(&dir).tail_after(Zxid(zxid(head)), Zxid(zxid(committed))).unwrap().is_some();
+        let found = find();
         if snapshot != head {
             // A gap file has the same effect when its snapshot is gone.
-            let path = |kind| dir.join(format!("{kind}.{:x}", zxid(snapshot)));
+            let path = |kind| dir.path().join(format!("{kind}.{:x}", zxid(snapshot)));
             fs::rename(path("snapshot"), path("gap")).unwrap();
-            let marked = find_overlap(dir, dir, Zxid(zxid(head)), Zxid(zxid(committed)));
-            assert_eq!(marked.unwrap(), found);
+            assert_eq!(find(), found);
         }
-        (found.has_forked, found.continues)
+        found
     }
 
     #[test]
     fn a_log_continues_across_epochs_from_a_record_or_a_snapshot() {
-        assert_eq!(overlap(0, &[11, 12, 21, 22], 11, 21), (false, true));
-        assert_eq!(overlap(15, &[11, 21], 15, 21), (false, true));
-        assert_eq!(overlap(15, &[], 15, 15), (false, true));
+        assert!(continues(0, &[11, 12, 21, 22], 11, 21));
+        assert!(continues(15, &[11, 21], 15, 21));
+        assert!(continues(15, &[], 15, 15));
     }
 
     #[test]
     fn a_leaders_snapshot_or_a_purge_is_a_hole_even_where_an_epoch_starts() {
-        assert_eq!(overlap(15, &[11, 12, 21], 11, 21), (false, false));
-        assert_eq!(overlap(15, &[11, 12, 21], 13, 21), (false, false));
-        assert_eq!(overlap(23, &[11, 12], 11, 23), (false, false));
-        assert_eq!(overlap(22, &[21, 22], 11, 22), (false, false));
+        assert!(!continues(15, &[11, 12, 21], 11, 21));
+        assert!(!continues(15, &[11, 12, 21], 13, 21));
+        assert!(!continues(23, &[11, 12], 11, 23));
+        assert!(!continues(22, &[21, 22], 11, 22));
     }
 
     #[test]
-    fn a_log_that_lost_archived_transactions_has_forked() {
-        assert_eq!(overlap(12, &[11, 12, 21], 13, 21), (true, false));
+    fn a_log_that_lacks_the_head_continues_only_from_before_it() {
+        assert!(!continues(12, &[11, 12, 21], 13, 21));
+        let dir = write_files(12, &[11, 12, 21]);
+        let objects = crate::download::tests::connect(dir.path(), None);
+        let before = local(&dir).point_before(&objects, Zxid(zxid(13))).unwrap();
+        assert_eq!(before.map(|point| point.zxid), Some(Zxid(zxid(12))));
     }
 
     #[test]
-    fn the_end_of_an_epoch_that_is_purged_after_the_proof_is_not_skipped() {
-        let temp = write_files(0, &[11, 12, 21]);
-        let (dir, head, end) = (temp.path(), Zxid(zxid(11)), Zxid(zxid(21)));
-        let overlap = find_overlap(dir, dir, head, end).unwrap();
+    fn the_end_of_an_epoch_that_is_purged_after_the_check_is_not_skipped() {
+        let dir = write_files(0, &[11, 12, 21]);
+        let (head, end) = (Zxid(zxid(11)), Zxid(zxid(21)));
+        let mut tail = local(&dir).tail_after(head, end).unwrap().unwrap();
         for purged in [11, 12] {
-            fs::remove_file(dir.join(format!("log.{:x}", zxid(purged)))).unwrap();
+            fs::remove_file(dir.path().join(format!("log.{:x}", zxid(purged)))).unwrap();
         }
-        let mut tail = Tail::after(head, &overlap.epoch_ends);
-        assert!(tail.read_until(dir, end).unwrap().next().unwrap().is_err());
-        assert_eq!(tail.last, head);
+        assert!(tail.read(head, end).unwrap().next().unwrap().is_err());
     }
 }

@@ -1,113 +1,149 @@
-//! Reads an archive.
+//! Reads one branch of an archive.
 
-use crate::catalog::{Catalog, Object, total_bytes};
-use crate::inventory::Inventory;
-use crate::objects::{Connection, Objects, unless_damaged};
-use crate::{ArchiveError, Location, Origin, Result};
-use bytes::Bytes;
-use std::collections::{BTreeSet, VecDeque};
-use std::fmt::Display;
+use crate::branches::Branch;
+use crate::catalog::Catalog;
+use crate::names::{Kind, Object, Writer};
+use crate::objects::Objects;
+use crate::records::{Inventory, Origin};
+use crate::survey::{BranchSummary, Survey};
+use crate::{ArchiveError, Location, Result};
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::iter;
-use zk_config::JOURNAL_RENEWAL_INTERVAL;
-use zk_os::now;
+use std::sync::Arc;
 use zk_protocol::ids::{WallMs, Zxid};
-use zk_protocol::moment::Range;
-use zk_storage::follows;
-use zk_storage::log::format::{FILE_HEADER_LEN, Parsed, check_file_header, parse_record};
-use zk_storage::snapshot::scan_parts;
+use zk_protocol::moment::{Moment, Range};
 use zk_storage::timeline::{HistoryError, Snapshot, Source, Transaction, Transactions};
-use zk_tree::{SECRET_NODE, SnapshotPart};
 
-/// Limits for segments that are downloaded ahead of the reader.
-const PREFETCH_SEGMENTS_MAX: usize = 32;
-const PREFETCH_BYTES_MAX: u64 = 12 << 20;
-
-/// The key of session passwords and the time of its last change, if the tree has one.
-pub type Secret = Option<(Bytes, WallMs)>;
-
-/// An archive as it was when it was opened.
+/// One history of an archive, as it was when it was listed.
 pub struct Archive {
-    pub(crate) objects: Objects,
+    /// All that is at its URL.
+    pub survey: Arc<Survey>,
+    index: usize,
     pub(crate) catalog: Catalog,
-    pub(crate) has_manifest: bool,
-    /// As it was before the listing.
-    pub(crate) inventory: Option<Inventory>,
+    /// What its writers have recorded, with the lists of the last verification.
+    pub(crate) inventory: Inventory,
     /// The snapshots of the inventory that do not exist. The catalog has them as damaged.
     pub(crate) missing: BTreeSet<Object>,
 }
 
-impl Archive {
-    /// Checks the key, and lists the objects. Needs no intact manifest.
+impl Survey {
+    /// Each branch, the one with the highest zxid first.
+    pub fn archives(self: &Arc<Self>) -> impl Iterator<Item = Archive> {
+        (0..self.branches.len()).map(|index| Archive::new(self, index))
+    }
+
+    /// The branch with this [`BranchSummary::id`].
     ///
     /// # Errors
-    /// [`ArchiveError`], also if there is no archive.
-    pub fn open(location: &Location) -> Result<Self> {
-        let connection = Connection::new(location, None)?;
-        let not_found = || ArchiveError::NotFound(location.url.clone());
-        let named =
-            connection.open().and_then(|objects| Self::list(objects.ok_or_else(not_found)?));
-
-        // A damaged manifest can be valid JSON that names another history or key.
-        let discovered = match &named {
-            Ok(archive) if archive.catalog.end().is_none() => connection.discover(None)?,
-            Err(ArchiveError::NotFound(_) | ArchiveError::Damaged { .. }) => {
-                connection.discover(None)?
+    /// [`ArchiveError::Forked`] if it has forked again since.
+    pub fn branch(self: &Arc<Self>, id: &str) -> Result<Archive> {
+        match Writer::parse(id.trim()).map(|writer| self.branches_with(writer)).as_deref() {
+            None | Some([]) => {
+                let what = format!("branch {}", id.escape_debug());
+                Err(ArchiveError::Unknown { url: self.url(), what })
             }
-            Err(ArchiveError::WrongKey { .. }) => connection.discover(None).unwrap_or_default(),
-            _ => None,
+            Some([only]) => Ok(Archive::new(self, *only)),
+            Some(_) => Err(self.fork_error()),
+        }
+    }
+
+    /// The branch from which to restore a moment.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Forked`] if the moment has different trees on branches that count.
+    pub fn branch_at(self: &Arc<Self>, moment: Moment) -> Result<Archive> {
+        let mut candidates =
+            Vec::from_iter(self.current().into_iter().map(|index| Archive::new(self, index)));
+        if candidates.len() > 1 {
+            candidates.retain(|archive| archive.object_with(moment).is_some());
+            candidates.dedup_by_key(|archive| archive.object_with(moment));
+        }
+        match (candidates.pop(), candidates.is_empty()) {
+            (Some(only), true) => Ok(only),
+            _ => Err(self.fork_error()),
+        }
+    }
+}
+
+impl Archive {
+    /// Opens the branch that counts.
+    ///
+    /// # Errors
+    /// [`ArchiveError`], also if there is no archive, or if it has a fork.
+    pub fn open(location: &Location) -> Result<Self> {
+        Survey::take(location)?.branch_at(Moment::Latest)
+    }
+
+    pub(crate) fn new(survey: &Arc<Survey>, index: usize) -> Self {
+        let branch = &survey.branches[index];
+        let writers = branch.whole.iter().map(|run| survey.runs[*run].writer);
+        let own = Vec::from_iter(writers.filter_map(|writer| survey.inventories.get(&writer)));
+        let verified = own.iter().filter(|(_, inventory)| !inventory.snapshots.is_empty());
+        let newest = verified.max_by_key(|(time, _)| *time).map(|(_, inventory)| inventory.clone());
+        let all = survey.inventories.values();
+        let inventory = Inventory {
+            origin: survey.origin_of(branch).cloned(),
+            damaged: all.flat_map(|(_, inventory)| inventory.damaged.clone()).collect(),
+            expired_before: own.iter().map(|(_, own)| own.expired_before).max().unwrap_or_default(),
+            ..newest.unwrap_or_default()
         };
-        match discovered {
-            Some(objects) => Ok(Archive { has_manifest: false, ..Self::list(objects)? }),
-            None => named,
-        }
-    }
 
-    /// Whether there is an archive with transactions.
-    pub fn is_used(location: &Location) -> Result<bool> {
-        let connection = Connection::new(location, None)?;
-        match connection.open()? {
-            Some(objects) => Ok(objects.list_since(now())?.highest_zxid() > Zxid::ZERO),
-            None => Ok(!connection.find_histories()?.is_empty()),
+        let (segments, others): (Vec<Object>, _) =
+            branch.objects(&survey.runs).partition(|object| object.kind == Kind::Segment);
+        let mut catalog = Catalog {
+            segments: segments.into_iter().collect(),
+            expired_before: inventory.expired_before,
+            ..Catalog::default()
+        };
+        others.into_iter().for_each(|object| catalog.insert(object));
+        for marked in inventory.damaged.iter().filter_map(|name| Object::parse(name, 0)) {
+            let same =
+                |object: &&Object| object.nonce == marked.nonce && object.name() == marked.name();
+            let found = catalog.objects().find(same).copied();
+            found.into_iter().for_each(|object| catalog.mark_damaged(object));
         }
-    }
 
-    /// Lists the objects of a history. A snapshot that the inventory names and the storage lacks
-    /// counts as damaged.
-    pub(crate) fn list(objects: Objects) -> Result<Self> {
-        let inventory = unless_damaged(objects.get_inventory())?;
-        let mut catalog = objects.list_all()?;
-
-        let mut missing = BTreeSet::from_iter(inventory.iter().flat_map(Inventory::snapshots));
-        for listed in catalog.snapshots.iter().chain(&catalog.damaged) {
-            missing.remove(&Object { bytes: 0, ..*listed });
-        }
-        // An archiver may have deleted expired ones during the listing.
-        if !missing.is_empty()
-            && let Some(current) = unless_damaged(objects.get_inventory())?
-        {
-            missing.retain(|snapshot| !current.has_expired(snapshot));
-        }
+        let absent = inventory.snapshots.difference(&survey.snapshot_names);
+        let mut missing = BTreeSet::from_iter(absent.filter_map(|name| Object::parse(name, 0)));
+        missing.retain(|snapshot| {
+            snapshot.last >= inventory.expired_before
+                && !survey.histories.iter().any(|history| history.has_expired(snapshot))
+        });
         catalog.damaged.extend(&missing);
-        Ok(Archive { objects, catalog, has_manifest: true, inventory, missing })
+        Archive { survey: Arc::clone(survey), index, catalog, inventory, missing }
+    }
+
+    pub(crate) fn objects(&self) -> &Objects {
+        &self.survey.objects
+    }
+
+    pub(crate) fn branch(&self) -> &Branch {
+        &self.survey.branches[self.index]
+    }
+
+    /// Which branch it is.
+    #[must_use]
+    pub fn summary(&self) -> BranchSummary {
+        self.survey.summarize(self.branch())
+    }
+
+    /// Makes this the branch that counts. The others can still be restored by their ids, until the
+    /// retention has passed since their ends.
+    pub fn choose(&self) -> Result<()> {
+        self.survey.choose(self.branch())
     }
 
     /// The ensemble that has written it. `None` if no intact inventory names it.
     #[must_use]
     pub fn origin(&self) -> Option<&Origin> {
-        self.inventory.as_ref()?.origin.as_ref()
+        self.inventory.origin.as_ref()
     }
 
     /// Why it may be another archive than its URL suggests.
     #[must_use]
     pub fn doubt_about_origin(&self) -> Option<String> {
-        match &self.inventory {
-            Some(inventory) => inventory.origin.as_ref()?.doubt_about(&self.objects.store.url),
-            None => Some(
-                "the archive's ensemble is unknown, because its inventory.json is missing or damaged"
-                    .to_owned(),
-            ),
-        }
+        self.origin()?.doubt_about(&self.survey.url())
     }
 
     /// Its objects.
@@ -116,98 +152,17 @@ impl Archive {
         &self.catalog
     }
 
-    /// The session journals that can name the authors of the transactions between two times, with
-    /// their names. Each is downloaded when the iterator reaches it.
-    ///
-    /// # Errors
-    /// [`ArchiveError::Storage`].
-    pub fn read_sessions(
-        &self,
-        since: WallMs,
-        until: WallMs,
-    ) -> Result<impl ExactSizeIterator<Item = Result<(String, Vec<u8>)>>> {
-        const CLOCK_MARGIN_MS: i64 = 3_600_000;
-        let entry_age_max_ms = JOURNAL_RENEWAL_INTERVAL.as_millis() as i64 + CLOCK_MARGIN_MS;
-        let mut journals = self.objects.list_journals()?;
-        journals.retain(|name, journal| {
-            // The name is `sessions/START-SERVER.jsonl`.
-            let start = name.split(['/', '-']).nth(1).and_then(|millis| millis.parse().ok());
-            start <= Some(until.0.saturating_add(CLOCK_MARGIN_MS))
-                && journal.uploaded.0 >= since.0.saturating_sub(entry_age_max_ms)
-        });
-        let names = journals.into_keys();
-        Ok(names.map(|name| {
-            let lines = unless_damaged(self.objects.get_small(&name))?;
-            Ok((name, lines.unwrap_or_default()))
-        }))
-    }
-}
-
-impl Objects {
-    /// Downloads a snapshot and checks its structure and checksums. Returns the tree's digest, if
-    /// the snapshot has one for its zxid, and the tree's secret.
-    pub(crate) fn check_snapshot(&self, snapshot: &Object) -> Result<(Option<i64>, Secret)> {
-        let mut download = self.get(snapshot)?;
-        let mut secret = None;
-        let checked = scan_parts(&mut download, snapshot.last, &mut |part| {
-            if let SnapshotPart::Node { path, data, stat, .. } = part
-                && path == SECRET_NODE.as_bytes()
-            {
-                secret = data.map(|data| (Bytes::copy_from_slice(data), stat.mtime));
-            }
-        });
-        let digest = checked.map_err(|problem| download.error(&problem.to_string()))?.digest;
-        let digest = digest.and_then(|(zxid, digest)| (zxid == snapshot.last).then_some(digest));
-        Ok((digest, secret))
-    }
-
-    /// Downloads a segment and returns its transactions. The segment counts as damaged unless they
-    /// cover the range in its name without a gap.
-    pub(crate) fn read_segment(&self, segment: &Object) -> Result<Vec<Transaction>> {
-        let file: Bytes = self.get(segment)?.into_vec()?.into();
-        let damaged =
-            |problem: &dyn Display| ArchiveError::damaged(&self.path(&segment.name()), problem);
-        check_file_header(&file).map_err(|problem| damaged(&problem))?;
-
-        let mut rest = &file[FILE_HEADER_LEN..];
-        let mut last = segment.after;
-        let mut transactions = Vec::new();
-        loop {
-            match parse_record(rest) {
-                Parsed::Record { zxid, payload, len, .. } if follows(last, zxid) => {
-                    let transaction = Transaction::new(file.slice_ref(payload));
-                    transactions.push(transaction.map_err(|error| damaged(&error))?);
-                    (rest, last) = (&rest[len..], zxid);
-                }
-                Parsed::End if last == segment.last => return Ok(transactions),
-                Parsed::Bad(problem) => return Err(damaged(&problem)),
-                _ => return Err(damaged(&format!("transactions are missing after {last}"))),
-            }
-        }
-    }
-
-    /// Reads segments concurrently, and returns them in order.
-    pub(crate) fn prefetch<'a>(
-        &self,
-        mut segments: impl Iterator<Item = &'a Object>,
-    ) -> impl Iterator<Item = (&'a Object, Result<Vec<Transaction>>)> {
-        let runtime = self.store.runtime;
-        let mut started: VecDeque<(&Object, _)> = VecDeque::new();
-        iter::from_fn(move || {
-            while started.len() < PREFETCH_SEGMENTS_MAX
-                && total_bytes(started.iter().map(|(segment, _)| *segment)) < PREFETCH_BYTES_MAX
-                && let Some(segment) = segments.next()
-            {
-                let (objects, owned) = (self.clone(), *segment);
-                started.push_back((
-                    segment,
-                    runtime.spawn_blocking(move || objects.read_segment(&owned)),
-                ));
-            }
-            let (segment, task) = started.pop_front()?;
-            let result = runtime.block_on(task);
-            Some((segment, result.unwrap_or_else(|error| Err(ArchiveError::local(error)))))
-        })
+    /// The first object that reaches a moment, if that can be restored. Branches that have the same
+    /// one have the same tree then.
+    pub(crate) fn object_with(&self, moment: Moment) -> Option<Object> {
+        let reaches = |object: &&Object| match moment {
+            Moment::Zxid(zxid) => object.last >= zxid,
+            _ => !moment.includes(object.end()),
+        };
+        let first =
+            self.catalog.objects().filter(reaches).min_by_key(|object| object.last).copied();
+        let is_restorable = self.catalog.ranges().iter().any(|range| range.contains(moment));
+        if is_restorable { first.or(self.catalog.head()) } else { None }
     }
 }
 
@@ -228,11 +183,11 @@ impl Source for Archive {
         let object = Object::parse(&snapshot.name, snapshot.bytes);
         let object =
             object.ok_or_else(|| ArchiveError::damaged(&snapshot.name, "its name is invalid"))?;
-        Ok(Box::new(self.objects.get(&object)?))
+        Ok(Box::new(self.objects().get(&object)?))
     }
 
     fn transactions(&self, mut after: Zxid) -> HistoryResult<Transactions<'_>> {
-        let mut segments = self.objects.prefetch(self.catalog.chain(after));
+        let mut segments = self.objects().read_segments(self.catalog.chain(after).copied());
         let mut current = Vec::<Transaction>::new().into_iter();
         let mut end = self.catalog.highest_zxid();
         Ok(Box::new(iter::from_fn(move || {

@@ -1,11 +1,13 @@
 //! What an archiver reports in `/member` and as metrics.
 
 use crate::backups::BackupRecord;
-use crate::catalog::{Catalog, Object};
+use crate::catalog::Catalog;
+use crate::names::Object;
 use crate::{ArchiveError, BackupRefused, Result};
 use std::time::{Duration, Instant};
 use zk_admin_api::archive::{
-    ArchiveFailure, ArchiveReport, BackupReport, BackupState, Period, VerificationReport,
+    ArchiveFailure, ArchiveReport, BackupReport, BackupState, DrillReport, Period,
+    SCHEDULED_BACKUP_PREFIX, VerificationReport,
 };
 use zk_metrics::{METRICS, Report};
 use zk_os::now;
@@ -22,10 +24,11 @@ pub(crate) enum Task {
     Log,
     Snapshots,
     Journals,
-    Heartbeat,
+    Credentials,
 }
 
 pub(crate) struct Summary {
+    /// Without those of named backups that have outlasted the retention.
     ranges: Vec<Range>,
     gaps: Vec<Range>,
     newest_snapshot: Option<Position>,
@@ -34,13 +37,24 @@ pub(crate) struct Summary {
 
 impl From<&Catalog> for Summary {
     fn from(catalog: &Catalog) -> Self {
+        let mut ranges = catalog.ranges();
+        ranges.retain(|range| range.to.zxid >= catalog.expired_before);
         Summary {
-            ranges: catalog.ranges(),
+            ranges,
             gaps: catalog.gaps(),
             newest_snapshot: catalog.snapshots.last().map(Object::end),
             bytes: catalog.bytes(),
         }
     }
+}
+
+/// What the last survey of the archive has found.
+#[derive(Clone)]
+pub(crate) struct Findings {
+    pub(crate) fork: Option<ArchiveError>,
+    pub(crate) drill: Option<DrillReport>,
+    pub(crate) drill_error: Option<String>,
+    pub(crate) named_backups: Vec<Zxid>,
 }
 
 struct Backup {
@@ -58,13 +72,13 @@ pub(crate) struct Completed {
 #[derive(Default)]
 pub struct Status {
     pub(crate) is_active: bool,
-    /// This member has proved that the archive has its ensemble's history.
-    pub(crate) can_continue: bool,
     /// The last archived transaction, once this member has continued the archive.
     pub(crate) archived: Option<Zxid>,
     /// No transaction before this time waits for its upload.
     pub(crate) current_at: WallMs,
     pub(crate) summary: Option<Summary>,
+    pub(crate) findings: Option<Findings>,
+    pub(crate) restored_credentials: Option<String>,
     pub(crate) verification: Option<(WallMs, Result<()>)>,
     /// Only a warning: the archive grows, but stays complete.
     pub(crate) expiry_error: Option<ArchiveError>,
@@ -80,8 +94,8 @@ impl Status {
             self.backups.retain(|backup| backup.outcome.is_some());
             *self = Status {
                 is_active,
-                can_continue: self.can_continue,
                 current_at: now(),
+                restored_credentials: self.restored_credentials.take(),
                 backups: std::mem::take(&mut self.backups),
                 ..Status::default()
             };
@@ -97,7 +111,7 @@ impl Status {
         let fails_old_backups = match task {
             Task::Log => has_lasted,
             Task::Snapshots => true,
-            Task::Journals | Task::Heartbeat => false,
+            Task::Journals | Task::Credentials => false,
         };
         if fails_old_backups && let Some(error) = error {
             for backup in &mut self.backups {
@@ -111,15 +125,18 @@ impl Status {
         old.as_ref() != error
     }
 
-    /// Adds a running backup, unless one of this name is running or completed. If the list is full,
-    /// the oldest finished backup is removed.
+    /// Adds a running backup, unless one of this name is running. If the list is full, the oldest
+    /// finished backup is removed.
     pub(crate) fn add_backup(&mut self, name: &str) -> std::result::Result<(), BackupRefused> {
         if !self.is_active {
             return Err(BackupRefused::Standby);
         }
-        // A failed backup has no moment, so its name can be used again.
-        self.backups
-            .retain(|backup| backup.name != name || !matches!(backup.outcome, Some(Err(_))));
+        // The archive says whether a name is still used. It has no record of a scheduled backup.
+        let is_scheduled = name.starts_with(SCHEDULED_BACKUP_PREFIX);
+        let stays = |backup: &Backup| {
+            backup.outcome.as_ref().is_none_or(|done| is_scheduled && done.is_ok())
+        };
+        self.backups.retain(|backup| backup.name != name || stays(backup));
         if self.backups.iter().any(|backup| backup.name == name) {
             return Ok(());
         }
@@ -200,9 +217,9 @@ impl Status {
             }
         });
 
+        let findings = self.findings.as_ref();
         ArchiveReport {
             active: self.is_active,
-            can_continue: self.can_continue,
             lag_seconds: self.is_active.then(|| self.lag_seconds(applied)),
             error: self.errors.iter().flatten().next().map(|(error, since)| ArchiveFailure {
                 reason: error.reason().to_owned(),
@@ -219,6 +236,11 @@ impl Status {
                 error: result.as_ref().err().map(ToString::to_string),
             }),
             backups: backups.collect(),
+            restored_credentials: self.restored_credentials.clone(),
+            fork: findings.and_then(|found| Some(found.fork.as_ref()?.to_string())),
+            drill: findings.and_then(|found| found.drill.clone()),
+            drill_error: findings.and_then(|found| found.drill_error.clone()),
+            named_backups: findings.map(|found| found.named_backups.clone()),
         }
     }
 
@@ -234,6 +256,14 @@ impl Status {
             report.set(&METRICS.archive_size_bytes, summary.bytes);
             if let Some(newest) = summary.newest_snapshot {
                 report.set(&METRICS.archive_snapshot_age_seconds, seconds_since(newest.time));
+            }
+        }
+        if let Some(Findings { fork, drill, .. }) = &self.findings {
+            report.set(&METRICS.archive_forked, u8::from(fork.is_some()));
+            let passed = drill.as_ref().map_or(0, |drill| drill.time.0);
+            report.set(&METRICS.archive_drill_timestamp_seconds, passed as f64 / 1000.0);
+            if let Some(drill) = drill {
+                report.set(&METRICS.archive_drill_duration_seconds, drill.duration_seconds);
             }
         }
         if let Some((time, result)) = &self.verification {

@@ -1,121 +1,52 @@
 //! Blocking access to S3, Google Cloud Storage, Azure Blob Storage or a directory.
 
+use crate::location::{Credentials, Location, build_client};
 use crate::{ArchiveError, Result, StorageFault};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryStreamExt};
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{
-    BackoffConfig, Certificate, ClientOptions, ObjectMeta, ObjectStore, ObjectStoreExt, RetryConfig,
-};
-use std::collections::BTreeMap;
+use object_store::{BackoffConfig, ObjectStore, ObjectStoreExt, RetryConfig};
+use std::collections::VecDeque;
 use std::error::Error;
+use std::io::Read;
 use std::panic::AssertUnwindSafe;
-use std::path::PathBuf;
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
-use std::{fs, io};
+use std::{io, iter};
 use tokio::runtime::{self, Runtime};
-use url::Url;
-use zk_config::ArchiveConfig;
+use zk_protocol::ids::WallMs;
 
 /// S3 accepts up to 10,000 parts of at least 5 MiB. Some servers require equal sizes.
 const PART_BYTES: usize = 8 << 20;
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Limits for the objects that are downloaded ahead of their reader.
+const PREFETCH_OBJECTS_MAX: usize = 32;
+const PREFETCH_BYTES_MAX: u64 = 4 << 20;
+/// The limit for objects that are read into memory: all but snapshots.
+pub(crate) const OBJECT_BYTES_MAX: u64 = 256 << 20;
 
 /// Separate from the runtimes that serve clients. Its threads inherit the first user's priority.
 static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     let mut builder = runtime::Builder::new_multi_thread();
-    builder.worker_threads(1).thread_name("archive-io").on_thread_park(release_memory);
+    builder.worker_threads(1).thread_name("archive-io");
     builder.enable_all().build()
 });
 
-/// The allocator's function that [`release_memory`] calls. Only a member sets it: a command ends soon.
-pub(crate) static RELEASE_MEMORY: OnceLock<fn()> = OnceLock::new();
-
-/// Returns the calling thread's free memory to the system. Otherwise a member would keep the buffers
-/// of a verification's many connections, long after these are closed.
-pub(crate) fn release_memory() {
-    if let Some(release) = RELEASE_MEMORY.get() {
-        release();
-    }
-}
-
-/// Where an archive is, and what gives access to it.
-#[derive(Clone, Debug, Default)]
-pub struct Location {
-    /// `s3://`, `gs://`, `az://` or `file://`.
-    pub url: String,
-    /// The server, unless it is the provider's.
-    pub endpoint: Option<String>,
-    /// The region of an S3 bucket.
-    pub region: Option<String>,
-    /// Files that are named like environment variables, and `ca.crt`.
-    pub credentials_dir: Option<PathBuf>,
-    /// The key of an encrypted archive.
-    pub encryption_key_file: Option<PathBuf>,
-}
-
-/// The files of [`Location::credentials_dir`], by their names in lower case.
-pub(crate) type Credentials = BTreeMap<String, String>;
-
-impl Location {
-    /// The archive of a server, if it has one.
-    #[must_use]
-    pub fn of(config: &ArchiveConfig) -> Option<Self> {
-        Some(Location {
-            url: config.url.clone()?,
-            endpoint: config.endpoint.clone(),
-            region: config.region.clone(),
-            credentials_dir: config.credentials_dir.clone(),
-            encryption_key_file: config.encryption_key_file.clone(),
-        })
-    }
-
-    pub(crate) fn read_credentials(&self) -> Result<Credentials> {
-        let Some(dir) = &self.credentials_dir else {
-            return Ok(Credentials::new());
-        };
-        let read = || {
-            let mut files = Credentials::new();
-            for entry in fs::read_dir(dir)? {
-                let entry = entry?;
-                let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
-                if is_setting(&name) || name == "ca.crt" {
-                    let value = fs::read_to_string(entry.path())?.trim().to_owned();
-                    if name.starts_with("aws_") && value.contains(char::is_control) {
-                        return Err(io::Error::other(format!("{name} must have one line")));
-                    }
-                    files.insert(name, value);
-                }
-            }
-            if files.is_empty() {
-                return Err(io::Error::other(
-                    "the directory has no file such as AWS_ACCESS_KEY_ID",
-                ));
-            }
-            Ok(files)
-        };
-        read().map_err(|error: io::Error| {
-            let dir = dir.display();
-            ArchiveError::InvalidSecret(format!("can't read credentials from {dir}: {error}"))
-        })
-    }
-}
-
-fn is_setting(name: &str) -> bool {
-    ["aws_", "google_", "azure_"].iter().any(|prefix| name.starts_with(prefix))
+/// An object in a listing.
+#[derive(Clone, Debug)]
+pub(crate) struct Listed {
+    /// Its name below the URL.
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
+    /// By the storage's clock.
+    pub(crate) uploaded: WallMs,
 }
 
 /// The objects below a URL.
 #[derive(Clone)]
 pub(crate) struct Store {
     pub(crate) url: String,
-    pub(crate) runtime: &'static Runtime,
+    runtime: &'static Runtime,
     client: Arc<dyn ObjectStore>,
     /// For requests whose failure would restart long work.
     patient_client: Arc<dyn ObjectStore>,
@@ -163,12 +94,7 @@ impl Store {
         name.split('/').fold(self.root.clone(), Path::join)
     }
 
-    pub(crate) fn error(
-        &self,
-        doing: &'static str,
-        problem: String,
-        fault: StorageFault,
-    ) -> ArchiveError {
+    fn error(&self, doing: &'static str, problem: String, fault: StorageFault) -> ArchiveError {
         let url = self.url.clone();
         ArchiveError::Storage { doing, url, problem, fault }
     }
@@ -185,10 +111,12 @@ impl Store {
         let result = result.map_err(|_| {
             self.error(doing, "a setting is invalid".into(), StorageFault::Unavailable)
         })?;
-        result.map_err(|error| {
-            let (problem, fault) = classify(&error);
-            self.error(doing, problem, fault)
-        })
+        result.map_err(|error| self.convert(doing, &error))
+    }
+
+    fn convert(&self, doing: &'static str, error: &object_store::Error) -> ArchiveError {
+        let (problem, fault) = classify(error);
+        self.error(doing, problem, fault)
     }
 
     /// `None` if there is no such object.
@@ -203,22 +131,74 @@ impl Store {
         self.wait("read", body.try_next())
     }
 
-    /// Creates an object atomically and durably, and returns its size. `append` adds to its
-    /// content, and returns whether there is more.
-    pub(crate) fn put(
+    /// Downloads objects concurrently, and returns them in order, each with its `T`.
+    pub(crate) fn prefetch<T, I: Iterator<Item = (T, String, u64)>>(
         &self,
-        name: &str,
-        mut append: impl FnMut(&mut Vec<u8>) -> Result<bool>,
-    ) -> Result<u64> {
-        let mut rest = Vec::new();
-        let mut has_more = true;
+        objects: I,
+    ) -> impl Iterator<Item = (T, Result<Bytes>)> + use<T, I> {
+        let (store, mut objects) = (self.clone(), objects.peekable());
+        let (mut started, mut started_bytes) = (VecDeque::new(), 0_u64);
+        iter::from_fn(move || {
+            while let Some((item, name, bytes)) = objects.next_if(|(.., bytes)| {
+                let fits = started_bytes.saturating_add(*bytes) <= PREFETCH_BYTES_MAX;
+                started.is_empty() || (fits && started.len() < PREFETCH_OBJECTS_MAX)
+            }) {
+                started_bytes = started_bytes.saturating_add(bytes);
+                started.push_back((
+                    item,
+                    bytes,
+                    store.runtime.spawn(store.clone().fetch(name, bytes)),
+                ));
+            }
+            let (item, bytes, task) = started.pop_front()?;
+            started_bytes = started_bytes.saturating_sub(bytes);
+            let result = store.runtime.block_on(task).map_err(ArchiveError::local);
+            Some((item, result.flatten()))
+        })
+    }
+
+    /// Downloads an object that was listed with the size `bytes`. Another size is a fault of the
+    /// download, which is repeated.
+    async fn fetch(self, name: String, bytes: u64) -> Result<Bytes> {
+        const ATTEMPTS: usize = 3;
+        if bytes > OBJECT_BYTES_MAX {
+            return Err(ArchiveError::damaged(&name, "it is too large"));
+        }
+        for _ in 0..ATTEMPTS {
+            let found = unless_missing(self.patient_client.get(&self.path(&name)).await);
+            let Some(found) = found.map_err(|error| self.convert("read", &error))? else {
+                return Err(self.deleted(&name));
+            };
+            if found.meta.size == bytes
+                && let Ok(content) = found.bytes().await
+                && content.len() as u64 == bytes
+            {
+                return Ok(content);
+            }
+        }
+        Err(self.cut_short(&name))
+    }
+
+    pub(crate) fn deleted(&self, name: &str) -> ArchiveError {
+        self.error("read", format!("{name} was deleted meanwhile"), StorageFault::NotFound)
+    }
+
+    pub(crate) fn cut_short(&self, name: &str) -> ArchiveError {
+        self.error(
+            "read",
+            format!("the download of {name} is incomplete"),
+            StorageFault::Unavailable,
+        )
+    }
+
+    /// Creates an object atomically and durably, and returns its size. The name must be new.
+    pub(crate) fn put(&self, name: &str, mut content: impl Read) -> Result<u64> {
         let mut bytes = 0;
         let mut next_part = || -> Result<Vec<u8>> {
-            let mut part = std::mem::take(&mut rest);
-            while has_more && part.len() < PART_BYTES {
-                has_more = append(&mut part)?;
-            }
-            rest = part.split_off(part.len().min(PART_BYTES));
+            let mut part = Vec::new();
+            content.by_ref().take(PART_BYTES as u64).read_to_end(&mut part).map_err(|error| {
+                ArchiveError::Local(format!("can't read a file for the archive: {error}"))
+            })?;
             bytes += part.len() as u64;
             Ok(part)
         };
@@ -249,9 +229,9 @@ impl Store {
         &self,
         dir: &str,
         offset: Option<&str>,
-        mut visit: impl FnMut(&str, &ObjectMeta),
+        mut visit: impl FnMut(Listed),
     ) -> Result<()> {
-        let dir = self.path(dir);
+        let (dir_name, dir) = (dir, self.path(dir));
         self.wait("list", async {
             let mut objects = match offset {
                 Some(offset) => {
@@ -260,7 +240,15 @@ impl Store {
                 None => self.patient_client.list(Some(&dir)),
             };
             while let Some(object) = objects.try_next().await? {
-                visit(object.location.filename().unwrap_or_default(), &object);
+                // Another archive's URL may be below this one.
+                let mut below = object.location.prefix_match(&dir).into_iter().flatten();
+                if let (Some(file), None) = (below.next(), below.next()) {
+                    visit(Listed {
+                        name: format!("{dir_name}/{}", file.as_ref()),
+                        bytes: object.size,
+                        uploaded: WallMs(object.last_modified.timestamp_millis()),
+                    });
+                }
             }
             Ok(())
         })
@@ -272,12 +260,21 @@ impl Store {
         Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
     }
 
+    /// All objects of a directory, by their names.
+    pub(crate) fn list_all(&self, dir: &str) -> Result<Vec<Listed>> {
+        let mut all = Vec::new();
+        self.list(dir, None, |listed| all.push(listed))?;
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
+    }
+
     /// Deletes objects. A missing one is no error, because another archiver may have deleted it
     /// already.
     pub(crate) fn delete(&self, names: impl Iterator<Item = String>) -> Result<()> {
-        let paths: Vec<_> = names.map(|name| self.path(&name)).collect();
+        let root = self.clone();
+        let paths = stream::iter(Vec::from_iter(names)).map(move |name| Ok(root.path(&name)));
         self.wait("delete from", async {
-            let mut results = self.client.delete_stream(stream::iter(paths).map(Ok).boxed());
+            let mut results = self.client.delete_stream(paths.boxed());
             while let Some(result) = results.next().await {
                 unless_missing(result)?;
             }
@@ -291,83 +288,6 @@ fn unless_missing<T>(result: object_store::Result<T>) -> object_store::Result<Op
         Err(object_store::Error::NotFound { .. }) => Ok(None),
         result => result.map(Some),
     }
-}
-
-/// Builds the client for the URL's provider, and returns it with the archive's path. The location's
-/// settings override the credential files, and those override environment variables.
-fn build_client(
-    location: &Location,
-    credentials: &Credentials,
-    retry: RetryConfig,
-) -> std::result::Result<(Arc<dyn ObjectStore>, Path), Box<dyn Error>> {
-    const URLS: &str =
-        "the URL must be s3://BUCKET/PATH, gs://BUCKET/PATH, az://CONTAINER/PATH or file:///PATH";
-    let parse = |text: &str| {
-        let url = Url::parse(text).ok();
-        url.filter(|url| url.password().is_none() && url.query().is_none())
-    };
-    let url = parse(&location.url).ok_or(URLS)?;
-    let root = Path::from_url_path(url.path())?;
-    if url.scheme() == "file" && !url.has_host() {
-        return Ok((Arc::new(LocalFileSystem::new().with_fsync(true)), root));
-    }
-
-    let mut names =
-        url.host_str().into_iter().chain(location.region.as_deref()).flat_map(str::chars);
-    if !names.all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter)) {
-        return Err("bucket and region may have only letters, digits and ._-".into());
-    }
-
-    let variables = std::env::vars_os().filter_map(|(name, value)| {
-        Some((name.to_str()?.to_ascii_lowercase(), value.into_string().ok()?))
-    });
-    let mut settings: Vec<_> = variables.filter(|(name, _)| is_setting(name)).collect();
-    settings.extend(credentials.clone());
-    settings.extend(location.region.clone().map(|region| ("aws_region".into(), region)));
-    if let Some(endpoint) = &location.endpoint {
-        let endpoint = parse(endpoint).filter(|url| matches!(url.scheme(), "http" | "https"));
-        let endpoint = endpoint.ok_or("the endpoint must be https://HOST or http://HOST")?;
-        settings.push(("allow_http".into(), (endpoint.scheme() == "http").to_string()));
-        for name in ["aws_endpoint_url_s3", "google_base_url", "azure_endpoint"] {
-            settings.push((name.into(), endpoint.as_str().trim_end_matches('/').into()));
-        }
-    }
-
-    // The three builders have the same methods, but no common trait.
-    macro_rules! build {
-        ($Builder:ident) => {{
-            let mut builder = $Builder::new().with_url(url.as_str()).with_retry(retry);
-            builder = builder.with_client_options(client_options(credentials)?);
-            for (name, value) in settings {
-                if let Ok(key) = name.parse() {
-                    builder = builder.with_config(key, value);
-                }
-            }
-            Ok((Arc::new(builder.build()?), root))
-        }};
-    }
-    match url.scheme() {
-        "s3" => build!(AmazonS3Builder),
-        "gs" => build!(GoogleCloudStorageBuilder),
-        "az" => build!(MicrosoftAzureBuilder),
-        _ => Err(URLS.into()),
-    }
-}
-
-fn client_options(credentials: &Credentials) -> object_store::Result<ClientOptions> {
-    let _already_installed = rustls::crypto::ring::default_provider().install_default();
-    // The image has no certificate files.
-    let own = credentials.get("ca.crt").map_or("", String::as_str);
-    let mut roots = Certificate::from_pem_bundle(own.as_bytes())?;
-    for root in webpki_root_certs::TLS_SERVER_ROOT_CERTS {
-        roots.push(Certificate::from_der(root)?);
-    }
-    // The download of a large snapshot may take any time.
-    let options = ClientOptions::new()
-        .with_no_system_certificates(true)
-        .with_timeout_disabled()
-        .with_read_timeout(RESPONSE_TIMEOUT);
-    Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
 }
 
 /// Returns a summary of the error and its kind. The kind is read from the text,
@@ -392,16 +312,19 @@ fn classify(error: &dyn Error) -> (String, StorageFault) {
     }
 }
 
-/// The root cause, with only the error code of a response's body: S3 repeats tokens in the rest.
+/// The root cause, with only the code and the message of a response's body: S3 repeats tokens in the
+/// rest. Of the message it takes one line, because Azure adds the request's id and time.
 fn summarize(mut error: &dyn Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }
     let text = error.to_string();
+    let field = |start: &str, ends: [char; 2]| text.split_once(start)?.1.split(ends).next();
     let start = text.split(['<', '{', '?', '"']).next().unwrap_or_default();
-    let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next());
-    let summary = start.chars().chain(code.unwrap_or_default().chars());
-    summary.filter(|letter| !letter.is_control()).take(200).collect()
+    let code = field("<Code>", ['<', '\n']);
+    let message = field("<Message>", ['<', '\n']).or_else(|| field("\"message\": \"", ['"', '\n']));
+    let details = Vec::from_iter(code.into_iter().chain(message)).join(": ");
+    start.chars().chain(details.chars()).filter(|letter| !letter.is_control()).take(500).collect()
 }
 
 #[cfg(test)]
@@ -409,9 +332,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_names_the_servers_code_and_nothing_else_of_its_response() {
-        let text = "403: <Error><Code>ExpiredToken</Code><Token-0>secret</Token-0></Error>";
-        assert_eq!(summarize(&io::Error::other(text)), "403: ExpiredToken");
+    fn an_error_has_the_servers_code_and_message_and_nothing_else_of_its_response() {
+        for (text, summary) in [
+            (
+                "403: <Error><Code>ExpiredToken</Code><Token-0>secret</Token-0></Error>",
+                "403: ExpiredToken",
+            ),
+            (
+                "403: <Error><Code>AccessDenied</Code><Message>no kms:Decrypt\nRequestId:1</Message>",
+                "403: AccessDenied: no kms:Decrypt",
+            ),
+            (
+                "403: {\"error\": {\"message\": \"no access\", \"token\": \"secret\"}}",
+                "403: no access",
+            ),
+        ] {
+            assert_eq!(summarize(&io::Error::other(text)), summary);
+        }
     }
 
     #[test]

@@ -1,65 +1,59 @@
-//! Finds all damage of an archive.
+//! Finds all damage of a branch.
 
-use crate::catalog::{Object, total_bytes};
-use crate::inventory::INVENTORY;
-use crate::objects::{HEARTBEAT, MANIFEST, unless_damaged};
+use crate::catalog::total_bytes;
+use crate::names::{Layout, Object};
+use crate::records::{Inventory, RECORDS};
 use crate::{Archive, ArchiveError, Result};
-use zk_admin_api::history::JournalEntry;
+use std::sync::Arc;
 use zk_protocol::ids::Zxid;
+use zk_storage::timeline::Transaction;
 
 /// What a verification reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// The newest snapshot and the log after it.
     Newest,
-    /// The newest snapshot and all segments after this transaction.
-    After(Zxid),
     /// All objects that are not marked as damaged.
     All,
 }
 
 impl Archive {
-    fn lost(&self, name: &str, problem: &'static str) -> ArchiveError {
-        ArchiveError::Lost { name: self.objects.path(name), problem }
-    }
-
     /// The damage that shows without downloads, except gaps. Unless the scope is [`Scope::All`], only
     /// the damage that concerns every restore.
     #[must_use]
     pub fn listed_damage(&self, scope: Scope) -> Vec<ArchiveError> {
-        let mut all = Vec::new();
-        if !self.has_manifest {
-            let problem = "is missing or damaged; the archive can be read without it";
-            all.push(ArchiveError::Lost { name: MANIFEST.into(), problem });
-        }
-        if self.catalog.heartbeat.is_none() {
-            let problem = "is missing or damaged, so a loss of the last segments would not show";
-            all.push(self.lost(HEARTBEAT, problem));
-        }
+        let mut all = self.survey.damage.clone();
         if scope != Scope::All {
             return all;
         }
-        if self.inventory.is_none() {
-            let problem = "is missing or damaged, so a loss of snapshots would not show";
-            all.push(self.lost(INVENTORY, problem));
+        let tip = &self.survey.runs[self.branch().tip];
+        if self.inventory.origin.is_none()
+            && tip.objects.iter().all(|own| own.layout == Layout::Current)
+        {
+            let problem = "have no intact inventory, so a loss of snapshots would not show";
+            all.push(ArchiveError::Lost { name: RECORDS.to_owned(), problem });
         }
-        for object in &self.catalog.damaged {
+        // The transactions of a damaged segment may have been uploaded again.
+        let gaps = self.catalog.gaps();
+        let matters = |object: &&Object| {
+            object.is_snapshot()
+                || gaps.iter().any(|gap| gap.from.zxid < object.last && object.after < gap.to.zxid)
+        };
+        for object in self.catalog.damaged.iter().filter(matters) {
             let problem = match self.missing.contains(object) {
                 true => "was deleted before its expiry; check the bucket's lifecycle rules",
                 false => "is damaged, as an earlier verification has found",
             };
-            all.push(self.lost(&object.name(), problem));
+            all.push(ArchiveError::Lost { name: object.name(), problem });
         }
         all
     }
 
     /// A warning for each object among the snapshots and logs whose name this release can't read.
     pub fn unknown_objects(&self) -> impl Iterator<Item = String> {
-        let problem = "has an unknown name, so it is not verified, restored or deleted";
-        self.catalog
-            .unknown
-            .iter()
-            .map(|name| self.lost(&name.escape_debug().to_string(), problem).to_string())
+        let problem = "has an unknown name or key, so it is not verified, restored or deleted";
+        let names = self.survey.unknown.iter().map(|name| name.escape_debug().to_string());
+        names.map(|name| ArchiveError::Lost { name, problem }.to_string())
     }
 
     /// Downloads and decodes objects without building a tree, and returns the error of each bad one.
@@ -71,70 +65,77 @@ impl Archive {
         scope: Scope,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Vec<ArchiveError> {
+        let catalog = &self.catalog;
+        let objects = match (scope, catalog.snapshots.last()) {
+            (Scope::All, _) => catalog.objects().copied().collect(),
+            (_, Some(newest)) => {
+                [newest].into_iter().chain(catalog.chain(newest.last)).copied().collect()
+            }
+            (_, None) => Vec::new(),
+        };
         let mut errors = Vec::new();
-        let mut result = self.verify_history(scope, progress, &mut errors);
+        let mut result = self.check(&objects, progress, &mut errors);
         if scope == Scope::All {
             result = result.and_then(|()| self.verify_journals(&mut errors));
-            result = result.and_then(|()| self.backups(|error| errors.push(error)).map(drop));
+            result = result.and_then(|()| self.backups(&mut errors).map(drop));
         }
         errors.extend(result.err());
         if self.catalog.snapshots.is_empty() {
-            errors.push(self.lost("snapshots", "has no intact snapshot"));
+            let name = "snapshots".to_owned();
+            errors.push(ArchiveError::Lost { name, problem: "has no intact snapshot" });
         }
         errors
     }
 
-    /// Checks the snapshots and segments in `scope`, and adds the error of each bad one to
-    /// `errors`. Fails only if the inventory can't be downloaded either.
-    fn verify_history(
+    /// Checks snapshots and segments, and adds the error of each bad one to `errors`. Fails only if
+    /// the records can't be listed either.
+    pub(crate) fn check(
         &mut self,
-        scope: Scope,
+        checked: &[Object],
         progress: &mut dyn FnMut(u64, u64),
         errors: &mut Vec<ArchiveError>,
     ) -> Result<()> {
-        let Archive { objects, catalog, .. } = self;
-        let snapshots: Vec<Object> = match scope {
-            Scope::All => catalog.snapshots.iter().copied().collect(),
-            _ => catalog.snapshots.last().into_iter().copied().collect(),
+        let survey = Arc::clone(&self.survey);
+        let objects = &survey.objects;
+        let decode = |segment: &Object, transactions: Vec<Transaction>| {
+            let decoded = transactions.iter().try_for_each(|next| next.decode().map(drop));
+            decoded.map_err(|error| ArchiveError::damaged(&segment.name(), error))
         };
-        let segments = catalog.segments.iter().copied();
-        let segments: Vec<Object> = match scope {
-            Scope::Newest => snapshots
-                .iter()
-                .flat_map(|snapshot| catalog.chain(snapshot.last))
-                .copied()
-                .collect(),
-            Scope::After(zxid) => segments.filter(|segment| segment.last > zxid).collect(),
-            Scope::All => segments.collect(),
+        let check_one = |object: &Object| match object.is_snapshot() {
+            true => objects.check_snapshot(object).map(drop),
+            false => decode(object, objects.read_segment(object)?),
         };
+        let of_kind = |is_snapshot| {
+            checked.iter().copied().filter(move |one| one.is_snapshot() == is_snapshot)
+        };
+        let snapshots = of_kind(true).map(|snapshot| (snapshot, check_one(&snapshot)));
+        let segments = objects
+            .read_segments(of_kind(false))
+            .map(|(segment, read)| (segment, read.and_then(|all| decode(&segment, all))));
 
-        let (mut done, total) = (0_u64, total_bytes(snapshots.iter().chain(&segments)));
-        let snapshots =
-            snapshots.iter().map(|snapshot| (snapshot, objects.check_snapshot(snapshot).map(drop)));
-        let segments = objects.prefetch(segments.iter()).map(|(segment, transactions)| {
-            let damaged = |error| ArchiveError::damaged(&objects.path(&segment.name()), error);
-            let decoded = transactions.and_then(|all| {
-                all.iter()
-                    .try_for_each(|transaction| transaction.decode().map(drop))
-                    .map_err(damaged)
-            });
-            (segment, decoded)
-        });
-
+        let (mut done, total) = (0_u64, total_bytes(checked.iter()));
+        let mut expired_before = Zxid::ZERO;
         for (object, result) in snapshots.chain(segments) {
-            match result {
+            // One bad download says nothing about the object.
+            match result.or_else(|_| check_one(&object)) {
                 Ok(()) => {}
                 Err(error @ ArchiveError::Damaged { .. }) => {
-                    catalog.mark_damaged(*object);
+                    self.catalog.mark_damaged(object);
                     errors.push(error);
                 }
-                // An archiver may have deleted the object since the listing, because it has expired.
-                Err(error) => match unless_damaged(objects.get_inventory())? {
-                    Some(current) if current.has_expired(object) => {
-                        catalog.snapshots.retain(|snapshot| !current.has_expired(snapshot));
+                Err(error) => {
+                    // An archiver may have deleted the object since the listing.
+                    if object.last >= expired_before {
+                        expired_before = self.expired_since_listing()?.unwrap_or_default();
                     }
-                    _ => errors.push(error.naming(&objects.path(&object.name()))),
-                },
+                    if error.is_not_found() && object.last <= expired_before {
+                        self.catalog.remove(&object);
+                        self.catalog.expired_before =
+                            self.catalog.expired_before.max(expired_before);
+                    } else {
+                        errors.push(error);
+                    }
+                }
             }
             done = done.saturating_add(object.bytes);
             progress(done, total);
@@ -142,33 +143,16 @@ impl Archive {
         Ok(())
     }
 
-    /// Adds an error to `errors` for each session journal that was deleted, truncated or damaged.
-    fn verify_journals(&self, errors: &mut Vec<ArchiveError>) -> Result<()> {
-        let listed = self.objects.list_journals()?;
-        let current = unless_damaged(self.objects.get_inventory())?.unwrap_or_default();
-        for (name, expected) in self.inventory.iter().flat_map(|inventory| &inventory.journals) {
-            if current.journals.contains_key(name)
-                && listed.get(name).is_none_or(|journal| journal.bytes < expected.bytes)
-            {
-                let problem = "was deleted or truncated, so `history` can't name some clients";
-                errors.push(self.lost(name, problem));
-            }
-        }
+    /// The highest `expired_before` of the inventories that were written since the listing.
+    fn expired_since_listing(&self) -> Result<Option<Zxid>> {
+        let names = self.objects().list_records(RECORDS)?;
+        let newer = names.iter().filter(|name| name.time > self.survey.last_record_time());
+        let inventories = self.objects().read_records::<Inventory>(newer, &mut Vec::new())?;
+        Ok(inventories.iter().map(|(_, inventory)| inventory.expired_before).max())
+    }
 
-        for name in listed.keys() {
-            let content = match self.objects.get_small(name) {
-                Err(error @ ArchiveError::Damaged { .. }) => {
-                    errors.push(error);
-                    continue;
-                }
-                content => content?.unwrap_or_default(),
-            };
-            // The member may have been writing the last line.
-            let mut lines = content.rsplit(|byte| *byte == b'\n').skip(1);
-            if lines.any(|line| serde_json::from_slice::<JournalEntry>(line).is_err()) {
-                errors.push(ArchiveError::damaged(&self.objects.path(name), "a line is invalid"));
-            }
-        }
-        Ok(())
+    /// Whether an archiver may have deleted expired objects since the listing.
+    pub(crate) fn has_expiry_begun(&self) -> Result<bool> {
+        Ok(self.expired_since_listing()? > Some(self.catalog.expired_before))
     }
 }

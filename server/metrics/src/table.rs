@@ -334,6 +334,10 @@ metrics! {
         archive_snapshot_age_seconds: Polled(Gauge) "Age of the newest archived snapshot."
         archive_verification_failed: Polled(Gauge) "1 if the archive's last verification failed."
         archive_verification_age_seconds: Polled(Gauge) "Time since that verification."
+        archive_forked: Polled(Gauge) "1 while the archive has a fork that needs a person's choice."
+        archive_drill_timestamp_seconds: Polled(Gauge)
+            "When the last drill has passed, in seconds since 1970; 0 if none has."
+        archive_drill_duration_seconds: Polled(Gauge) "How long that drill took."
         last_backup_age_seconds: Polled(Gauge)
             "Time since `/commands/snapshot` sent a whole snapshot. Absent if none since the start."
         disk_free_bytes: Polled(Gauge, "dir")

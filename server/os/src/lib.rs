@@ -36,6 +36,12 @@ pub fn now() -> WallMs {
     WallMs(UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64))
 }
 
+/// The name of this machine.
+#[must_use]
+pub fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
 /// Unpredictable bytes.
 ///
 /// # Errors

@@ -170,7 +170,7 @@ pub(super) fn read_history(
     let maintenance = context.maintenance.as_ref().ok_or("the server has no disk")?;
     let source: &dyn Source = match query.archive {
         true => &open_archive(context)?,
-        false => &maintenance.history(context.frontend.replica.applied()),
+        false => &maintenance.history(committed(context)?),
     };
     let reader = SubtreeReader { selection, sink };
     match query.part {
@@ -215,32 +215,28 @@ fn read_database<T: Send + 'static>(
     Ok(runtime.block_on(task)?)
 }
 
-/// Opens this member's archive. Fails if the archive has another cluster id than this member.
+/// Opens the branch of the archive that this member writes.
 fn open_archive(context: &AdminContext) -> Outcome<Archive> {
-    let archiver = context.archiver.as_ref().ok_or("archive.url is not set")?;
-    let archive = Archive::open(archiver.location())?;
-    if let Some(origin) = archive.origin()
-        && let (Some(found), Some(own)) = (&origin.cluster_id, &archiver.origin.cluster_id)
-        && found != own
-    {
-        return Err(format!("the archive is another ensemble's: it is from {origin}").into());
-    }
-    if let Some(doubt) = archive.doubt_about_origin() {
-        tracing::warn!("{}", doubt.escape_debug());
-    }
-    Ok(archive)
+    Ok(context.archiver.as_ref().ok_or("archive.url is not set")?.open()?)
 }
 
-/// Fails unless this member is part of a quorum and has applied `zxid`. Without a quorum, a member does
-/// not know which of its transactions are committed.
-fn require_applied(context: &AdminContext, zxid: Zxid) -> Outcome {
-    match context.frontend.serving() {
-        None | Some(Serving::ReadOnly) => Err("the member is not part of a quorum".into()),
-        Some(_) if context.frontend.replica.applied() < zxid => {
-            Err("the member is behind the others".into())
+/// The last transaction that this server has applied and knows to be committed. Without a quorum, a
+/// member does not know that. An unlisted observer has recorded it.
+fn committed(context: &AdminContext) -> Outcome<Zxid> {
+    let applied = context.frontend.replica.applied();
+    match (context.frontend.serving(), &context.status.read().observation) {
+        (None | Some(Serving::ReadOnly), None) => Err("the member is not part of a quorum".into()),
+        (None | Some(Serving::ReadOnly), Some(_)) if applied <= Zxid::ZERO => {
+            Err("the observer is replacing its tree".into())
         }
-        Some(_) => Ok(()),
+        // Leaders send it only committed transactions.
+        _ => Ok(applied),
     }
+}
+
+/// Fails unless `zxid` is committed and applied here.
+fn require_applied(context: &AdminContext, zxid: Zxid) -> Outcome {
+    if committed(context)? < zxid { Err("the member is behind the others".into()) } else { Ok(()) }
 }
 
 #[derive(Deserialize)]
@@ -285,12 +281,11 @@ pub(super) fn read_journal(
     };
     if query.archive {
         let archive = open_archive(context)?;
-        let files = archive.read_sessions(WallMs(query.since), WallMs(query.until))?;
-        let total = files.len() as f64;
+        let (total, files) = archive.read_sessions(WallMs(query.since), WallMs(query.until))?;
         for (done, file) in files.enumerate() {
             let (name, lines) = file?;
             send_lines(&name, &lines);
-            sink.report("reading session journals", done as f64 / total)?;
+            sink.report("reading session journals", done as f64 / total as f64)?;
         }
         return Ok(());
     }

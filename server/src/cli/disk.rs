@@ -155,6 +155,8 @@ pub(super) enum PrintError {
     History(#[from] HistoryError),
     #[error(transparent)]
     Restore(#[from] RestoreError),
+    #[error("{0} with --branch, or for good with `archive choose`")]
+    Fork(ArchiveError),
     #[error("can't write to standard output: {0}")]
     Output(#[from] io::Error),
     #[error("{0}")]
@@ -170,7 +172,7 @@ impl PrintError {
             PrintError::Archive(error) => archive_exit(error),
             PrintError::History(error) => history_exit(error),
             PrintError::Restore(error) => restore_exit(error),
-            PrintError::Output(_) => Exit::Failed,
+            PrintError::Output(_) | PrintError::Fork(_) => Exit::Failed,
             PrintError::Usage(_) => Exit::Usage,
             PrintError::NotFound(_) => Exit::NotFound,
         }
@@ -187,9 +189,9 @@ fn storage_exit(error: &StorageError) -> Exit {
 pub(super) fn archive_exit(error: &ArchiveError) -> Exit {
     match error {
         ArchiveError::InvalidSettings(_) => Exit::Usage,
-        ArchiveError::NotFound(_) | ArchiveError::Storage { fault: StorageFault::NotFound, .. } => {
-            Exit::NotFound
-        }
+        ArchiveError::NotFound(_)
+        | ArchiveError::Unknown { .. }
+        | ArchiveError::Storage { fault: StorageFault::NotFound, .. } => Exit::NotFound,
         ArchiveError::WrongKey { .. }
         | ArchiveError::InvalidSecret(_)
         | ArchiveError::Storage { fault: StorageFault::Denied, .. } => Exit::Denied,

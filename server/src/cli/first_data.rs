@@ -15,25 +15,21 @@ use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use zk_archive::{Activity, Archive, ArchiveError, Location, Scope};
+use zk_archive::{Archive, ArchiveError, Location, Origin, Scope, Survey, wait_for_silence};
 use zk_config::ServerConfig;
 use zk_protocol::ids::ServerId;
 use zk_protocol::moment::{InvalidMoment, Moment, format_time};
 use zk_storage::timeline::{RestoreError, RestoreSettings, Restored, prepare_restore};
-use zk_storage::{ARCHIVE_ID_FILE, Directories, StorageError, files, read_cluster_id};
+use zk_storage::{Directories, StorageError, read_cluster_id};
 
 /// Kubernetes truncates a termination message after 4096 bytes.
 const WARNINGS_MAX: usize = 4;
 const WARNING_BYTES_MAX: usize = 400;
 
-/// In dataDir: the URL of an archive that another ensemble was seen to write. Kubernetes repeats a failed
-/// `init`, which would otherwise take the archive during that ensemble's next outage.
-const IN_USE_FILE: &str = "archive-in-use";
-
 #[derive(Args)]
 pub(super) struct RestoreOptions {
     /// While --bootstrap is true, fill an empty disk from archive.url if that archive has data, and
-    /// let this ensemble continue it. The archive must have had no upload for a minute. The member must
+    /// let this ensemble continue it. The archive must have had no upload for 75 s. The member must
     /// be the only one in zoo.cfg. This takes precedence over --restore-from.
     #[arg(long)]
     restore_if_present: bool,
@@ -44,6 +40,13 @@ pub(super) struct RestoreOptions {
     /// The moment to restore: a time, a zxid or `latest`.
     #[arg(long, value_name = "MOMENT", requires = "restore_from")]
     restore_at: Option<String>,
+    /// Fail if there is nothing to restore, instead of starting empty.
+    #[arg(long)]
+    restore_required: bool,
+    /// The branch to restore if the archive has a fork, as --branch of `archive restore`. A rebuild
+    /// also chooses that branch.
+    #[arg(long, value_name = "ID")]
+    restore_branch: Option<String>,
     /// As --endpoint of `archive restore`.
     #[arg(long, value_name = "URL", requires = "restore_from")]
     restore_endpoint: Option<String>,
@@ -95,9 +98,17 @@ pub(super) enum FirstDataError {
     )]
     OtherCluster(String),
     #[error(
-        "the ensemble is not created, because another one was seen to write its archive {url}; archive to an unused URL, or stop that ensemble and then delete {marker} (on Kubernetes: this pod's volume claims and the pod)"
+        "the ensemble is not created, because another one writes its archive {0}; archive to an unused URL, or stop that ensemble"
     )]
-    InUse { url: String, marker: PathBuf },
+    InUse(String),
+    #[error(
+        "the ensemble is not created, because its own archive is empty, and the backup that it is to restore is not completed; wait for that ZooKeeperBackup, or correct spec.restoreFrom"
+    )]
+    NothingToRestore,
+    #[error(
+        "can't restore: {0} with --restore-branch (on Kubernetes, spec.backup.restoreBranch for a rebuild, otherwise spec.restoreFrom.branch)"
+    )]
+    Forked(ArchiveError),
 }
 
 impl FirstDataError {
@@ -125,30 +136,62 @@ impl RestoreOptions {
         config: &ServerConfig,
         target: &Directories,
     ) -> Result<Option<Restored>, FirstDataError> {
-        // An interrupted rebuild leaves this file, and this attempt may give the disk another history.
-        for proof in files::list_with_prefix(&target.snapshots(), ARCHIVE_ID_FILE)? {
-            files::remove(&proof)?;
-        }
         let Some(source) = self.choose_source(config)? else {
-            return Ok(None);
+            return if self.restore_required {
+                Err(FirstDataError::NothingToRestore)
+            } else {
+                Ok(None)
+            };
         };
         // Members that each restore from a growing archive would have different trees at one zxid.
         if config.ensemble.members.keys().any(|member| *member != id) {
             return Err(FirstDataError::NotAlone(id));
         }
 
-        let mut archive = Archive::open(&source.location)?;
-        if source.request.is_rebuild {
-            check_abandoned(&mut archive, &source.location.url, config)?;
+        let open = || self.open(&source, config);
+        let archive = if source.request.is_rebuild {
+            let interval = Duration::from_millis(config.archive.interval_ms.into());
+            let url = &source.location.url;
+            let announce = |wait: Duration| {
+                println!("checking for {} s that no other ensemble writes {url}", wait.as_secs());
+            };
+            wait_for_silence(interval, open, announce)?.ok_or(FirstDataError::InUse(url.clone()))?
+        } else {
+            open()?
+        };
+        self.restore(archive, source, config, target).map(Some)
+    }
+
+    /// Opens the branch to restore. For a rebuild, it must be that of this ensemble's predecessor.
+    fn open(&self, source: &Source, config: &ServerConfig) -> Result<Archive, FirstDataError> {
+        let survey = Survey::take(&source.location)?;
+        // A manifest can keep the branch of an earlier rebuild.
+        let is_settled = source.request.is_rebuild && survey.fork().is_none();
+        let archive = match &self.restore_branch {
+            Some(id) if !is_settled => survey.branch(id),
+            _ => survey.branch_at(source.moment),
+        };
+        let archive = archive.map_err(|error| match error {
+            ArchiveError::Forked { .. } => FirstDataError::Forked(error),
+            error => error.into(),
+        })?;
+
+        // A copy of the manifest in another namespace must not continue the archive.
+        match archive.origin() {
+            _ if !source.request.is_rebuild => Ok(archive),
+            Some(origin) if origin.cluster_id == read_cluster_id(&config.data_dir)? => Ok(archive),
+            Some(origin) => Err(FirstDataError::OtherCluster(origin.to_string())),
+            None => Err(FirstDataError::OtherCluster(
+                "no intact inventory names its ensemble".to_owned(),
+            )),
         }
-        self.restore(archive, source, target).map(Some)
     }
 
     /// What to restore, as the table at the top of this module shows. `None` if the ensemble starts
     /// empty.
     fn choose_source(&self, config: &ServerConfig) -> Result<Option<Source>, FirstDataError> {
         if let Some(own) = Location::of(&config.archive)
-            && Archive::is_used(&own).map_err(FirstDataError::UnreadableDestination)?
+            && Survey::is_used(&own).map_err(FirstDataError::UnreadableDestination)?
         {
             if !self.restore_if_present {
                 return Err(FirstDataError::UsedDestination(own.url));
@@ -172,6 +215,7 @@ impl RestoreOptions {
             region: self.restore_region.clone(),
             credentials_dir: self.restore_credentials_dir.clone(),
             encryption_key_file: self.restore_encryption_key_file.clone(),
+            ..Location::default()
         };
         // Parsed only here, so that an invalid moment never stops a member that has data.
         let moment = zk_tools::arguments::moment(&request.at).map_err(FirstDataError::Moment)?;
@@ -190,11 +234,12 @@ impl RestoreOptions {
     }
 
     /// Restores `archive` into `target`, and records the request and the warnings on the disk. For a
-    /// rebuild, this ensemble also takes over the archive.
+    /// rebuild, the archive gets the first snapshot of this ensemble.
     fn restore(
         &self,
         archive: Archive,
         Source { location, moment, request }: Source,
+        config: &ServerConfig,
         target: &Directories,
     ) -> Result<Restored, FirstDataError> {
         let warnings = RefCell::new(Vec::<String>::new());
@@ -215,17 +260,21 @@ impl RestoreOptions {
             RestoreSettings { keeps_versions: request.keeps_versions, ignores_digest: false };
         let prepared = prepare_restore(&archive, moment, target, settings, &note)?;
         // Never dropped. The running member reports missing settings, until they are set.
-        for change in describe_changes(&prepared.restored) {
+        for change in describe_changes(&prepared.restored, !request.is_rebuild) {
             warnings.borrow_mut().push(shorten(&change));
             warn(change);
         }
 
         // The data comes last, so that the next attempt repeats all that a crash has interrupted.
+        let mut has_credentials = false;
         if request.is_rebuild {
-            archive.take_over(&location, &prepared, &target.snapshots())?;
+            has_credentials = config.archive.sealed_file.is_some()
+                && archive.restore_credentials(target.data_dir())?;
+            archive.record_rebuild(&Origin::of(config, &location), &prepared)?;
         }
         let record = Record {
             request,
+            has_credentials,
             zxid: prepared.restored.position.zxid.to_string(),
             time: format_time(prepared.restored.position.time),
             warnings: Some(warnings.take()).filter(|all| !all.is_empty()),
@@ -269,34 +318,4 @@ impl RestoreOptions {
             warn(format!("can't write {}: {error}", path.display()));
         }
     }
-}
-
-/// Fails unless the archive is that of a predecessor which has stopped writing it.
-fn check_abandoned(
-    archive: &mut Archive,
-    url: &str,
-    config: &ServerConfig,
-) -> Result<(), FirstDataError> {
-    // A copy of the manifest in another namespace must not take the archive of a stopped ensemble.
-    match archive.origin() {
-        Some(origin) if origin.cluster_id == read_cluster_id(&config.data_dir)? => {}
-        Some(origin) => return Err(FirstDataError::OtherCluster(origin.to_string())),
-        None => {
-            return Err(FirstDataError::OtherCluster(
-                "no intact inventory.json names its ensemble".to_owned(),
-            ));
-        }
-    }
-
-    let marker = config.data_dir.join(IN_USE_FILE);
-    // Only a marker that clearly names another archive does not count.
-    if files::read_text(&marker)?.is_none_or(|marked| marked != url && marked.contains("://")) {
-        println!("checking that no other ensemble writes {url}; this takes up to two minutes");
-        let interval = Duration::from_millis(config.archive.interval_ms.into());
-        match archive.watch(interval)? {
-            Activity::Abandoned => return Ok(()),
-            Activity::InUse => files::replace(&marker, url.as_bytes())?,
-        }
-    }
-    Err(FirstDataError::InUse { url: url.to_owned(), marker })
 }

@@ -137,6 +137,7 @@ impl Init {
             Err(error) => return Err(error.into()),
         }
 
+        zk_storage::timeline::discard_unfinished_restore(&directories)?;
         let is_empty = is_empty_disk(data, log)?;
         if is_empty {
             files::remove(&data.join(RESTORE_RECORD_FILE))?;
@@ -198,7 +199,7 @@ impl Init {
         if let Some(id) = self.id {
             return Ok(ServerId(i64::from(id)));
         }
-        let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let name = zk_os::host_name();
         from_hostname(&name, self.first_server_id)
     }
 

@@ -78,7 +78,7 @@ enum Command {
     Leave(leave::Leave),
     /// Accept the loss of transactions, so that a server votes with a damaged or empty disk.
     AcceptLoss(accept_loss::AcceptLoss),
-    /// List, verify, restore or create an archive of snapshots and transactions.
+    /// List, verify, drill, restore or create an archive of snapshots and transactions.
     #[command(subcommand)]
     Archive(archive::ArchiveCommand),
     /// Print all keys of zoo.cfg with their values, defaults and meaning, as Markdown.

@@ -1,11 +1,12 @@
 //! `zabra purge`: deletes old snapshots and logs, like Java's zkCleanup. A server may be
-//! running in the same directories.
+//! running in the same directories. Logs that it has not archived yet stay.
 
 use super::disk::DataDirs;
 use super::{Exit, fail};
 use clap::Args;
 use serde_json::json;
 use std::process::ExitCode;
+use zk_storage::retention::read_archived_zxid;
 use zk_storage::{StorageError, VERSION_DIR, check_log_dir, delete_quarantined, purge};
 use zk_tools::arguments::{Output, Printing};
 
@@ -40,7 +41,9 @@ impl Purge {
         let retain = self.retain.map_or(disk.purge.snap_retain_count, |count| {
             usize::try_from(count).unwrap_or(usize::MAX)
         });
-        let purged = purge(&snapshots, &logs, retain).and_then(|mut purged| {
+        let purged = read_archived_zxid(&snapshots)
+            .and_then(|archived| purge(&snapshots, &logs, retain, archived));
+        let purged = purged.and_then(|mut purged| {
             if purged.oldest_kept.is_some() {
                 purged.files.extend(delete_quarantined(&snapshots)?);
                 purged.files.extend(delete_quarantined(&logs)?);

@@ -43,6 +43,9 @@ impl Request {
 pub(super) struct Record {
     #[serde(flatten)]
     pub request: Request,
+    /// Whether the archive had sealed credentials for a rebuild.
+    #[serde(default, rename = "credentials")]
+    pub has_credentials: bool,
     pub zxid: String,
     pub time: String,
     pub warnings: Option<Vec<String>>,

@@ -599,6 +599,9 @@ impl Engine {
     fn change_state(&mut self, transition: Transition, next: impl FnOnce(State) -> Option<State>) {
         let last = mem::replace(&mut self.state, State::Stopped);
         let was = last.name();
+        if last.is_synchronised() {
+            self.status.write().last_served = Some(self.frontend.replica.applied());
+        }
         let Some(next) = next(last) else {
             panic!("the transition {transition:?} does not begin in the state {was}");
         };

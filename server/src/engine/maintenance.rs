@@ -14,7 +14,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 use tracing::info;
-use zk_archive::{ArchivedMember, Archiver, Committed, Secret};
+use zk_archive::{ArchivedMember, Archiver, Committed};
 use zk_config::{PurgeConfig, ServerConfig};
 use zk_frontend::{Frontend, Serving};
 use zk_os::now;
@@ -157,13 +157,6 @@ impl ArchivedMember for DiskMaintenance {
         receiver.recv_timeout(QUERY_TIMEOUT).ok()
     }
 
-    fn secret(&self) -> Option<Secret> {
-        self.query(|engine| {
-            let database = engine.frontend.replica.read();
-            database.tree.secret().map(|(data, changed)| (data.clone(), changed))
-        })
-    }
-
     fn freeze(&self) -> Option<(Committed, FrozenDatabase)> {
         self.query(|engine| Some((committed(engine)?, engine.frontend.replica.read().freeze())))?
     }
@@ -173,7 +166,7 @@ impl ArchivedMember for DiskMaintenance {
     }
 }
 
-/// The position and digest of this member's tree, for the archiver. `None` unless the member serves
+/// The position of this member's tree, for the archiver. `None` unless the member serves
 /// clients outside of read-only mode.
 fn committed(engine: &Engine) -> Option<Committed> {
     let serving_since = serving_since(&engine.frontend, &engine.status)?;
@@ -182,7 +175,6 @@ fn committed(engine: &Engine) -> Option<Committed> {
     let time = WallMs(now().0 - engine.sessions.without_contact_ms(&engine.mode));
     Some(Committed {
         position: Position { zxid, time },
-        digest: database.digest(),
         durable: engine.mode.zab().map_or(zxid, |zab| zab.history().durable().min(zxid)),
         serving_since,
     })

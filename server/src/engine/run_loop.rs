@@ -372,6 +372,9 @@ impl Engine {
                 Ok(())
             }
             PeerEvent::SnapshotReceived { snapshot, .. } => {
+                if !self.accept_tree(&snapshot.database)? {
+                    return Ok(());
+                }
                 let zxid = snapshot.zxid;
                 let config = read_config_node(&snapshot.database).map(Box::new);
                 if let Some(learner) = self.mode.learner_mut() {

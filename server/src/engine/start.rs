@@ -100,7 +100,7 @@ pub async fn run(
         config.container.extended_types_enabled,
         events.clone(),
     ));
-    let archiver = Archiver::start(&config, maintenance.clone(), crate::memory::release_unused);
+    let archiver = Archiver::start(&config, maintenance.clone());
     let archiver = archiver.map_err(|source| EngineError::System {
         operation: "start the archiver's threads",
         source,
@@ -175,6 +175,10 @@ pub async fn run(
     }
     let _disk_hangs = tokio::time::timeout(FLUSH_TIMEOUT, evidence.store(&context.status)).await;
     frontend.audit.log().flush(FLUSH_TIMEOUT);
+    let committed = context.status.read().last_served;
+    if let (Some(archiver), Some(committed)) = (context.archiver.clone(), committed) {
+        let _panicked = tokio::task::spawn_blocking(move || archiver.finish(committed)).await;
+    }
     result
 }
 

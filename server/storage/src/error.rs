@@ -38,6 +38,14 @@ pub enum StorageError {
         /// The directory.
         path: PathBuf,
     },
+    /// A restore into the directory has failed, was killed, or is still running.
+    #[error(
+        "{path} shows that a restore has not finished; run the restore again, or delete that file to use the directory as it is"
+    )]
+    UnfinishedRestore {
+        /// The marker.
+        path: PathBuf,
+    },
     /// Snapshots in the directory of logs, or logs in the directory of snapshots.
     #[error("{} holds {found}; check whether dataDir and dataLogDir are swapped. `zabra init` moves the logs to a new dataLogDir", path.display())]
     DirectoriesMixedUp {
@@ -260,6 +268,7 @@ impl StorageError {
             StorageError::Thread { .. }
             | StorageError::SnapshotCancelled
             | StorageError::DirectoryMissing { .. }
+            | StorageError::UnfinishedRestore { .. }
             | StorageError::DirectoriesMixedUp { .. }
             | StorageError::InUse { .. }
             | StorageError::NestedData { .. }

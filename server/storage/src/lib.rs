@@ -52,9 +52,9 @@ pub use files::directories::{Directories, has_lock_file, lock_directory_of};
 pub use files::dynamic_config::DynamicConfigFiles;
 pub use files::gaps::{gaps_marked_from, list_gaps};
 pub use files::identity::{
-    ARCHIVE_ID_FILE, RESTORE_RECORD_FILE, accept_any_loss, accept_loss_after, is_empty_disk,
-    is_valid_id, read_cluster_id, remove_initialize_marker, write_cluster_id,
-    write_initialize_marker, write_myid,
+    RESTORE_RECORD_FILE, accept_any_loss, accept_loss_after, is_empty_disk, is_valid_id,
+    read_cluster_id, remove_initialize_marker, write_cluster_id, write_initialize_marker,
+    write_myid,
 };
 pub use files::quarantine::delete_quarantined;
 pub use files::{LOCK_FILE, VERSION_DIR, list_logs};

@@ -48,7 +48,7 @@ pub fn move_log(
             delete_quarantined(&directories.logs())?;
             if let Some(config) = purges {
                 check_kept_snapshot(directories, config)?;
-                purge(&directories.snapshots(), &directories.snapshots(), 1)?;
+                purge(&directories.snapshots(), &directories.snapshots(), 1, None)?;
             }
             attempt()?
         }

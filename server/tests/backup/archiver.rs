@@ -48,10 +48,7 @@ fn open(s3: &S3) -> Archive {
 
 /// The files of a directory of the archive, oldest first.
 fn files(s3: &S3, dir: &str) -> Vec<PathBuf> {
-    let manifest = fs::read(s3.objects("demo/manifest.json")).unwrap();
-    let manifest: Value = serde_json::from_slice(&manifest).unwrap();
-    let history = s3.objects("demo").join(manifest["history"].as_str().unwrap());
-    let entries = fs::read_dir(history.join(dir)).into_iter().flatten();
+    let entries = fs::read_dir(s3.objects("demo").join(dir)).into_iter().flatten();
     let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     files.sort();
     files
@@ -86,7 +83,7 @@ pub(crate) fn wait_for_status(member: &Server, holds: impl Fn(&Value) -> bool) -
 }
 
 #[track_caller]
-fn wait_until_archived(member: &Server, zxid: Zxid) -> Value {
+pub(crate) fn wait_until_archived(member: &Server, zxid: Zxid) -> Value {
     wait_for_status(member, |status| {
         zxid_of(&status["restorable"]["until"]) >= Some(zxid)
             && status["error"].is_null()
@@ -146,8 +143,9 @@ fn a_standby_continues_for_a_killed_archiver_in_a_new_epoch_without_a_gap() {
     let second = ensemble.leader().unwrap();
     create(&ensemble.members[second], "/b");
     wait_until("the standby's session journal", PATIENCE, || {
-        let suffix = format!("-{}.jsonl", ensemble.members[second].id);
-        files(&s3, "sessions").iter().any(|file| file.to_string_lossy().ends_with(&suffix))
+        let id = ensemble.members[second].id.to_string();
+        let server = |file: &PathBuf| Some(file.file_name()?.to_str()?.split('-').nth(1)? == id);
+        files(&s3, "sessions").iter().any(|file| server(file) == Some(true))
     })
     .unwrap();
     assert_eq!(post(&ensemble.members[second], "archive?active=true"), 200);
@@ -213,9 +211,6 @@ fn two_archivers_write_one_history_that_the_documented_script_restores_into_java
     drop(ensemble);
     assert_eq!(archived_paths(&s3, start), paths);
 
-    let marked = files(&s3, "snapshots")[0].with_file_name("0000007f00000000-1-0000000000000000");
-    fs::write(marked.with_extension("damaged"), "").unwrap();
-    fs::write(marked, "damage").unwrap();
     let mut java = Ensemble::configure(&programs(), "J", "tickTime=30000\n").unwrap();
     let page = include_str!("../../../docs/inside/archive.md");
     let script = page.split("```").find_map(|block| block.strip_prefix("bash")).unwrap();
@@ -244,6 +239,13 @@ fn logs_that_were_purged_before_their_upload_are_a_gap_in_the_status() {
         member.admin_request("GET", "/commands/snapshot").authorization(SUPERUSER).send();
     assert_eq!(snapshot.unwrap().status, 200);
     member.stop().unwrap();
+    member
+        .wait_for_line(&[
+            "the archive lacks the last transactions",
+            &before.to_string(),
+            &lost.to_string(),
+        ])
+        .unwrap();
     fs::remove_file(member.dir.join("data/version-2/log.1")).unwrap();
     s3.restart().unwrap();
     ensemble.start_all().unwrap();
@@ -272,108 +274,26 @@ fn the_next_archiver_fills_the_gap_of_one_that_was_synced_with_a_snapshot() {
     let status = wait_until_archived(&ensemble.members[1], missed);
     assert_eq!(zxid_of(&status["gaps"][0]["from"]), Some(start));
     assert_eq!(post(&ensemble.members[0], "archive?active=true"), 200);
-    assert_eq!(wait_until_archived(&ensemble.members[0], missed)["gaps"], json!([]));
+    wait_until_archived(&ensemble.members[0], missed);
+    wait_for_status(&ensemble.members[0], |status| status["gaps"] == json!([]));
     assert_eq!(archived_paths(&s3, start), ["/missed"]);
 }
 
 #[test]
 #[ignore = "needs an S3 server: cargo xtask test full"]
-fn another_ensemble_neither_writes_to_an_archive_nor_expires_it() {
-    let s3 = S3::start().unwrap();
-    let owner = start(&s3, "S", "");
-    let start_zxid = create_archived(&owner.members[0], "/start");
-    create_archived(&owner.members[0], "/own");
-    let snapshots = files(&s3, "snapshots");
-
-    let expiry = "archive.retainDays=0\narchive.retainCount=1\n";
-    let same_zxids = start(&s3, "S", expiry);
-    let later_epoch = start(&s3, "S", &format!("{expiry}standaloneEnabled=false\n"));
-    wait_for_error(&same_zxids.members[0], "ForeignArchive", "has later transactions");
-    for (other, text) in [
-        (same_zxids, "not in this ensemble's history"),
-        (later_epoch, "can't prove that the last archived"),
-    ] {
-        for path in ["/a", "/b", "/c"] {
-            create(&other.members[0], path);
-        }
-        assert_eq!(post(&other.members[0], "backup?name=b"), 200);
-        wait_for_error(&other.members[0], "ForeignArchive", text);
-    }
-    assert_eq!(archived_paths(&s3, start_zxid), ["/own"]);
-    assert_eq!(files(&s3, "snapshots"), snapshots);
-}
-
-#[test]
-#[ignore = "needs an S3 server: cargo xtask test full"]
-fn a_member_that_returns_after_a_recovery_does_not_continue_the_archive() {
-    let s3 = S3::start().unwrap();
-    let config = format!("{STANDBY}commitLogCount=0\nsnapshotSizeFactor=-1\n");
-    let mut ensemble = configure(&s3, "SSS", &config);
-    ensemble.start_led_by_the_last_voter().unwrap();
-    let [stale, emptied, archiver] = &mut ensemble.members[..] else { unreachable!() };
-    assert_eq!(post(archiver, "archive?active=true"), 200);
-    create(stale, "/start");
-    stale.stop().unwrap();
-    let lost = create_archived(archiver, "/lost");
-    emptied.kill();
-    archiver.kill();
-    fs::remove_dir_all(emptied.dir.join("data/version-2")).unwrap();
-    fs::write(emptied.dir.join("data/initialize"), "").unwrap();
-    stale.start().unwrap();
-    emptied.start().unwrap();
-    stale.wait_until_it_serves().unwrap();
-    create(stale, "/new");
-    archiver.start().unwrap();
-    wait_for_error(archiver, "ForeignArchive", "");
-    assert_eq!(open(&s3).catalog().highest_zxid(), lost);
-}
-
-#[test]
-#[ignore = "needs an S3 server: cargo xtask test full"]
-fn the_verification_finds_a_deleted_snapshot_and_the_transactions_of_a_copy() {
-    let s3 = S3::start().unwrap();
-    let owner = start(&s3, "S", "");
-    let member = &owner.members[0];
-    let assert_verification_fails = |backup: &str, text: &str| {
-        assert_eq!(post(member, &format!("backup?name={backup}")), 200);
-        wait_for_status(member, |status| {
-            status["verification"]["error"].to_string().contains(text)
-        });
-    };
-    create_archived(member, "/start");
-    wait_for_status(member, |status| status["verification"].is_object());
-    create_archived(member, "/a");
-    fs::remove_file(&files(&s3, "snapshots")[0]).unwrap();
-    assert_verification_fails("first", "lifecycle rules");
-
-    let mut copy = configure(&s3, "S", "standaloneEnabled=false\n");
-    let mut cp = Command::new("cp");
-    cp.arg("-r").arg(member.dir.join("data/version-2"));
-    assert!(cp.arg(copy.members[0].dir.join("data")).status().unwrap().success());
-    copy.start_all().unwrap();
-    create_archived(&copy.members[0], "/copy");
-    create_archived(member, "/own");
-    assert_verification_fails("second", "another ensemble");
-}
-
-#[test]
-#[ignore = "needs an S3 server: cargo xtask test full"]
-fn a_damaged_segment_is_found_named_as_a_gap_and_followed_by_a_snapshot() {
+fn a_damaged_segment_is_found_and_uploaded_again() {
     let s3 = S3::start().unwrap();
     let mut ensemble = start(&s3, "S", "");
-    create_archived(&ensemble.members[0], "/start");
-    let last = create_archived(&ensemble.members[0], "/a");
+    let start = create_archived(&ensemble.members[0], "/start");
+    create_archived(&ensemble.members[0], "/a");
     ensemble.members[0].kill();
     fs::write(files(&s3, "logs").pop().unwrap(), "damage").unwrap();
     ensemble.start_all().unwrap();
-    let status = wait_for_status(&ensemble.members[0], |status| {
-        zxid_of(&status["newestSnapshot"]) == Some(last)
-    });
-    assert_eq!(zxid_of(&status["gaps"][0]["until"]), Some(last));
+    ensemble.members[0].wait_for_line(&["filled a gap"]).unwrap();
     wait_for_status(&ensemble.members[0], |status| {
-        status["verification"].get("error") == Some(&Value::Null)
+        status["verification"].get("error") == Some(&Value::Null) && status["gaps"] == json!([])
     });
-    assert_eq!(open(&s3).catalog().damaged.len(), 1);
+    assert_eq!(archived_paths(&s3, start), ["/a"]);
 }
 
 #[test]
@@ -396,62 +316,16 @@ fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
     assert_eq!(post(member, "backup?name=nightly"), 200);
     let status = wait_for_status(member, |status| status["backups"][0]["state"] == "completed");
     assert_eq!(zxid_of(&status["backups"][0]), Some(last));
+    wait_for_status(member, |status| zxid_of(&status["restorable"]["from"]) == Some(last));
+    wait_until("the expiry", PATIENCE, || files(&s3, "logs").len() == 1).unwrap();
     assert_eq!(post(member, "backup?name=nightly"), 200);
-    let later =
-        wait_for_status(member, |status| zxid_of(&status["restorable"]["from"]) == Some(last));
-    assert_eq!(later["backups"], status["backups"]);
+    let later = wait_for_status(member, |status| status["backups"][0]["state"] == "completed");
+    assert_eq!(later["backups"][0]["started"], status["backups"][0]["started"]);
     assert_eq!(["snapshots", "logs"].map(|dir| files(&s3, dir).len()), [1, 1]);
 
     let now = Some(zk_os::now());
     let is_later = || open(&s3).complete_until() > now;
     wait_until("an idle ensemble's heartbeat", PATIENCE, is_later).unwrap();
-}
-
-#[test]
-#[ignore = "needs an S3 server: cargo xtask test full"]
-fn of_two_new_ensembles_with_equal_trees_only_the_owners_members_can_continue() {
-    let s3 = S3::start().unwrap();
-    let config = format!("{STANDBY}standaloneEnabled=false\n");
-    let [owner, other] = ["SS", "S"].map(|layout| start(&s3, layout, &config));
-    for ensemble in [&owner, &other] {
-        let leader = &ensemble.members[ensemble.leader().unwrap()];
-        leader.wait_for_line(&["new sessions get keyed passwords"]).unwrap();
-    }
-    assert_eq!(post(&owner.members[0], "archive?active=true"), 200);
-    wait_for_status(&owner.members[1], |status| status["canContinue"] == true);
-    let status = wait_for_status(&other.members[0], |status| {
-        status["canContinue"] == true || status["error"]["reason"] == "ForeignArchive"
-    });
-    assert_eq!(status["canContinue"], false);
-}
-
-#[test]
-#[ignore = "needs an S3 server: cargo xtask test full"]
-fn an_empty_tree_without_a_key_proves_nothing() {
-    let s3 = S3::start().unwrap();
-    let config = "standaloneEnabled=false\nkeyedPasswordsDelayMs=-1\n";
-    let owner = start(&s3, "S", &format!("{STANDBY}{config}"));
-    let other = start(&s3, "S", &format!("{STANDBY}{config}"));
-    for ensemble in [&owner, &other] {
-        let mut client = Client::connect(ensemble.members[0].client, &Connect::default()).unwrap();
-        client.ask(op::CLOSE_SESSION, b"").unwrap();
-    }
-    assert_eq!(post(&owner.members[0], "archive?active=true"), 200);
-    wait_for_error(&other.members[0], "ForeignArchive", "can't prove that the last archived");
-}
-
-#[test]
-#[ignore = "needs an S3 server: cargo xtask test full"]
-fn a_deleted_manifest_is_written_again_for_the_same_history() {
-    let s3 = S3::start().unwrap();
-    let ensemble = start(&s3, "S", "");
-    let start = create_archived(&ensemble.members[0], "/start");
-    let (manifest, snapshots) = (s3.objects("demo/manifest.json"), files(&s3, "snapshots"));
-    fs::remove_file(&manifest).unwrap();
-    wait_until("the manifest", PATIENCE, || manifest.exists()).unwrap();
-    assert_eq!(files(&s3, "snapshots"), snapshots);
-    create_archived(&ensemble.members[0], "/a");
-    assert_eq!(archived_paths(&s3, start), ["/a"]);
 }
 
 #[test]
@@ -478,7 +352,7 @@ fn stop_after_three_snapshots(s3: &S3) -> Ensemble {
     create_archived(member, "/start");
     for index in 0..2 {
         create_archived(member, &format!("/{index}"));
-        assert_eq!(post(member, &format!("backup?name={index}")), 200);
+        assert_eq!(post(member, &format!("backup?name=scheduled_{index}")), 200);
         wait_for_status(member, |status| status["backups"][index]["state"] == "completed");
     }
     member.kill();
@@ -526,7 +400,8 @@ fn the_log_before_a_new_snapshot_and_the_base_of_an_expiry_are_verified() {
         wait_for_status(&ensemble.members[0], |status| {
             status["verification"].get("error") == Some(&Value::Null)
         });
-        assert!(damaged.with_extension("damaged").exists(), "{dir}");
+        let name = damaged.file_name().unwrap().to_str().unwrap();
+        ensemble.members[0].wait_for_line(&["failed its verification", name]).unwrap();
         assert!(snapshots[0].exists());
     }
 }
@@ -542,7 +417,7 @@ fn an_archive_names_its_origin_and_is_refused_if_another_one_is_expected() {
     wait_until("the archive", PATIENCE, || verify(&[]).status.success()).unwrap();
 
     let own = String::from_utf8(verify(&["--origin", &url]).stdout).unwrap();
-    assert!(own.contains(&format!("origin      {url}; the archive ends")), "{own}");
+    assert!(own.contains(&format!("origin      {url}, member ")), "{own}");
     let other = verify(&["--origin", "zk1.example.com"]);
     assert!(!other.status.success());
     assert!(String::from_utf8_lossy(&other.stderr).contains("not from zk1.example.com"));

@@ -1,8 +1,8 @@
 //! What the commands say about damage of an archive that a server has written to a directory.
 
-use crate::backup::archiver::{create_archived, post, wait_for_error, wait_for_status};
-use crate::backup::restore::{PROGRAM, configure, exits, succeeds};
-use harness::{Ensemble, PATIENCE, S3, wait_until};
+use crate::backup::archiver::{create_archived, post, wait_for_status};
+use crate::backup::restore::{PROGRAM, configure, exits};
+use harness::{Ensemble, S3};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,11 +16,10 @@ struct Archived {
 }
 
 impl Archived {
-    fn new(config: &str) -> Self {
-        let mut ensemble = configure("S", config);
+    fn new() -> Self {
+        let mut ensemble = configure("S", "");
         let dir = ensemble.members[0].dir.clone();
         let url = format!("file://{}/archive", dir.display());
-        fs::write(dir.join("key"), [b'k'; 32]).unwrap();
         let lines = format!("archive.url={url}\narchive.intervalMs=100\n");
         ensemble.members[0].edit_config(|text| text + &lines).unwrap();
         ensemble.start_all().unwrap();
@@ -29,7 +28,7 @@ impl Archived {
         create_archived(member, "/start");
         for round in 0..3 {
             if round > 0 {
-                assert_eq!(post(member, &format!("backup?name={round}")), 200);
+                assert_eq!(post(member, &format!("backup?name=scheduled_{round}")), 200);
                 wait_for_status(member, |status| {
                     status["backups"][round - 1]["state"] == "completed"
                 });
@@ -38,29 +37,22 @@ impl Archived {
                 create_archived(member, &format!("/{name}{round}"));
             }
         }
-        archived.ensemble.members[0].kill();
+        archived.ensemble.members[0].stop().unwrap();
         assert_eq!(archived.verify_by_member()["verification"]["error"], Value::Null);
         archived
     }
 
-    /// Runs the server until it has verified the archive and written a heartbeat.
+    /// Runs the server until it has verified the archive.
     fn verify_by_member(&mut self) -> Value {
-        let heartbeat = self.history().join("heartbeat.json");
-        let before = fs::read(&heartbeat).ok();
         self.ensemble.start_all().unwrap();
         let status =
             wait_for_status(&self.ensemble.members[0], |status| status["verification"].is_object());
-        wait_until("a heartbeat", PATIENCE, || fs::read(&heartbeat).ok() != before).unwrap();
         self.ensemble.members[0].kill();
         status
     }
 
-    fn history(&self) -> PathBuf {
-        sorted(&self.dir.join("archive")).remove(0)
-    }
-
     fn files(&self, dir: &str) -> Vec<PathBuf> {
-        sorted(&self.history().join(dir))
+        sorted(&self.dir.join("archive").join(dir))
     }
 
     #[track_caller]
@@ -81,17 +73,15 @@ fn name(file: &Path) -> &str {
 }
 
 #[test]
-fn the_deletion_or_truncation_of_any_object_fails_the_verification() {
-    let archive = Archived::new("");
-    let mut files =
-        ["logs", "snapshots", "sessions", "", ".."].map(|dir| archive.files(dir)).concat();
-    files.retain(|file| file.is_file());
+fn the_deletion_or_truncation_of_any_data_fails_the_verification() {
+    let archive = Archived::new();
+    let files = ["logs", "snapshots", "sessions"].map(|dir| archive.files(dir)).concat();
     for file in files {
         assert!(archive.run("verify", 0).contains("no damage"));
         let content = fs::read(&file).unwrap();
         fs::remove_file(&file).unwrap();
         assert!(archive.run("verify", 1).contains("\nrestorable "), "{file:?}");
-        archive.run("list", if name(&file).ends_with(".jsonl") { 0 } else { 3 });
+        archive.run("list", if name(&file).ends_with(".jsonl.gz") { 0 } else { 3 });
         fs::write(&file, &content[..content.len() / 2]).unwrap();
         assert!(archive.run("verify", 1).contains(name(&file)), "{file:?}");
         fs::write(&file, content).unwrap();
@@ -100,7 +90,7 @@ fn the_deletion_or_truncation_of_any_object_fails_the_verification() {
 
 #[test]
 fn verify_lists_all_damage_and_the_moments_that_remain() {
-    let archive = Archived::new("");
+    let archive = Archived::new();
     let [logs, snapshots, sessions] =
         ["logs", "snapshots", "sessions"].map(|dir| archive.files(dir));
     let damaged = [&snapshots[0], &snapshots[1], &logs[0], logs.last().unwrap(), &sessions[0]];
@@ -121,7 +111,7 @@ fn verify_lists_all_damage_and_the_moments_that_remain() {
 
 #[test]
 fn a_restarted_member_reports_a_lost_start_until_it_would_have_expired() {
-    let mut archive = Archived::new("");
+    let mut archive = Archived::new();
     fs::remove_file(&archive.files("snapshots")[0]).unwrap();
     let status = archive.verify_by_member();
     assert!(status["verification"]["error"].to_string().contains("lifecycle"), "{status}");
@@ -135,71 +125,6 @@ fn a_restarted_member_reports_a_lost_start_until_it_would_have_expired() {
     archive.verify_by_member();
     assert_eq!(archive.files("snapshots").len(), 1);
     archive.run("verify", 0);
-}
-
-#[test]
-fn an_encrypted_archive_is_read_without_an_intact_manifest() {
-    let archive = Archived::new("archive.encryptionKeyFile=DIR/key\n");
-    let (dir, manifest) = (&archive.dir, archive.dir.join("archive/manifest.json"));
-    fs::write(dir.join("wrong"), [b'w'; 32]).unwrap();
-    fs::write(dir.join("new.cfg"), "dataDir=new\nclientPort=1\n").unwrap();
-    let intact = fs::read_to_string(&manifest).unwrap();
-    let other_history = intact.replace(name(&archive.history()), "0123456789abcdef");
-    for content in [None, Some("{"), Some(&*other_history)] {
-        content
-            .map_or_else(|| fs::remove_file(&manifest), |text| fs::write(&manifest, text))
-            .unwrap();
-        assert!(archive.run("list --encryption-key-file key", 3).contains("\nrestorable "));
-        assert!(archive.run("verify --encryption-key-file key", 1).contains("manifest.json"));
-        for key in ["", " --encryption-key-file wrong", " --encryption-key-file missing"] {
-            archive.run(&format!("list{key}"), 5);
-        }
-        let restore = "restore --encryption-key-file key --at latest --data-dir new";
-        assert!(archive.run(restore, 3).contains("restored 11 nodes"));
-        fs::remove_dir_all(dir.join("new")).unwrap();
-        let init =
-            "init new.cfg --id 1 --bootstrap true --restore-report report --restore-at latest";
-        succeeds(
-            dir,
-            &format!("{init} --restore-encryption-key-file key --restore-from {}", archive.url),
-        );
-        assert!(fs::read_to_string(dir.join("report")).unwrap().contains("manifest.json"));
-        fs::remove_dir_all(dir.join("new")).unwrap();
-    }
-}
-
-#[test]
-fn a_member_proves_and_continues_a_history_without_a_manifest() {
-    let mut archive = Archived::new("");
-    let manifest = archive.dir.join("archive/manifest.json");
-    let proof = archive.dir.join("data/version-2").join(zk_storage::ARCHIVE_ID_FILE);
-    fs::remove_file(&manifest).unwrap();
-    archive.ensemble.members[0].edit_config(|text| text + "archive.standby=true\n").unwrap();
-    archive.ensemble.start_all().unwrap();
-    let member = &mut archive.ensemble.members[0];
-    wait_for_status(member, |status| status["canContinue"] == true);
-    member.kill();
-    assert!(!manifest.exists());
-    fs::remove_file(proof).unwrap();
-    member.edit_config(|text| text.replace("standby=true", "standby=false")).unwrap();
-    archive.verify_by_member();
-    archive.run("verify", 0);
-}
-
-#[test]
-fn a_history_without_a_manifest_is_neither_replaced_nor_guessed() {
-    let archive = Archived::new("");
-    fs::remove_file(archive.dir.join("archive/manifest.json")).unwrap();
-    assert!(archive.run("import data", 1).contains("has an archive already"));
-    let mut other = configure("S", &format!("archive.url={}\n", archive.url));
-    other.start_all().unwrap();
-    wait_for_error(&other.members[0], "ForeignArchive", "later transactions");
-    assert!(!archive.dir.join("archive/manifest.json").exists());
-    let copy = archive.dir.join("archive/0123456789abcdef");
-    assert!(
-        Command::new("cp").arg("-r").args([archive.history(), copy]).status().unwrap().success()
-    );
-    assert!(archive.run("list", 1).contains("several histories"));
 }
 
 #[test]
@@ -231,4 +156,23 @@ fn exit_codes_tell_a_missing_archive_from_wrong_credentials_and_an_outage() {
     exits(dir, &list, 5);
     s3.kill();
     exits(dir, &list, 6);
+}
+
+#[test]
+fn a_drill_passes_only_if_the_newest_moment_is_restored_and_the_member_reports_it() {
+    let mut archive = Archived::new();
+    let passed: Value =
+        exits(&archive.dir, "archive drill --config zoo.cfg -o json", 0).parse().unwrap();
+    assert_eq!((&passed["nodes"], &passed["comparedAt"]), (&11.into(), &passed["at"]["zxid"]));
+    let status = archive.verify_by_member();
+    assert_eq!((&status["drill"], &status["drillError"]), (&passed, &Value::Null));
+
+    // A restore would only warn, and use an older snapshot.
+    fs::write(archive.files("snapshots").pop().unwrap(), "damage").unwrap();
+    assert!(archive.run("drill", 1).contains("damaged"));
+    archive.ensemble.start_all().unwrap();
+    let member = &archive.ensemble.members[0];
+    let status = wait_for_status(member, |status| status["drillError"].is_string());
+    assert_eq!(status["drill"], passed);
+    assert!(member.metric("zk_archive_drill_timestamp_seconds").unwrap() > 0);
 }

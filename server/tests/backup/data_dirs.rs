@@ -275,8 +275,7 @@ fn a_damaged_snapshot_is_reported_and_an_older_one_is_used() {
     assert!(succeeds(disk.path(), &format!("{verify} -o json")).contains(r#""whole":true"#));
     let list = succeeds(disk.path(), &format!("archive list {url} -o json"));
     let list: serde_json::Value = serde_json::from_str(&list).unwrap();
-    let files = fs::read_dir(disk.path().join("archive")).unwrap().flatten();
-    let history = files.map(|entry| entry.path()).find(|path| path.is_dir()).unwrap();
+    let history = disk.path().join("archive");
     damage(&history.join(list["snapshots"][1]["name"].as_str().unwrap()));
     damage(&snapshot);
     assert!(exits(disk.path(), &verify, 1).contains("damaged"));
@@ -286,32 +285,10 @@ fn a_damaged_snapshot_is_reported_and_an_older_one_is_used() {
 }
 
 #[test]
-fn an_archive_with_a_marked_object_or_without_its_end_fails_the_verification() {
-    let mut disk = Disk::new();
-    disk.snapshot(0x1_0000_0003);
-    disk.write(1, 4..=5, Fate::Logged);
-    let [_, url] = disk.sources();
-    let files = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    let history = files(disk.path().join("archive")).find(|path| path.is_dir()).unwrap();
-    let mark_oldest = |dir| {
-        let oldest = files(history.join(dir)).min().unwrap();
-        fs::write(oldest.with_extension("damaged"), "").unwrap();
-    };
-    let latest = format!("archive verify {url} --latest");
-    mark_oldest("snapshots");
-    succeeds(disk.path(), &latest);
-    assert!(exits(disk.path(), &format!("archive verify {url}"), 1).contains("is damaged"));
-    mark_oldest("logs");
-    assert!(exits(disk.path(), &latest, 1).contains("after 0x100000003"));
-    assert!(exits(disk.path(), &format!("archive list {url}"), 3).contains("\ngap "));
-}
-
-#[test]
 fn an_imported_archive_shows_the_loss_of_its_last_segment() {
     let disk = Disk::new();
     let [_, url] = disk.sources();
-    let files = fs::read_dir(disk.path().join("archive")).unwrap().flatten();
-    let history = files.map(|entry| entry.path()).find(|path| path.is_dir()).unwrap();
+    let history = disk.path().join("archive");
     fs::remove_dir_all(history.join("logs")).unwrap();
     disk.refuses(&url, "latest", "gap after");
     exits(disk.path(), &format!("archive verify {url}"), 1);
@@ -327,7 +304,7 @@ fn a_killed_restore_can_be_repeated_and_a_finished_one_is_not_overwritten() {
         Command::new("sh").args(["-c", &script, PROGRAM]).current_dir(disk.path()).output();
     assert!(killed.unwrap().status.signal().is_some());
     let new = disk.path().join("new/version-2");
-    assert_eq!(fs::read_dir(&new).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(&new).unwrap().count(), 2);
     assert_eq!(list_snapshots(&new).unwrap(), []);
     succeeds(disk.path(), restore);
     fails(disk.path(), restore, "never overwrites");
@@ -378,8 +355,7 @@ fn init_reports_what_it_restored_and_refuses_a_late_correction() {
     disk.snapshot(0x1_0000_0003);
     disk.write(1, 4..=5, Fate::Logged);
     let ([_, url], dir) = (disk.sources(), disk.path());
-    let files = fs::read_dir(dir.join("archive")).unwrap().flatten();
-    let history = files.map(|entry| entry.path()).find(|path| path.is_dir()).unwrap();
+    let history = dir.join("archive");
     let snapshots = fs::read_dir(history.join("snapshots")).unwrap().flatten();
     damage(&snapshots.map(|entry| entry.path()).max().unwrap());
     fs::write(dir.join("zoo.cfg"), "dataDir=new\nclientPort=1\n").unwrap();

@@ -1,24 +1,19 @@
 //! The same configuration and the same requests, after the loss of all disks.
 
-use crate::backup::archiver::{create_archived, post, wait_for_error, wait_for_status};
+use crate::backup::archiver::{create_archived, post, wait_for_status};
 use crate::backup::model::connect;
 use crate::backup::restore::{configure, exits, fails, succeeds};
 use harness::wire::code;
 use harness::{Connect, Ensemble, Server};
 use serde_json::Value;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const INIT: &str = "init zoo.cfg --id 1 --cluster-id demo --bootstrap true";
 const REBUILD: &str = "init zoo.cfg --id 1 --cluster-id demo --bootstrap true --restore-if-present";
 
 fn url(bucket: &Path) -> String {
     format!("file://{}/archive", bucket.display())
-}
-
-fn history(bucket: &Path) -> PathBuf {
-    let entries = fs::read_dir(bucket.join("archive")).unwrap().flatten();
-    entries.map(|entry| entry.path()).find(|path| path.is_dir()).unwrap()
 }
 
 /// One member with an empty disk.
@@ -59,7 +54,12 @@ fn each_rebuilt_ensemble_has_the_data_and_continues_the_archive() {
         zxids.push(create_archived(member, path));
         let status = wait_for_status(member, |status| status["verification"].is_object());
         assert_eq!(status["verification"]["error"], Value::Null);
+        assert_eq!((&status["gaps"], &status["fork"]), (&Value::Array(Vec::new()), &Value::Null));
     }
+    assert!(
+        succeeds(bucket.path(), &format!("archive verify {}", url(bucket.path())))
+            .contains("no damage")
+    );
 
     let restore =
         format!("archive restore {} --at {} --data-dir old", url(bucket.path()), zxids[0]);
@@ -85,59 +85,8 @@ fn no_ensemble_starts_empty_beside_an_archive_that_has_data_or_is_unreadable() {
     }
     let copy = configured(bucket.path());
     fails(&copy.members[0].dir, &REBUILD.replace("demo", "staging"), "another name or namespace");
-    fs::remove_file(history(bucket.path()).join("inventory.json")).unwrap();
-    fails(dir, REBUILD, "no intact inventory.json");
-}
-
-#[test]
-fn an_archive_in_use_is_not_taken_over_without_a_person_even_after_its_writer_stops() {
-    let bucket = harness::scratch().unwrap();
-    let old = started(bucket.path());
-    create_archived(&old.members[0], "/data");
-    let new = configured(bucket.path());
-    new.members[0].edit_config(|text| text.replace("intervalMs=100", "intervalMs=500")).unwrap();
-    let dir = &new.members[0].dir;
-    fails(dir, REBUILD, "was seen to write");
-    create_archived(&old.members[0], "/more");
-
-    drop(old);
-    fails(dir, REBUILD, "was seen to write");
-    let marker = dir.join("data/archive-in-use");
-    for garbage in [&b""[..], b"\x01garbage", b"\xff\xfe"] {
-        fs::write(&marker, garbage).unwrap();
-        fails(dir, REBUILD, "was seen to write");
-    }
-    fs::remove_file(marker).unwrap();
-    assert!(succeeds(dir, REBUILD).contains("restored"));
-}
-
-#[test]
-fn an_archive_with_a_damaged_heartbeat_is_not_taken_over_without_a_person() {
-    let bucket = harness::scratch().unwrap();
-    create_archived(&started(bucket.path()).members[0], "/data");
-    let heartbeat = history(bucket.path()).join("heartbeat.json");
-    fs::write(&heartbeat, "garbage").unwrap();
-    let new = configured(bucket.path());
-    let dir = &new.members[0].dir;
-    fails(dir, REBUILD, "delete it if no ensemble writes this archive");
-
-    fs::remove_file(heartbeat).unwrap();
-    assert!(succeeds(dir, REBUILD).contains("restored"));
-}
-
-#[test]
-fn an_ensemble_that_returns_after_its_rebuild_stops_archiving() {
-    let bucket = harness::scratch().unwrap();
-    let old = started(bucket.path());
-    let member = &old.members[0];
-    create_archived(member, "/data");
-    // Unlike a restarted member, a paused one has no reason of its own to repeat its proof.
-    member.pause().unwrap();
-    let new = started(bucket.path());
-    member.resume().unwrap();
-
-    wait_for_error(member, "ForeignArchive", "was rebuilt from this archive");
-    create_archived(&new.members[0], "/more");
+    fs::remove_dir_all(bucket.path().join("archive/records")).unwrap();
+    fails(dir, REBUILD, "no intact inventory");
 }
 
 #[test]
@@ -162,7 +111,7 @@ fn a_backup_that_is_requested_again_keeps_its_moment_or_fails() {
     let list = format!("archive list {}", url(bucket.path()));
     assert!(succeeds(bucket.path(), &list).contains("before-upgrade"));
     let old_snapshots =
-        Vec::from_iter(fs::read_dir(history(bucket.path()).join("snapshots")).unwrap().flatten());
+        Vec::from_iter(fs::read_dir(bucket.path().join("archive/snapshots")).unwrap().flatten());
 
     let mut new = started(bucket.path());
     let again = back_up(&new.members[0]);
@@ -173,5 +122,50 @@ fn a_backup_that_is_requested_again_keeps_its_moment_or_fails() {
     new.members[0].kill();
     old_snapshots.iter().for_each(|file| fs::remove_file(file.path()).unwrap());
     new.start_all().unwrap();
-    assert!(back_up(&new.members[0])["error"].to_string().contains("needs another name"));
+    assert!(back_up(&new.members[0])["error"].to_string().contains("use another name"));
+}
+
+#[test]
+fn no_rebuild_begins_beside_an_idle_ensemble_that_lives() {
+    let bucket = harness::scratch().unwrap();
+    let old = started(bucket.path());
+    create_archived(&old.members[0], "/data");
+    let new = configured(bucket.path());
+    // So that a busy machine does not delay a heartbeat for too long.
+    new.members[0].edit_config(|text| text.replace("intervalMs=100", "intervalMs=300")).unwrap();
+    fails(&new.members[0].dir, REBUILD, "another one writes");
+    drop(old);
+    assert!(succeeds(&new.members[0].dir, REBUILD).contains("restored"));
+}
+
+#[test]
+fn an_ensemble_that_returns_after_its_rebuild_is_a_fork_at_which_a_person_chooses() {
+    let bucket = harness::scratch().unwrap();
+    let old = started(bucket.path());
+    create_archived(&old.members[0], "/data");
+    old.members[0].pause().unwrap();
+    let new = started(bucket.path());
+    old.members[0].resume().unwrap();
+    create_archived(&new.members[0], "/new");
+    create_archived(&old.members[0], "/old");
+    for ensemble in [old, new] {
+        wait_for_status(&ensemble.members[0], |status| status["fork"].is_string());
+    }
+
+    let mut third = configured(bucket.path());
+    let dir = &third.members[0].dir;
+    fails(dir, REBUILD, "several branches");
+    let list = exits(dir, "archive list --config zoo.cfg -o json", 3);
+    let list: Value = list.lines().next().unwrap().parse().unwrap();
+    let older = list["otherBranches"][0]["branch"]["id"].as_str().unwrap();
+    succeeds(dir, &format!("{REBUILD} --restore-branch {older}"));
+    third.start_all().unwrap();
+    let member = &third.members[0];
+    assert_eq!(["/data", "/old", "/new"].map(|path| has_node(member, path)), [true, true, false]);
+    create_archived(member, "/third");
+    assert_eq!(
+        wait_for_status(member, |status| status["verification"].is_object())["fork"],
+        Value::Null
+    );
+    succeeds(&member.dir, "archive verify --config zoo.cfg");
 }

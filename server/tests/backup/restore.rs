@@ -16,7 +16,7 @@ pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_zabra");
 /// No timeout ends a session or a leadership, and members catch up from logs.
 const CONFIG: &str = "initLimit=240\nsyncLimit=240\nmaxSessionTimeout=600000\nsnapCount=40\npreAllocSize=16\nsnapshotSizeFactor=0\n";
 
-fn run(dir: &Path, line: &str) -> Output {
+pub(crate) fn run(dir: &Path, line: &str) -> Output {
     let mut command = Command::new(PROGRAM);
     command.args(line.split(' ')).env("ZOOKEEPER_PASSWORD", "test");
     command.current_dir(dir).output().unwrap()
@@ -256,7 +256,10 @@ fn a_data_directory_of_apaches_server_is_archived_and_restored() {
     let archive = add_archive(java, &s3);
     completes(
         &java.dir,
-        &format!("archive import data {} --from-log-dir logs", arguments(&archive, "--")),
+        &format!(
+            "archive import data {} --from-log-dir logs --allow-unencrypted",
+            arguments(&archive, "--")
+        ),
     );
     for index in [10, 50, 99] {
         let new = start_restored("S", &archive, &workload.states[index].time);

@@ -35,11 +35,21 @@ impl SmallDisk {
     }
 
     fn mount_at(member: &mut Server, directory: &str) -> Self {
-        let mount_point = member.dir.join(directory);
+        let disk = Self::new(member.dir.join(directory), DISK_BYTES);
+        member.wrapper = disk.wrapper();
+        disk
+    }
+
+    fn wrapper(&self) -> Vec<std::ffi::OsString> {
+        let pid = self.holder.id().to_string();
+        ["nsenter", "--mount", "--target", &pid, "--"].map(Into::into).to_vec()
+    }
+
+    fn new(mount_point: PathBuf, bytes: u64) -> Self {
         let mut holder = Command::new("unshare")
             .args(["--mount", "--propagation", "private", "sh", "-c"])
             .arg("mount -t tmpfs -o size=$1 tmpfs \"$2\" && echo mounted && exec sleep 600")
-            .args(["sh", &DISK_BYTES.to_string()])
+            .args(["sh", &bytes.to_string()])
             .arg(&mount_point)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -52,8 +62,6 @@ impl SmallDisk {
             line, "mounted\n",
             "this test mounts a file system, so it needs root and CAP_SYS_ADMIN"
         );
-        let pid = holder.id().to_string();
-        member.wrapper = ["nsenter", "--mount", "--target", &pid, "--"].map(Into::into).to_vec();
         SmallDisk { holder, mount_point }
     }
 
@@ -425,4 +433,39 @@ fn a_log_that_is_too_large_for_its_new_volume_moves_only_with_autopurge() {
     assert!(data.join("log.1").exists() && data.join("log.9").exists());
     assert!(init(1).status.success());
     assert_eq!(fs::read(disk.path().join("version-2/log.9")).unwrap(), b"needed");
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test"]
+fn an_observers_own_archive_gives_up_its_oldest_part_before_the_disk_is_full() {
+    let config = format!("standaloneEnabled=false\n{}", harness::ADMITS_OBSERVER);
+    let mut ensemble = configure("S", &config);
+    ensemble.start_all().unwrap();
+    let mut observer = harness::Observer::new(Path::new(env!("CARGO_BIN_EXE_zabra")), &ensemble);
+    fs::create_dir(&observer.dir).unwrap();
+    let disk = SmallDisk::new(observer.dir.clone(), 150 << 20);
+    observer.wrapper = disk.wrapper();
+    observer.start().unwrap();
+    observer.wait_until_it_follows().unwrap();
+
+    let mut value = vec![0; 100_000];
+    harness::random::for_part(1, 0).fill(&mut value);
+    let request = harness::Encoder::default().string("/large").buffer(&value).int(-1).0.clone();
+    let mut client =
+        crate::backup::model::connect(&ensemble.members[0], harness::Connect::default());
+    assert_eq!(client.create("/large", b"", 0).unwrap(), harness::wire::code::OK);
+    let mut report = serde_json::Value::Null;
+    // 260 MB, in steps that the archive can follow.
+    for _ in 0..52 {
+        let zxids =
+            (0..50).map(|_| client.ask(harness::wire::op::SET_DATA, &request).unwrap().zxid);
+        let last = zxids.max().map(zk_protocol::ids::Zxid);
+        let end = |report: &serde_json::Value| {
+            crate::backup::archiver::zxid_of(&report["archive"]["restorable"]["until"])
+        };
+        report = observer.wait_until("to archive", |report| end(report) >= last).unwrap();
+        assert_eq!(report["archive"]["gaps"], serde_json::json!([]), "{report}");
+    }
+    assert!(report["archive"]["sizeBytes"].as_u64() < Some(100 << 20), "{report}");
+    assert!(!observer.log().contains("No space left"), "{}", observer.log());
 }

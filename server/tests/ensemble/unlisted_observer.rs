@@ -143,6 +143,60 @@ fn an_observer_keeps_its_copy_if_apaches_members_lose_their_disks() {
     an_emptied_ensemble_is_not_followed(configure_apache("J", &config));
 }
 
+/// With `is_watching`, the observer meets the old disks before their first write.
+fn older_disks_are_not_followed(mut ensemble: Ensemble, is_watching: bool) {
+    let mut observer = observe(&mut ensemble);
+    create_and_wait(&ensemble, &observer, "/a");
+    let copy = |ensemble: &Ensemble, from: &str, to: &str| {
+        for member in &ensemble.members {
+            let _missing = fs::remove_dir_all(member.dir.join(to));
+            let mut cp = std::process::Command::new("cp");
+            assert!(
+                cp.arg("-r").args([from, to]).current_dir(&member.dir).status().unwrap().success()
+            );
+        }
+    };
+    copy(&ensemble, "data/version-2", "older");
+    create_and_wait(&ensemble, &observer, "/a/lost");
+    observer.stop().unwrap();
+    ensemble.members.iter_mut().for_each(harness::Server::kill);
+    copy(&ensemble, "older", "data/version-2");
+
+    ensemble.start_all().unwrap();
+    let has_decided = |report: &Value| report["fault"].is_string() || report["serving"] == true;
+    if is_watching {
+        observer.start().unwrap();
+        observer.wait_until("to decide", has_decided).unwrap();
+        observer.stop().unwrap();
+    }
+    // The second write hides the loss in the tree.
+    for path in ["/later", "/a/later"].into_iter().take(1 + usize::from(is_watching)) {
+        crate::backup::archiver::create(&ensemble.members[0], path);
+    }
+    observer.options.push("--now".to_owned());
+    observer.start().unwrap();
+    let report = observer.wait_until("to decide", has_decided).unwrap();
+    assert_eq!(report["serving"], false, "{report}");
+    observer.tool("doctor", &[]).unwrap().expect(1, "has lost data or was restored").unwrap();
+    observer.tool("history", &["/a"]).unwrap().expect(0, "/a/lost").unwrap();
+}
+
+#[test]
+fn an_observer_keeps_the_writes_that_older_disks_lack() {
+    for is_watching in [true, false] {
+        older_disks_are_not_followed(configure("SSS", CONFIG), is_watching);
+    }
+}
+
+#[test]
+#[ignore = "needs Java"]
+fn an_observer_keeps_the_writes_that_apaches_older_disks_lack() {
+    let config = format!("{CONFIG}standaloneEnabled=false");
+    for is_watching in [true, false] {
+        older_disks_are_not_followed(configure_apache("J", &config), is_watching);
+    }
+}
+
 #[test]
 fn a_setting_with_which_zabra_would_not_start_stands_in_the_way_of_a_move() {
     let mut ensemble = configure("SSS", CONFIG);
@@ -190,6 +244,8 @@ fn an_observer_restarts_while_its_ensemble_is_down_and_follows_when_it_returns()
     observer.start().unwrap();
     observer.wait_until("to look for a leader", |report| report["state"] == "looking").unwrap();
     observer.tool("doctor", &[]).unwrap().expect(1, "does not follow the ensemble").unwrap();
+    observer.tool("history", &["/a"]).unwrap().expect(0, "create").unwrap();
+    observer.tool("get", &["/a", "--at=latest"]).unwrap().expect(0, "").unwrap();
     ensemble.start_all().unwrap();
     assert!(create_and_wait(&ensemble, &observer, "/b") >= agreed + 2);
 }

@@ -2,7 +2,7 @@
 
 use super::content::{self, SETTINGS};
 use super::{ARCHIVE, CLUSTER_ID, PROGRAM, init_restored, releases, run, with_samples};
-use crate::backup::archiver::{create_archived, wait_for_status};
+use crate::backup::archiver::{create_archived, post, wait_for_status, zxid_of};
 use crate::security::access::Access;
 use harness::wire::create_mode::PERSISTENT;
 use harness::wire::{code, op, password};
@@ -71,11 +71,22 @@ fn assert_session_continues(ensemble: &Ensemble) {
 /// `archive.standby` is set, so only the stored command makes the member archive.
 fn assert_archive_continues(ensemble: &Ensemble) {
     let (dir, member) = (ensemble.dir(), &ensemble.members[0]);
-    let history = read_json(&dir.join("archive/manifest.json"))["history"].take();
+    let before = wait_for_status(member, |status| status["restorable"].is_object());
     create_archived(member, "/app/new");
     let status = wait_for_status(member, |status| status["verification"].is_object());
     assert_eq!((&status["gaps"], &status["verification"]["error"]), (&json!([]), &Value::Null));
-    assert_eq!(read_json(&dir.join("archive/manifest.json"))["history"], history);
+    assert_eq!(
+        (&status["fork"], &status["restorable"]["from"]),
+        (&Value::Null, &before["restorable"]["from"])
+    );
+    let first = status["restorable"]["from"]["zxid"].as_str().unwrap();
+    for (at, has_new) in [(first, false), ("latest", true)] {
+        run(PROGRAM, dir, &format!("archive restore {ARCHIVE} --at {at} --data-dir {at}"))
+            .expect(0, "")
+            .unwrap();
+        let restored = zk_storage::inspect(&dir.join(at), &dir.join(at)).unwrap().unwrap();
+        assert_eq!(restored.tree.get("/app/new").is_some(), has_new);
+    }
     let verify = format!("archive verify {ARCHIVE} --origin {CLUSTER_ID}");
     run(PROGRAM, dir, &verify).expect(0, "").unwrap();
 }
@@ -197,4 +208,41 @@ fn the_settings_of_format_1_hide_no_limit_that_another_tenant_gives_the_namespac
         other.create(&format!("/namespaces/a/other/{name}"), &[7; 60_000], PERSISTENT).unwrap()
     };
     assert_eq!([1, 2].map(&mut create)[1], code::QUOTA_EXCEEDED);
+}
+
+#[test]
+fn the_archive_of_each_release_expires_except_for_its_named_backups() {
+    for release in releases() {
+        let mut ensemble = with_samples(&release);
+        super::forget_membership(&ensemble);
+        let dir = ensemble.dir().to_owned();
+        let expiry = "archive.retainDays=0\narchive.retainCount=1\n";
+        ensemble.members[0].edit_config(|text| text + expiry).unwrap();
+        ensemble.start_all().unwrap();
+        let expire = |name: &str| {
+            let member = &ensemble.members[0];
+            let last = create_archived(member, &format!("/app/{name}"));
+            assert_eq!(post(member, &format!("backup?name=scheduled_{name}")), 200);
+            wait_for_status(member, |status| zxid_of(&status["restorable"]["from"]) >= Some(last));
+            run(PROGRAM, &dir, &format!("archive verify {ARCHIVE}"))
+                .expect(0, "no damage")
+                .unwrap();
+        };
+        expire("first");
+
+        // Format 1 has recorded no names.
+        if run(PROGRAM, &dir, &format!("archive list {ARCHIVE}")).text.contains(", sample") {
+            run(PROGRAM, &dir, &format!("archive delete-backup {ARCHIVE} --name sample"))
+                .expect(0, "")
+                .unwrap();
+            expire("second");
+        } else {
+            assert!(release.ends_with("format-1"));
+        }
+        let manifest = dir.join("archive/manifest.json");
+        harness::wait_until("the last old object to expire", harness::PATIENCE, || {
+            !manifest.exists()
+        })
+        .unwrap();
+    }
 }

@@ -1,7 +1,7 @@
 //! Stored data that cannot be read is reported by its name.
 
 use super::{ARCHIVE, PROGRAM, init_restored, releases, run, with_samples};
-use crate::backup::archiver::{create_archived, wait_for_status};
+use crate::backup::archiver::wait_for_status;
 use harness::http::SUPERUSER;
 use harness::wire::code;
 use harness::{Client, Connect, Ensemble, Observer, Programs};
@@ -91,15 +91,6 @@ fn init_stores_no_id_that_a_member_could_not_read() {
 }
 
 #[test]
-fn a_member_that_cannot_read_its_proof_goes_on_archiving() {
-    for_each_damage("member-1/data/version-2/archive-id", |ensemble, name| {
-        ensemble.start_all().unwrap();
-        ensemble.members[0].wait_for_line(&[name]).unwrap();
-        create_archived(&ensemble.members[0], "/app/new");
-    });
-}
-
-#[test]
 fn an_observer_replaces_no_file_that_it_cannot_read() {
     for file in ["observer.json", "zoo.cfg", "data/observation.json"] {
         for_each_damage(&format!("observer/{file}"), |ensemble, name| {
@@ -129,7 +120,7 @@ fn a_verification_names_each_object_of_an_archive_that_it_cannot_read() {
 }
 
 #[test]
-fn an_archiver_reports_the_damaged_inventory_that_it_replaces() {
+fn an_archiver_reports_a_damaged_inventory() {
     let mut ensemble = samples();
     let objects = files_below(&ensemble.dir().join("archive"));
     let inventory = objects.iter().find(|path| path.ends_with("inventory.json"));

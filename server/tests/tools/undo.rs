@@ -414,7 +414,7 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
     let mut client = connect(member);
     let has_begun = || {
         let page = member.admin_page("/member").unwrap().text();
-        page.contains(r#""restorable":{"#) && page.contains(r#""canContinue":true"#)
+        page.contains(r#""restorable":{"#)
     };
     wait_until("the first snapshot", PATIENCE, has_begun).unwrap();
     client.create("/a", b"old", create_mode::PERSISTENT).unwrap();
@@ -422,14 +422,14 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
     let deleted = client.ask(op::DELETE, &Encoder::default().string("/a").int(-1).0).unwrap();
     let is_archived = || {
         let archive = Archive::open(&location).unwrap();
-        let mut files = archive.read_sessions(now(), now()).unwrap();
+        let (_, mut files) = archive.read_sessions(now(), now()).unwrap();
         let has_client = files.any(|file| file.unwrap().1.ends_with(b"\n"));
         has_client && archive.catalog().highest_zxid().0 >= deleted.zxid
     };
     wait_until("the uploads", PATIENCE, is_archived).unwrap();
     let archive = Archive::open(&location).unwrap();
     for time in [0, i64::MAX].map(WallMs) {
-        assert_eq!(archive.read_sessions(time, time).unwrap().len(), 0);
+        assert_eq!(archive.read_sessions(time, time).unwrap().0, 0);
     }
     delete_history(member);
     fs::remove_dir_all(member.dir.join("data/sessions")).unwrap();

@@ -1,4 +1,4 @@
-//! TLS handshakes of the command-line tools with a server.
+//! TLS handshakes with a server: of the command-line tools, and of the archive with its storage.
 
 use crate::error::{HandshakeError, TlsError};
 use crate::peers::names_host;
@@ -6,8 +6,11 @@ use crate::server::subject;
 use crate::store;
 use crate::store::{Store, StoreError};
 use crate::trust::{PeerVerifier, TrustStore};
-use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -61,6 +64,60 @@ impl TlsClient {
                 host: host.to_owned(),
             })),
         }
+    }
+}
+
+/// The settings for another library's connections. They trust the same certificates as [`TlsClient`],
+/// but look for the host only among the alternative names.
+pub fn config_for_hosts(trusted: Vec<CertificateDer<'static>>) -> Result<ClientConfig, TlsError> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let trust = TrustStore::new(trusted, &provider).ok_or(TlsError::NoTrustStore)?;
+    Ok(ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(HostVerifier(PeerVerifier(trust))))
+        .with_no_client_auth())
+}
+
+/// Also checks that the certificate names the host.
+#[derive(Debug)]
+struct HostVerifier(PeerVerifier);
+
+impl ServerCertVerifier for HostVerifier {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let verified =
+            self.0.verify_server_cert(end_entity, intermediates, name, ocsp_response, now)?;
+        verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
+        Ok(verified)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.0.verify_tls12_signature(message, cert, dss)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.0.verify_tls13_signature(message, cert, dss)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_verify_schemes()
     }
 }
 

@@ -51,7 +51,7 @@ mod trust;
 #[cfg(test)]
 mod tests;
 
-pub use client::TlsClient;
+pub use client::{TlsClient, config_for_hosts};
 pub use error::{HandshakeError, TlsError};
 pub use peers::{PeerTls, names_host};
 pub use server::TlsServer;

@@ -92,11 +92,17 @@ impl Environment {
 
     /// A command that runs `program` in the cluster's network.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        let mut netns = OsString::from("--net=");
-        netns.push(&self.netns);
-        let mut command = Command::new("nsenter");
+        let [nsenter, netns] = self.wrapper();
+        let mut command = Command::new(nsenter);
         command.arg(netns).arg(program);
         command
+    }
+
+    /// The words before a program that is to run in the cluster's network.
+    pub(crate) fn wrapper(&self) -> [OsString; 2] {
+        let mut netns = OsString::from("--net=");
+        netns.push(&self.netns);
+        ["nsenter".into(), netns]
     }
 
     /// A command that runs a Python script of this directory in the cluster's network.

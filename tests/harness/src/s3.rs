@@ -91,7 +91,10 @@ impl S3 {
     #[must_use]
     pub fn config(&self, prefix: &str) -> String {
         let [url, endpoint, dir] = self.location(prefix);
-        format!("archive.url={url}\narchive.endpoint={endpoint}\narchive.credentialsDir={dir}\n")
+        format!(
+            "archive.url={url}\narchive.endpoint={endpoint}\narchive.credentialsDir={dir}\n\
+                 archive.allowUnencrypted=true\n"
+        )
     }
 
     /// The same as arguments of `zabra archive`.

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{Context, Result};
+
 use crate::command;
 use crate::progress::Progress;
 use crate::project::Project;
@@ -18,24 +20,18 @@ pub fn in_cache(project: &Project, packages: &[&str]) -> Option<PathBuf> {
 
 /// Installs packages, each written as `name=version`, and returns the directory of their programs.
 ///
-/// If that is not possible, prints why, and returns `None`. The caller then builds the programs, which takes about
-/// `build_minutes` on two cores.
-pub fn install(
+/// # Errors
+/// There is no installer, or it fails.
+pub fn download(
     project: &Project,
     progress: &Progress,
     name: &str,
     packages: &[&str],
-    build_minutes: u32,
-) -> Option<PathBuf> {
-    let building = format!("{name}: the build takes about {build_minutes} min on two cores");
-    let Some(installer) = INSTALLERS.into_iter().find_map(command::find) else {
-        progress.note(&format!(
-            "{building}. With micromamba, mamba or conda in PATH, a download of seconds replaces it."
-        ));
-        return None;
-    };
+) -> Result<PathBuf> {
     let create = |dir: &Path| {
-        let mut create = Command::new(installer);
+        let installer = INSTALLERS.into_iter().find_map(command::find);
+        let missing = format!("to download {name}, put micromamba, mamba or conda into PATH");
+        let mut create = Command::new(installer.context(missing)?);
         create
             .args(["create", "--yes", "--quiet", "--prefix"])
             .arg(dir.join("env"))
@@ -47,8 +43,20 @@ pub fn install(
             command::run_logged(&mut create, &project.logs().join("conda.log"))
         })
     };
-    if let Err(error) = project.cached("conda", packages.join(" ").as_bytes(), create) {
-        progress.note(&format!("{error:#}\n  {building}"));
-    }
-    in_cache(project, packages)
+    Ok(project.cached("conda", packages.join(" ").as_bytes(), create)?.join("env/bin"))
+}
+
+/// As [`download`], but prints the error. The caller then builds the programs, which takes about
+/// `build_minutes` on two cores.
+pub fn install(
+    project: &Project,
+    progress: &Progress,
+    name: &str,
+    packages: &[&str],
+    build_minutes: u32,
+) -> Option<PathBuf> {
+    let building = format!("{name}: the build takes about {build_minutes} min on two cores");
+    download(project, progress, name, packages)
+        .inspect_err(|error| progress.note(&format!("{error:#}\n  {building}")))
+        .ok()
 }

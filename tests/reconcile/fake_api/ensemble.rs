@@ -590,7 +590,8 @@ impl State {
             peer_login: self.peer_login(id).into(),
             certificates: self.certificates(id),
             archive: ensemble.initial_config[&id].contains("archive.url=").then(|| {
-                let report = self.archivers.get(&id).cloned().unwrap_or(json!({}));
+                let mut report = self.archivers.get(&id).cloned().unwrap_or(json!({}));
+                report["restoredCredentials"] = json!(self.restored_credentials);
                 serde_json::from_value(report).expect("a valid report")
             }),
             disk: serde_json::from_value(

@@ -81,6 +81,8 @@ pub(crate) struct State {
     pub(crate) ensemble: Ensemble,
     /// What members with an archive report about it, by server id.
     pub(crate) archivers: BTreeMap<u8, Value>,
+    /// The sealed credentials that `init` has found in the archive.
+    pub(crate) restored_credentials: Option<Value>,
     /// Whether members refuse commands for the archive.
     pub(crate) refuses_archive_commands: bool,
     /// What members report about their disks, by server id.
@@ -418,6 +420,7 @@ impl State {
         }
         let mut object = body.clone();
         object["metadata"]["generation"] = json!(1);
+        object["metadata"]["creationTimestamp"] = json!(self.now.to_string());
         object["metadata"]["managedFields"] = query
             .split('&')
             .filter_map(|part| part.strip_prefix("fieldManager="))
@@ -470,6 +473,10 @@ impl State {
         metadata["uid"] = match &current["uid"] {
             Value::Null => json!(format!("uid-{version}")),
             uid => uid.clone(),
+        };
+        metadata["creationTimestamp"] = match &current["creationTimestamp"] {
+            Value::Null => json!(self.now.to_string()),
+            time => time.clone(),
         };
         metadata["generation"] = json!(generation + i64::from(old["spec"] != body["spec"]));
         metadata["resourceVersion"] = json!(version);

@@ -132,6 +132,8 @@ pub(super) fn build(
         ("etc/zabra/zoo.cfg", 0o644, source("zoo.cfg")?),
         ("etc/needrestart/conf.d/zabra.conf", 0o644, NEEDRESTART.into()),
         ("lib/systemd/system/zabra.service", 0o644, source("zabra.service")?),
+        ("lib/systemd/system/zabra-drill.service", 0o644, source("zabra-drill.service")?),
+        ("lib/systemd/system/zabra-drill.timer", 0o644, source("zabra-drill.timer")?),
     ] {
         let path = root.join(path);
         fs::create_dir_all(path.parent().context("a file has a directory")?)?;

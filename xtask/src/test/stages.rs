@@ -14,7 +14,7 @@ use local_cluster::{Cluster, command};
 use super::{Form, Stage, next_dialect, nextest, upgrades};
 use crate::names::{VERSION, server_image};
 use crate::programs::{
-    ACTIONLINT, CARGO_DENY, COSIGN, KUBE_ROUTER, MDBOOK, Program, S3_SERVER, ZIZMOR,
+    ACTIONLINT, CARGO_DENY, COSIGN, KUBE_ROUTER, MDBOOK, Program, S3_SERVER, ZIZMOR, minio,
 };
 use crate::up::EXAMPLE;
 use crate::upgrades::surface;
@@ -58,6 +58,7 @@ fn lengths(form: Form) -> &'static [(&'static str, &'static str)] {
             ("CONFORMANCE_SECONDS", "300"),
             ("MERGE_SEEDS", "5000"),
             ("BACKUP_OUTAGE_SECONDS", "600"),
+            ("BACKUP_SEEDS", "0..60"),
             ("E2E_LONG", "1"),
         ],
     }
@@ -118,6 +119,7 @@ impl Session<'_> {
             }
             Stage::Backup => {
                 let mut tests = self.java_tests(BACKUP)?;
+                tests.env("MINIO", minio(project, progress)?);
                 tests.env("S3_SERVER", S3_SERVER.install(project, progress)?);
                 run(tests)
             }
@@ -516,6 +518,7 @@ impl Session<'_> {
                     java::old_curator_jars(project, progress)?.join("*"),
                 )
                 .env("E2E_KUBE_ROUTER", KUBE_ROUTER.install(project, progress)?)
+                .env("MINIO", minio(project, progress)?)
                 .env("E2E_CERT_MANAGER", cert_manager::build(project, progress, log)?)
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)
                 .env("ZABRA_SERVER", image::build_server(project, progress)?);

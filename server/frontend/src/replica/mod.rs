@@ -29,8 +29,8 @@ pub struct Replica {
 impl Replica {
     pub(crate) fn new(database: Database, config: &ClientConfig) -> Self {
         Replica {
+            applied: CachePadded::new(database.last_processed().0.into()),
             database: RwLock::new(database).into(),
-            applied: CachePadded::default(),
             watches: Mutex::new(empty_watches(config)),
             is_counting_quotas: AtomicBool::new(false),
         }
@@ -50,6 +50,7 @@ impl Replica {
 
     /// Replaces the database, for instance by the leader's snapshot. Only while not serving.
     pub fn replace(&self, database: Database) {
+        self.publish_applied(&database);
         let old = mem::replace(&mut *self.write(), database);
         drop_on_thread(old);
     }

@@ -155,15 +155,36 @@ impl Directory {
         let digest = PasswordHash::default().id_of(&format!("super:{}", record.password));
         settings.set("DigestAuthenticationProvider.superDigest", digest);
 
+        let own_archive = format!("file://{}", self.0.join("archive").display());
         match &options.archive {
             Some(url) => settings.set("archive.url", url),
-            None => settings
-                .set_default("archive.url", format!("file://{}", self.0.join("archive").display())),
+            None => settings.set_default("archive.url", &own_archive),
+        }
+        if settings.get("archive.url") == Some(&own_archive) {
+            settings.set_default("archive.maxBytes", self.archive_bytes_max());
         }
         if let Some(port) = options.metrics_port {
             settings.set("metricsProvider.className", PROMETHEUS);
             settings.set("metricsProvider.httpPort", port);
         }
+    }
+
+    /// A third of the space that the observer has or can get. Its snapshots and logs need the rest.
+    fn archive_bytes_max(&self) -> u64 {
+        fn bytes_below(path: &Path) -> u64 {
+            let entries = fs::read_dir(path).into_iter().flatten().flatten();
+            let bytes = |entry: fs::DirEntry| match entry.metadata() {
+                Ok(meta) if meta.is_dir() => bytes_below(&entry.path()),
+                meta => meta.map_or(0, |meta| meta.len()),
+            };
+            entries.map(bytes).sum()
+        }
+        let volume = rustix::fs::statvfs(&self.0);
+        let usable =
+            volume.map_or(0, |volume| volume.f_bavail * volume.f_frsize + bytes_below(&self.0));
+        // Two leading bits, so that zoo.cfg rarely changes: a full disk could not take a new one.
+        let step = (usable / 3).checked_ilog2().map_or(1, |bits| 1 << bits.saturating_sub(1));
+        usable / 3 / step * step
     }
 
     /// Chooses a random id and writes `myid`, unless that file exists. The id stays the same across

@@ -133,6 +133,10 @@ impl Settings {
         self.values.entry(key.to_owned()).or_insert_with(|| value.to_string());
     }
 
+    pub(super) fn get(&self, key: &str) -> Option<&String> {
+        self.values.get(key)
+    }
+
     /// Sets a key on which the command or the tools rely.
     pub(super) fn set(&mut self, key: &str, value: impl ToString) {
         self.values.insert(key.to_owned(), value.to_string());

@@ -1,8 +1,10 @@
 //! What only an [unlisted observer](zk_protocol::ids::ServerId::is_unlisted) does. It is a guest of an
 //! ensemble that nobody has prepared for it, so it limits what it costs the leader (`pacing`). And it keeps
-//! the evidence of whether its tree agrees with the leader's (`evidence`).
+//! the evidence of whether its tree agrees with the leader's (`evidence`), and
+//! notices an ensemble that has lost writes (`lost_writes`).
 
 mod evidence;
+mod lost_writes;
 mod pacing;
 
 pub(super) use evidence::EvidenceFile;
@@ -11,6 +13,7 @@ pub(crate) use evidence::forget_recent_snapshots;
 use super::EngineError;
 use super::recovery::WaitResult;
 use super::run_loop::Engine;
+use lost_writes::LastWrites;
 use pacing::Pacing;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,9 +21,9 @@ use tokio::sync::Notify;
 use tracing::warn;
 use zk_admin_api::observation::Observation;
 use zk_config::ServerConfig;
-use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::ids::{Epoch, WallMs, Zxid};
 use zk_protocol::moment::format_time;
-use zk_tree::DigestChecks;
+use zk_tree::{Database, DigestChecks};
 use zk_zab::{Input, LeaderMessage};
 
 /// The state of an unlisted observer.
@@ -32,6 +35,10 @@ pub(super) struct Unlisted {
     counted_until: Instant,
     /// Whether the status has the fault of [`Engine::refuse_older_history`].
     has_refused_leader: bool,
+    /// Of the leader that it is connected to.
+    leader_epoch: Epoch,
+    /// Of the tree that it has freed for a leader's snapshot.
+    last_writes: LastWrites,
     /// Has the observation stored at once, because a crash must not lose its last change.
     pub(super) urgent_change: Arc<Notify>,
 }
@@ -45,6 +52,8 @@ impl Unlisted {
             observation,
             counted_until: Instant::now(),
             has_refused_leader: false,
+            leader_epoch: Epoch(0),
+            last_writes: LastWrites::default(),
             urgent_change: Arc::default(),
         }
     }
@@ -69,9 +78,24 @@ impl Engine {
             unlisted.pacing.begin_snapshot(Instant::now());
             unlisted.observation.snapshots += 1;
             unlisted.observation.is_fuzzy = true;
+            let database = self.frontend.replica.read();
+            unlisted.last_writes = LastWrites::of(&database.tree, unlisted.observation.committed);
         }
         self.publish_observation();
         Ok(!self.refuse_older_history(zxid)?)
+    }
+
+    /// Returns whether this server installs the leader's snapshot. Its zxid can be higher than the
+    /// observer's although the ensemble has lost writes.
+    pub(super) fn accept_tree(&mut self, leaders: &Database) -> Result<bool, EngineError> {
+        let Some(unlisted) = &mut self.unlisted else {
+            return Ok(true);
+        };
+        if let Some(path) = std::mem::take(&mut unlisted.last_writes).find_lost_in(&leaders.tree) {
+            warn!(path, "the leader's tree lacks a committed write");
+            unlisted.observation.has_outlived_history = true;
+        }
+        Ok(!self.refuse_older_history(Zxid(i64::MAX))?)
     }
 
     /// Returns whether this server processes the leader's message.
@@ -82,10 +106,9 @@ impl Engine {
         let leader_at = match *message {
             LeaderMessage::Info { epoch, .. } => {
                 unlisted.pacing.record_answer();
-                if epoch >= unlisted.observation.committed.epoch() {
-                    return Ok(true);
-                }
-                epoch.start()
+                unlisted.leader_epoch = epoch;
+                let is_earlier = epoch < unlisted.observation.committed.epoch();
+                if is_earlier { epoch.start() } else { Zxid(i64::MAX) }
             }
             LeaderMessage::Trunc { zxid } => zxid,
             _ => return Ok(true),
@@ -96,22 +119,26 @@ impl Engine {
     /// Leaves the leader if its history, which ends at `leader_at`, lacks a committed transaction.
     /// Returns true if the leader was refused.
     ///
-    /// The observer may have the last copy of that transaction. It tries again later, because Apache's
-    /// leader sends a transaction to observers before applying it.
+    /// The observer may have the last copy of that transaction. If the leader has that transaction's
+    /// epoch, it tries again later, because Apache's leader sends a transaction to observers before
+    /// applying it. A later leader has all that is committed, so the loss is final.
     fn refuse_older_history(&mut self, leader_at: Zxid) -> Result<bool, EngineError> {
         let Some(unlisted) = &mut self.unlisted else {
             return Ok(false);
         };
         let committed = unlisted.observation.committed;
-        if leader_at >= committed {
+        let is_final = leader_at < committed && unlisted.leader_epoch > committed.epoch();
+        unlisted.observation.has_outlived_history |= is_final;
+        if leader_at >= committed && !unlisted.observation.has_outlived_history {
             return Ok(false);
         }
 
         let fault = describe_lost_history(committed);
         if !std::mem::replace(&mut unlisted.has_refused_leader, true) {
-            warn!(%leader_at, "{fault}");
+            warn!("{fault}");
         }
         self.status.write().fault = Some(fault);
+        self.publish_observation();
         self.step(Input::StepDown { reason: "the leader lacks committed transactions" })?;
         Ok(true)
     }
@@ -158,6 +185,7 @@ impl Engine {
         let mut status = self.status.write();
         let published = status.observation.get_or_insert_default();
         let is_urgent = published.snapshots != observation.snapshots
+            || published.has_outlived_history != observation.has_outlived_history
             || published.first_difference != observation.first_difference;
 
         // The task that stores the observation measures this.

@@ -62,7 +62,7 @@ impl Disk {
 /// older snapshots that autopurge usually retains could keep the disk full.
 fn purge_all_old_files(directories: &Directories) -> Result<(), StorageError> {
     let _history = directories.lock_history();
-    let purged = purge(&directories.snapshots(), &directories.logs(), 1)?;
+    let purged = purge(&directories.snapshots(), &directories.logs(), 1, None)?;
     info!(files = purged.files.len(), "the disk is full: deleted old snapshots and logs");
     // A leader's snapshot has replaced these files, or an administrator accepted their loss.
     delete_all_quarantined(directories)

@@ -38,6 +38,7 @@ impl Disk {
         sink: DiskSink,
     ) -> Result<(Self, DiskContent), StorageError> {
         let directories = lock_directories(config)?;
+        crate::timeline::check_no_unfinished_restore(&directories)?;
         let (content, log, damage) = read(&directories, config)?;
         let disk = Disk {
             config: config.clone(),

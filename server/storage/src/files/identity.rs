@@ -6,9 +6,6 @@ use crate::files::directories::Directories;
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::{ServerId, Zxid};
 
-/// Names the archive that this member has proved to have its history, for when its log no longer
-/// can. The file is beside the snapshots, so that it is deleted with them.
-pub const ARCHIVE_ID_FILE: &str = "archive-id";
 /// Java's name for the marker that lets an empty disk vote. Source: `FileTxnSnapLog.java` restore.
 /// Its content can also accept the loss of data on a damaged disk, which may vote then.
 pub(crate) const INITIALIZE_FILE: &str = "initialize";

@@ -404,13 +404,10 @@ fn start_empty(
     replay(directories, options, database, &start, last_intact)
 }
 
-/// Prepares the disk for a history without its transactions after `end`: lowers `currentEpoch`, and
-/// deletes the proof that the archive has this history. Call this before the history restarts.
+/// Prepares the disk for a history without its transactions after `end`. Call this before the history
+/// restarts.
 fn give_up_after(directories: &Directories, end: Zxid) -> Result<(), StorageError> {
-    let dir = directories.snapshots();
-    epochs::lower_current(&dir, end)?;
-    // The archive may end in lost transactions, and without its logs the member could not tell.
-    files::remove(&dir.join(identity::ARCHIVE_ID_FILE)).map(drop)
+    epochs::lower_current(&directories.snapshots(), end)
 }
 
 fn has_transactions(directories: &Directories) -> Result<bool, StorageError> {

@@ -105,7 +105,7 @@ impl TestDisk {
     }
 
     pub(crate) fn purge(&self, retain: usize) -> Result<Purged, StorageError> {
-        purge(&self.directories.snapshots(), &self.directories.logs(), retain)
+        purge(&self.directories.snapshots(), &self.directories.logs(), retain, None)
     }
 
     /// Damage is an error.

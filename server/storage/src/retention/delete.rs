@@ -13,6 +13,35 @@ use std::path::{Path, PathBuf};
 use zk_config::ServerConfig;
 use zk_protocol::ids::Zxid;
 
+/// Beside the snapshots while a member archives: a zxid up to which the archive is complete.
+const ARCHIVED_FILE: &str = "archivedZxid";
+
+/// Tells the command `purge` whether a member archives, and how far it has got if that is known.
+pub fn write_archived_zxid(
+    dir: &Path,
+    archives: bool,
+    zxid: Option<Zxid>,
+) -> Result<(), StorageError> {
+    let path = dir.join(ARCHIVED_FILE);
+    let known = read_archived_zxid(dir).unwrap_or_default();
+    match zxid.or(known).unwrap_or(Zxid::ZERO) {
+        _ if !archives => files::remove(&path).map(drop),
+        zxid if known == Some(zxid) => Ok(()),
+        zxid => files::replace(&path, zxid.0.to_string().as_bytes()),
+    }
+}
+
+/// `None` unless the member archives.
+pub fn read_archived_zxid(dir: &Path) -> Result<Option<Zxid>, StorageError> {
+    let path = dir.join(ARCHIVED_FILE);
+    let zxid = files::read_text(&path)?.map(|text| text.parse().map(Zxid)).transpose();
+    zxid.map_err(|error| StorageError::InvalidFile {
+        path,
+        expected: "zxid",
+        problem: error.to_string(),
+    })
+}
+
 /// Loads the snapshot that a purge would keep. It may have a valid checksum and still be unusable.
 pub(crate) fn check_kept_snapshot(
     directories: &Directories,
@@ -57,10 +86,16 @@ pub struct Purged {
 
 /// Deletes the snapshots older than the newest `retain` intact ones, and the logs that no remaining
 /// snapshot needs. Deletes nothing if there are fewer intact snapshots. Source: `PurgeTxnLog.java`.
+/// The log after `archived` stays, with a snapshot before it.
 ///
 /// # Errors
 /// [`StorageError::Io`].
-pub fn purge(snap_dir: &Path, log_dir: &Path, retain: usize) -> Result<Purged, StorageError> {
+pub fn purge(
+    snap_dir: &Path,
+    log_dir: &Path,
+    retain: usize,
+    archived: Option<Zxid>,
+) -> Result<Purged, StorageError> {
     let snapshots = list_snapshots(snap_dir)?;
     // Damaged snapshots don't count. Otherwise, partial ones that a full disk caused would in time
     // displace the intact ones.
@@ -78,6 +113,15 @@ pub fn purge(snap_dir: &Path, log_dir: &Path, retain: usize) -> Result<Purged, S
     let oldest = match kept.last() {
         Some(file) if kept.len() == retain.max(1) => file.zxid,
         _ => return Ok(Purged::default()),
+    };
+
+    // An archiver continues after its last upload, and needs the log from there.
+    let oldest = match archived {
+        Some(archived) if archived < oldest => {
+            let before = snapshots.iter().map(|file| file.zxid).filter(|zxid| *zxid <= archived);
+            before.max().unwrap_or(Zxid::ZERO)
+        }
+        _ => oldest,
     };
 
     let mut files: Vec<PathBuf> =

@@ -20,7 +20,7 @@ mod plan_tests;
 pub(crate) mod scrub;
 mod scrub_thread;
 
-pub use delete::{Purged, purge};
+pub use delete::{Purged, purge, read_archived_zxid, write_archived_zxid};
 pub(crate) use delete::{check_kept_snapshot, delete_all_quarantined};
 pub(crate) use inventory::log_step_bytes;
 pub(crate) use monitor::start_monitor;

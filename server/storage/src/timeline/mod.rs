@@ -5,13 +5,17 @@ mod data_dir;
 mod lone_snapshot;
 mod raise;
 mod restore;
+mod unfinished;
 
 pub(crate) use data_dir::CLOCK_MARGIN_MS;
 pub use data_dir::DataDir;
 pub use lone_snapshot::LoneSnapshot;
 pub use restore::{
-    PreparedRestore, RestoreError, RestoreSettings, Restored, prepare_restore, restore,
+    PreparedRestore, Rehearsal, RestoreError, RestoreSettings, Restored, prepare_restore, rehearse,
+    restore,
 };
+pub(crate) use unfinished::check_no_unfinished_restore;
+pub use unfinished::{begin_restore, discard_unfinished_restore};
 
 use crate::StorageError;
 use bytes::Bytes;

@@ -2,6 +2,7 @@
 //! snapshot and no log, so it has either all of the data or none.
 
 use super::raise::Raiser;
+use super::unfinished::{begin_restore, finish_restore};
 use super::{HistoryError, Snapshot, Source, Transactions, bases, transactions_until};
 use crate::files::epochs::Epochs;
 use crate::snapshot;
@@ -93,6 +94,9 @@ pub enum RestoreError {
         "the tree's digest differs from the leader's after {0}, so later data may be wrong, unless Apache's server computed the digest; restore with `archive restore --ignore-digest` and check the data, or restore that zxid"
     )]
     WrongDigest(Zxid),
+    /// A rehearsal has given a tree, but not without a doubt.
+    #[error("the restore gives a tree, with a problem: {0}")]
+    Unproved(String),
     /// A zxid has no bits for a higher epoch.
     #[error("the history ends at {0}, which leaves no epoch for a new ensemble")]
     NoEpochLeft(Zxid),
@@ -109,7 +113,7 @@ pub fn restore(
     Ok(prepare_restore(source, moment, target, settings, warn)?.publish()?)
 }
 
-/// A restored snapshot that no server reads yet. The disk stays empty if it is dropped.
+/// A restored snapshot that no server reads yet. The restore stays unfinished if it is dropped.
 pub struct PreparedRestore {
     /// What the disk will have.
     pub restored: Restored,
@@ -126,9 +130,8 @@ impl PreparedRestore {
     /// Gives the disk the data; durable on return.
     pub fn publish(self) -> Result<Restored, StorageError> {
         self.snapshot.publish()?;
-        // Last, because a high epoch without the data would win elections. After a crash here, a server
-        // derives the files from the snapshot's name.
         Epochs::open(&self.dir, self.restored.start)?;
+        finish_restore(&self.dir)?;
         Ok(self.restored)
     }
 }
@@ -142,17 +145,11 @@ pub fn prepare_restore(
     warn: &dyn Fn(String),
 ) -> Result<PreparedRestore, RestoreError> {
     let dir = target.snapshots();
-    snapshot::remove_leftovers(&dir)?;
-    for dir in [&dir, &target.logs()] {
-        let files = fs::read_dir(dir).map_err(StorageError::io("list", dir))?;
-        if let Some(file) = files.flatten().next() {
-            return Err(RestoreError::NotEmpty(file.path()));
-        }
-    }
+    begin_restore(target)?;
 
     let snapshots = source.snapshots()?;
     let restore = Restore { source, snapshots, settings, warn };
-    let (mut database, position) = restore.rebuild(moment)?;
+    let (mut database, position, _) = restore.rebuild(moment)?;
     // The counter 0 is the start of an epoch, not a transaction.
     if let Moment::Zxid(zxid) = moment
         && zxid != position.zxid
@@ -192,6 +189,36 @@ pub fn prepare_restore(
     Ok(PreparedRestore { restored, snapshot, dir })
 }
 
+/// A restore that was kept only in memory.
+#[derive(Debug)]
+pub struct Rehearsal {
+    /// The last restored transaction.
+    pub position: Position,
+    /// The last zxid for which the ensemble has recorded a digest.
+    pub compared_at: Zxid,
+    /// The size of the tree.
+    pub nodes: usize,
+}
+
+/// Builds the newest tree as a restore does. Fails unless its digest is the one that the ensemble has
+/// recorded, and for each problem of which a restore would only warn.
+pub fn rehearse(source: &dyn Source) -> Result<Rehearsal, RestoreError> {
+    let first_warning = std::cell::OnceCell::new();
+    let warn = |warning| _ = first_warning.set(warning);
+    let settings = RestoreSettings::default();
+    let restore = Restore { source, snapshots: source.snapshots()?, settings, warn: &warn };
+    let (database, position, last_match) = restore.rebuild(Moment::Latest)?;
+
+    let unproved = |problem: &str| RestoreError::Unproved(problem.to_owned());
+    first_warning.get().map_or(Ok(()), |warning| Err(unproved(warning)))?;
+    let compared_at =
+        last_match.ok_or_else(|| unproved("the ensemble has recorded no digest that matches"))?;
+    if database.tree.digest_recomputed() != database.digest() {
+        return Err(unproved("its nodes do not add up to its digest"));
+    }
+    Ok(Rehearsal { position, compared_at, nodes: database.tree.node_count() })
+}
+
 struct Restore<'a> {
     source: &'a dyn Source,
     snapshots: Vec<Snapshot>,
@@ -200,8 +227,9 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// The database at `moment`, from the newest snapshot that can be used.
-    fn rebuild(&self, moment: Moment) -> Result<(Database, Position), RestoreError> {
+    /// The database at `moment`, from the newest snapshot that can be used, and the last zxid at which
+    /// its digest matched.
+    fn rebuild(&self, moment: Moment) -> Result<(Database, Position, Option<Zxid>), RestoreError> {
         let mut unusable = None;
         for base in bases(self.source, moment)? {
             let mut loaded = match self.load(&base) {
@@ -212,19 +240,19 @@ impl Restore<'_> {
                 }
                 loaded => loaded?,
             };
-            let position = match self.replay(&mut loaded, &base, moment) {
+            let (position, last_match) = match self.replay(&mut loaded, &base, moment) {
                 // The cause is the unusable snapshot, not the gap before it.
                 Err(RestoreError::History(HistoryError::NotCovered { ranges, .. }))
                     if unusable.is_some() && ranges.iter().any(|range| range.contains(moment)) =>
                 {
                     break;
                 }
-                position => position?,
+                replayed => replayed?,
             };
 
             let until = loaded.info.fuzzy_until;
             if until <= position.zxid {
-                return Ok((loaded.database, position));
+                return Ok((loaded.database, position, last_match));
             }
             unusable = Some(RestoreError::Fuzzy { name: base.name, until });
         }
@@ -251,7 +279,8 @@ impl Restore<'_> {
         })
     }
 
-    /// Applies the transactions after `base` up to `moment`, and returns the last position. Fails
+    /// Applies the transactions after `base` up to `moment`, and returns the last position and the
+    /// last match of the digest. Fails
     /// if the tree's digest matched earlier but does not match at the end, unless the settings
     /// ignore digests.
     fn replay(
@@ -259,7 +288,7 @@ impl Restore<'_> {
         loaded: &mut LoadedSnapshot,
         base: &Snapshot,
         moment: Moment,
-    ) -> Result<Position, RestoreError> {
+    ) -> Result<(Position, Option<Zxid>), RestoreError> {
         let (mut last, mut matched) = (base.position(), loaded.digest_matches());
         let mut last_match = matched.then_some(last.zxid);
         let (mut fired, mut watches) = (Vec::new(), Watches::new());
@@ -286,7 +315,7 @@ impl Restore<'_> {
                 last.zxid
             ));
         }
-        Ok(last)
+        Ok((last, last_match))
     }
 
     /// Passes the rest of the history to `raiser`, and returns its end.

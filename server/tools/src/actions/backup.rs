@@ -115,12 +115,11 @@ fn restore_command(target: &Target, cluster: &ClusterResource, backup: &str) -> 
 
 /// The failure for a cluster without `spec.backup`, with commands that add an archive or export the
 /// nodes.
-fn no_archive(target: &Target, name: &str) -> Failure {
-    let destination =
-        json!({"url": format!("s3://BUCKET/{name}"), "credentialsSecretRef": {"name": "SECRET"}});
+pub(super) fn no_archive(target: &Target, name: &str) -> Failure {
+    let destination = json!({"url": format!("s3://BUCKET/{name}"), "credentialsSecretRef": {"name": "SECRET"}, "encryptionKeySecretRef": {"name": "KEY"}});
     let text = format!(
         "{name} has no archive, because spec.backup is not set. Setting it restarts the members one at a time.\n\
-         With your BUCKET, and a SECRET that has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY:\n  {}\n\
+         With your BUCKET, a SECRET that has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and a Secret KEY with 32 random bytes in `key`:\n  {}\n\
          To copy the nodes to a file instead, one after another:\n  {} > {name}.export",
         target.cluster().patch_command(&json!({"backup": {"destination": destination}})),
         target.command("shell", &["export", "/"]),

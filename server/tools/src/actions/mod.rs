@@ -3,6 +3,7 @@
 
 mod adopt;
 mod annotate;
+mod archive;
 mod backup;
 mod diff;
 mod hand_over;
@@ -34,6 +35,9 @@ pub(crate) enum Action {
     HandOver(hand_over::HandOver),
     /// Write a snapshot to the cluster's archive now, and show how to restore it.
     Backup(backup::Backup),
+    /// List, verify or drill the cluster's archive, with the credentials that the cluster has.
+    #[command(subcommand)]
+    Archive(archive::Archive),
     /// Give the operator a consent or an order that does not belong in a manifest.
     ///
     /// Each option sets the cluster's annotation of the same name.
@@ -55,6 +59,7 @@ impl Action {
             Action::Restart(request) => run(restart::run(request)),
             Action::HandOver(hand_over) => run(hand_over.run()),
             Action::Backup(backup) => run(backup.run()),
+            Action::Archive(archive) => run(archive.run()),
             Action::Annotate(annotate) => run(annotate.run()),
             Action::Diff(diff) => run(diff.run()),
             Action::Adopt(adopt) => run(adopt.run()),

@@ -357,6 +357,7 @@ impl Overview {
             "  verification",
             archive.verification.map(|check| check.error.unwrap_or(time(&check.time))),
         );
+        add("  last drill", archive.last_drill.as_ref().map(|drill| time(&drill.time)));
         for gap in archive.gaps.iter().flatten() {
             add("  gap", Some(format!("{} to {}", gap.from.0, gap.to.0)));
         }

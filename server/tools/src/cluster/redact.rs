@@ -20,12 +20,13 @@ const NAMES: &str = "accessModes address advice apiVersion bind check clientEndp
     serviceAccountName session sessionPasswords severity size state status storageClassName \
     subject to topologyKey trusted type uid updatePolicy updateRevision values version volumeName \
     whenDeleted whenScaled whenUnsatisfiable zone zxid cipher kerberosPrincipals principal realm \
-    serviceName mismatchPolicy restorePolicy dryRunPolicy";
+    serviceName mismatchPolicy restorePolicy dryRunPolicy branch restoreBranch comparedAt \
+    namedBackups";
 /// Keys of objects that have only labels or quantities.
 const PUBLIC: &str = "capacity labels limits matchLabels nodeSelector requests selector";
 /// Keys of sentences and URLs, which may quote anything.
-const SENTENCES: &str = "destination dir endpoint error expiryError fault file message notChecked \
-    notRead problem reason stale trouble url why";
+const SENTENCES: &str = "destination dir drillError endpoint error expiryError fault file fork message \
+    notChecked notRead problem reason stale trouble url why";
 /// Other absolute paths may be those of nodes.
 const FILES: &str = "/data/version-2 /data-log/version-2 /conf/zoo.cfg /commands/";
 /// Shorter values occur in sentences by chance.

@@ -3,8 +3,8 @@
 use clap::{Arg, Command};
 
 /// Each line is `COMMAND: ARGUMENTS # PURPOSE`. `[C]` selects an ensemble, and `[S]` also its
-/// superuser. With `* `, the help of the enclosing commands has the example, too. Help lists the
-/// commands in this order.
+/// superuser. `[K]` is `[C]` for the plugin alone, and `[Z]` marks a line for the server alone. With
+/// `* `, the help of the enclosing commands has the example, too. Help lists the commands in this order.
 const EXAMPLES: &str = include_str!("examples.txt");
 
 const CONNECTION_OPTIONS: &str = "namespace context kubeconfig server admin observer tls cacert cert key \
@@ -46,10 +46,14 @@ impl Example {
         let (command, arguments) = line.trim_start_matches("* ").split_once(':')?;
         let mut path = Vec::from_iter(command.split(' ').filter(|word| !word.starts_with('[')));
         let command = match prompt {
-            Prompt::Plugin => {
-                format!("kubectl zk {command}").replace("[S]", "[C]").replace("[C]", "-n prod bank")
-            }
+            Prompt::Plugin if command.ends_with("[Z]") => return None,
+            Prompt::Server if command.ends_with("[K]") => return None,
+            Prompt::Plugin => format!("kubectl zk {command}")
+                .replace("[S]", "[C]")
+                .replace("[K]", "[C]")
+                .replace("[C]", "-n prod bank"),
             Prompt::Server => format!("zabra {command}")
+                .replace(" [Z]", "")
                 .replace("[S]", "[C] --user super")
                 .replace("[C]", "--server zk-1"),
             Prompt::Shell => (path.remove(0) == "shell").then(|| path.join(" "))?,

@@ -529,6 +529,20 @@ pub(super) fn archive(facts: &EnsembleFacts, report: &mut DoctorReport) {
                 "Check the storage. After damage, the member uploads a new snapshot by itself.",
             );
         }
+        if let Some(fork) = &archive.fork {
+            add(
+                Error,
+                format!("Nothing expires, and `latest` may be refused: {fork}."),
+                "Give the other ensemble another URL, and then run `archive choose`.",
+            );
+        }
+        if let Some(error) = &archive.drill_error {
+            add(
+                Error,
+                format!("The archive's last drill failed: {error}."),
+                "Run `archive verify` to see what is damaged. Then take a backup, and drill again.",
+            );
+        }
         if let Some(error) = &archive.expiry_error {
             add(
                 Warning,

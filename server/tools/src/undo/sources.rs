@@ -62,8 +62,10 @@ impl Sources {
                 }
                 Ok(page) => {
                     match &page.archive {
-                        // Without `canContinue`, the archive may be another ensemble's.
-                        Some(status) if status.can_continue => archive = Some(member.clone()),
+                        // Only a member that writes the archive knows which branch is its own.
+                        Some(status) if status.restorable.is_some() => {
+                            archive = Some(member.clone());
+                        }
                         Some(status) => archive_error = status.error.clone().or(archive_error),
                         None => {}
                     }

@@ -10,6 +10,7 @@ use crate::{diagnosis, operator};
 use harness::Outcome;
 use serde_json::{Value, json};
 use std::fs;
+use std::net::IpAddr;
 use std::process::Command;
 use std::time::Instant;
 
@@ -61,6 +62,7 @@ fn archive_and_restore(suite: &Suite, elsewhere: &Kube) -> Outcome {
     let (before, after) = delete_everything(suite, writer)?;
     wait_until_archived(kube, &ensemble, after)?;
     let at = format!("{before:#x}");
+    check_with_the_plugin(kube)?;
 
     let started = Instant::now();
     apply_secrets(elsewhere, NEW_SECRET)?;
@@ -89,7 +91,7 @@ fn cluster(name: &str, field: &str, value: Value) -> Value {
     manifest(name, &spec)
 }
 
-pub(super) fn start_s3(suite: &Suite, secret: &str) -> Outcome<Background> {
+fn start_s3(suite: &Suite, secret: &str) -> Outcome<Background> {
     let root = suite.directory().join("s3");
     fs::create_dir_all(root.join("backups")).map_err(|error| error.to_string())?;
     let mut command = suite.environment.command(suite.environment.s3_server.as_ref()?);
@@ -102,11 +104,15 @@ pub(super) fn start_s3(suite: &Suite, secret: &str) -> Outcome<Background> {
     Background::start(command.arg(root))
 }
 
-/// The archive's location. The S3 server has the API server's address.
-pub(super) fn archive(kube: &Kube) -> Outcome<Value> {
+/// The address of the API server, which servers in the cluster's network namespace share.
+pub(super) fn host_address(kube: &Kube) -> Outcome<IpAddr> {
     let slice = kube.get(&["endpointslice", "kubernetes", "--namespace=default"])?;
     let address = slice["endpoints"][0]["addresses"][0].as_str();
-    let address = address.ok_or("the API server has no address")?;
+    address.and_then(|text| text.parse().ok()).ok_or("the API server has no address".to_owned())
+}
+
+fn archive(kube: &Kube) -> Outcome<Value> {
+    let address = host_address(kube)?;
     Ok(json!({
         "url": format!("s3://backups/{NAME}"),
         "endpoint": format!("http://{address}:{S3_PORT}"),
@@ -115,7 +121,7 @@ pub(super) fn archive(kube: &Kube) -> Outcome<Value> {
     }))
 }
 
-pub(super) fn apply_secrets(kube: &Kube, s3_secret: &str) -> Outcome {
+fn apply_secrets(kube: &Kube, s3_secret: &str) -> Outcome {
     let s3 = json!({"AWS_ACCESS_KEY_ID": "zookeeper", "AWS_SECRET_ACCESS_KEY": s3_secret});
     let key = json!({"key": "a key for tests with more than 32 bytes"});
     for (name, data) in [("s3", s3), ("archive-key", key)] {
@@ -154,6 +160,23 @@ fn back_up_on_demand(kube: &Kube) -> Outcome {
     let status = &backup["status"];
     let has_size = status["sizeBytes"].as_u64() > Some(0);
     ensure(is_true(&backup, "Ready") && has_size, || status.to_string())
+}
+
+fn check_with_the_plugin(kube: &Kube) -> Outcome {
+    let prints = |words: &[&str], part: &str| {
+        let output = kube.plugin(&[&["archive"], words, &[NAME]].concat())?;
+        ensure(output.contains(part), || format!("{words:?}: {output}"))
+    };
+    prints(&["list"], "now")?;
+    prints(&["verify"], "no damage")?;
+    prints(&["drill"], "digest")?;
+    wait_until("the status has the drill", READY_TIMEOUT, || {
+        let backup = &kube.get(&["zk", NAME])?["status"]["backup"];
+        ensure(backup["lastDrill"]["zxid"].is_string(), || backup.to_string())
+    })?;
+    prints(&["delete-backup", "--name=now"], "now")?;
+    let left = kube.run(&["get", "zookeeperbackup", "now", "--ignore-not-found"])?;
+    ensure(left.is_empty(), || left)
 }
 
 /// The archiver hangs and the operator is killed. Once a new operator has chosen another archiver, the old one is

@@ -49,9 +49,14 @@ unsafe fn create_thread(
     let start = Box::into_raw(Box::new(Start { id, may_run, main })).cast();
     let mut created = 0;
     let (thread, main) = (&raw mut created, start_thread);
-    let error = real!(pthread_create(
-        thread: *mut pthread_t, attributes: *const pthread_attr_t, main: Main, start: *mut c_void
-    ) -> c_int);
+    let error = real!(
+        pthread_create(
+            thread: *mut pthread_t,
+            attributes: *const pthread_attr_t,
+            main: Main,
+            start: *mut c_void,
+        ) -> c_int
+    );
     assert_eq!(error, 0, "the real machine refuses another thread");
     kernel().pthreads.insert(created, id);
     created
@@ -67,9 +72,15 @@ pub(crate) fn real_futex(word: &AtomicU32, operation: c_int, value: u32) {
     let timeout = ptr::null();
     // SAFETY: the word outlives the call.
     unsafe {
-        real!(syscall(
-            number: c_long, word: &AtomicU32, operation: c_int, value: u32, timeout: *const timespec
-        ) -> c_long);
+        real!(
+            syscall(
+                number: c_long,
+                word: &AtomicU32,
+                operation: c_int,
+                value: u32,
+                timeout: *const timespec,
+            ) -> c_long
+        );
     }
 }
 

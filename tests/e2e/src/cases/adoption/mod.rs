@@ -297,6 +297,9 @@ impl<'a> Test<'a> {
         let mut warnings = warning_events(&self.suite.kube)?;
         // The question about access lists.
         warnings.retain(|warning| !warning.contains("skipACL"));
+        // pravega's ensembles have no NetworkPolicy, so the operator asks who may connect.
+        warnings
+            .retain(|warning| !(self.source.is_pravega() && warning.contains("AccessUndecided")));
         // An only member is on a single node.
         warnings
             .retain(|warning| self.source.size() > 1 || !warning.contains("SingleFailureDomain"));
