@@ -3,7 +3,7 @@
 #   docker build --file deploy/Dockerfile --target shell --tag ensemble.dev/zabra:dev-shell .
 #   docker build --file deploy/Dockerfile --target operator --tag ensemble.dev/zabra-operator:dev .
 # `cargo xtask image` builds them without a container engine, and tests/compose/run.py compares the results.
-FROM rust:1.95-alpine AS build
+FROM rust:1.100-alpine AS build
 RUN apk add --no-cache musl-dev gcc make
 WORKDIR /src
 COPY . .

@@ -26,8 +26,7 @@ pub(crate) fn release_unused() {
     let due = |last: Instant| now.duration_since(last) >= RELEASE_INTERVAL;
     if LAST_RELEASE.get().is_none_or(due) {
         LAST_RELEASE.set(Some(now));
-        // SAFETY: it takes no pointer, and only touches free memory.
-        unsafe { libmimalloc_sys::mi_collect(true) };
+        mimalloc::collect(true);
     }
 }
 

@@ -10,7 +10,7 @@ use crate::spec::Constraints;
 use k8s_openapi::jiff::Timestamp;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{ring, verify_tls13_signature_with_raw_key};
+use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{
@@ -206,7 +206,7 @@ impl ServerCertVerifier for MemberVerifier {
     ) -> Result<HandshakeSignatureValid, Error> {
         // `own` would refuse a certificate of version 1, which an adopted ensemble may have.
         let key = public_key_of(certificate).ok_or(CertificateError::BadEncoding)?;
-        let algorithms = ring::default_provider().signature_verification_algorithms;
+        let algorithms = zk_tls::cryptography().signature_verification_algorithms;
         verify_tls13_signature_with_raw_key(message, &key, signature, &algorithms)
     }
 
@@ -225,7 +225,7 @@ fn certificate_verifier(
     authorities.add_parsable_certificates(
         trusted.iter().filter_map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()).ok()),
     );
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(zk_tls::cryptography());
     WebPkiServerVerifier::builder_with_provider(Arc::new(authorities), provider).build().ok()
 }
 
@@ -247,7 +247,7 @@ fn admin_config(files: &CertificateFiles, now: Timestamp) -> Option<ClientConfig
 /// TLS settings that check members with `verifier`. `identity` is the operator's key and certificate in
 /// PEM, if it is to present one. `None` if they are invalid.
 fn client_config(verifier: MemberVerifier, identity: Option<&str>) -> Option<ClientConfig> {
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(zk_tls::cryptography()))
         .with_safe_default_protocol_versions()
         .ok()?
         .dangerous()
@@ -284,7 +284,7 @@ mod tests {
     async fn connect_to(tls: &OperatorTls, member: &str) -> io::Result<TlsStream<TcpStream>> {
         let certificate = CertificateDer::from_pem_slice(member.as_bytes()).expect("PEM");
         let key = PrivateKeyDer::from_pem_slice(member.as_bytes()).expect("PEM");
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(zk_tls::cryptography()))
             .with_safe_default_protocol_versions()
             .expect("versions")
             .with_no_client_auth()

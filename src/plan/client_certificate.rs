@@ -14,7 +14,6 @@ use crate::objects::{DesiredObject, Kind, certificate};
 use crate::spec::{ClientCertificateSource, ValidCluster};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use rustls::Error;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::collections::BTreeSet;
@@ -244,7 +243,7 @@ fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, Inva
     };
 
     // rustls could compare the two itself, but refuses certificates of version 1, which members accept.
-    let signer = ring::default_provider().key_provider.load_private_key(parsed);
+    let signer = zk_tls::cryptography().key_provider.load_private_key(parsed);
     let signer = signer.map_err(InvalidSecret::Unsupported)?;
     if signer.public_key() != ders.first().and_then(public_key_of) {
         return Err(InvalidSecret::KeyMismatch);

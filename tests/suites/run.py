@@ -251,7 +251,7 @@ def go_test_binary(cache):
     if binary.exists():
         return binary
     home.mkdir(parents=True, exist_ok=True)
-    (home / "go.mod").write_text("module suites\n\ngo 1.20\n")
+    (home / "go.mod").write_text("module suites\n\ngo 1.27\n")
     download = subprocess.run(
         ["go", "mod", "download", "-json", GO_MODULE], cwd=home, check=True, capture_output=True,
         text=True,

@@ -27,8 +27,19 @@ runs:
     - if: inputs.root == 'true'
       uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
-        go-version: stable
+        go-version-file: tests/local-cluster/tools/go.mod
         cache: false
+
+    - if: inputs.root == 'true'
+      uses: actions/setup-java@d1374f8ac74474200d16ef8ecee22c7ae7a51880 # v6.3.0
+      with:
+        distribution: temurin
+        java-version: "25"
+
+    - if: inputs.root == 'true'
+      uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+      with:
+        python-version-file: .python-version
 
     # Docker stays installed: the tasks use its containerd and runc, whose package conflicts with Ubuntu's.
     - name: Prepare Ubuntu

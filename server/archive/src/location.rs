@@ -157,7 +157,7 @@ pub(crate) fn build_client(
 }
 
 fn client_options() -> object_store::Result<ClientOptions> {
-    let _already_installed = rustls::crypto::ring::default_provider().install_default();
+    let _already_installed = zk_tls::cryptography().install_default();
     // The download of a large snapshot may take any time.
     let options = ClientOptions::new()
         .with_no_system_certificates(true)

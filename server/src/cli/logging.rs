@@ -55,7 +55,7 @@ fn time_zone(tz: Option<&str>) -> Option<TimeZone> {
 
 impl FormatTime for Clock {
     fn format_time(&self, writer: &mut Writer<'_>) -> fmt::Result {
-        let now = Timestamp::now().to_zoned(self.0.clone());
+        let now = Timestamp::now().to_zoned_datetime(self.0.clone());
         let offset = if self.0 == TimeZone::UTC { "Z" } else { "%:z" };
         write!(writer, "{}", now.strftime(&format!("%Y-%m-%dT%H:%M:%S%.6f{offset}")))
     }

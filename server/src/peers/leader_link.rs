@@ -11,7 +11,6 @@ use super::send_queue::{SendQueue, limit_kernel_queue};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{PeerEvent, PeerSecurity, PeerSink};
 use parking_lot::Mutex;
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -262,7 +261,7 @@ async fn run(
     settings: &LinkSettings,
     sink: &PeerSink,
     outgoing: &Outgoing,
-) -> Result<Infallible, (HostPort, LinkError)> {
+) -> Result<!, (HostPort, LinkError)> {
     let dialled = dial(destinations, settings).await;
     let (address, stream) =
         dialled.map_err(|(address, error)| (address, LinkError::Unreachable(error)))?;
@@ -334,13 +333,13 @@ async fn run_connection(
     settings: &LinkSettings,
     sink: &PeerSink,
     outgoing: &Outgoing,
-) -> Result<Infallible, LinkError> {
+) -> Result<!, LinkError> {
     let PeerStream { read, write, remote: ip } = stream;
     let queue = outgoing.queue.get_or_init(|| SendQueue::new(write));
     sink(PeerEvent::LeaderConnected { link, ip });
     tokio::select! {
         ended = read_all(link, read, settings, sink, outgoing) => ended,
-        ended = send_all(queue) => Ok(ended?),
+        Err(error) = send_all(queue) => Err(error.into()),
         never = keep_alive(queue, &outgoing.early_ack, settings.init_limit / 2) => match never {},
         never = send_heartbeats(outgoing) => match never {},
     }
@@ -385,7 +384,7 @@ async fn read_all(
     settings: &LinkSettings,
     sink: &PeerSink,
     outgoing: &Outgoing,
-) -> Result<Infallible, LinkError> {
+) -> Result<!, LinkError> {
     let progress_sink = Arc::clone(sink);
     let report = move || progress_sink(PeerEvent::LeaderActive { link });
     let silence_sink = Arc::clone(sink);
@@ -496,7 +495,7 @@ async fn receive_snapshot(
 }
 
 /// Sends what [`LeaderLink::flush`] leaves.
-async fn send_all(queue: &SendQueue<PeerWriteHalf>) -> io::Result<Infallible> {
+async fn send_all(queue: &SendQueue<PeerWriteHalf>) -> io::Result<!> {
     while let Some((mut socket, part)) = queue.next().await? {
         // A learner sends no transfers.
         part.send(&mut socket).await?;
@@ -507,7 +506,7 @@ async fn send_all(queue: &SendQueue<PeerWriteHalf>) -> io::Result<Infallible> {
 }
 
 /// Sends an empty heartbeat in each interval in which the engine has sent none.
-async fn send_heartbeats(outgoing: &Outgoing) -> Infallible {
+async fn send_heartbeats(outgoing: &Outgoing) -> ! {
     loop {
         sleep(heartbeat_interval(outgoing.heartbeat_timeout)).await;
         let is_due = !outgoing.has_recent_heartbeat.swap(false, Ordering::Relaxed);
@@ -522,7 +521,7 @@ async fn keep_alive(
     queue: &SendQueue<PeerWriteHalf>,
     early_ack: &Mutex<EarlyAck>,
     pause: Duration,
-) -> Infallible {
+) -> ! {
     loop {
         sleep(pause).await;
         if let Some(byte) = early_ack.lock().next_byte() {

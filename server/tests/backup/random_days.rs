@@ -6,7 +6,7 @@
 use crate::backup::archiver::{create, post, wait_for_status, wait_until_archived};
 use crate::backup::bucket::{Bucket, EXPIRES, copy_disk};
 use harness::Ensemble;
-use harness::random::{Rng, RngExt as _};
+use harness::random::Rng;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{env, fs};

@@ -314,7 +314,7 @@ fn a_certificate_is_reported_two_weeks_before_it_expires_and_when_its_file_is_br
         let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::default();
         let end = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24 * days);
-        params.not_after = std::time::SystemTime::from(end).into();
+        params.not_after = std::time::SystemTime::try_from(end).unwrap().into();
         let pem = key.serialize_pem() + &params.self_signed(&key).unwrap().pem();
         fs::write(ensemble.members[0].dir.join("key.pem"), pem).unwrap();
         ensemble.start_all().unwrap();

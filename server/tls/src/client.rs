@@ -29,7 +29,7 @@ impl TlsClient {
         key: Option<&Path>,
         password: &str,
     ) -> Result<Self, TlsError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crate::cryptography());
         let trust = TrustStore::new(read(trusted, password)?.trusted, &provider)
             .ok_or_else(|| TlsError::NoTrustedCertificate { path: trusted.to_owned() })?;
         let config = ClientConfig::builder_with_provider(provider)
@@ -70,7 +70,7 @@ impl TlsClient {
 /// The settings for another library's connections. They trust the same certificates as [`TlsClient`],
 /// but look for the host only among the alternative names.
 pub fn config_for_hosts(trusted: Vec<CertificateDer<'static>>) -> Result<ClientConfig, TlsError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(crate::cryptography());
     let trust = TrustStore::new(trusted, &provider).ok_or(TlsError::NoTrustStore)?;
     Ok(ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?

@@ -56,3 +56,4 @@ pub use error::{HandshakeError, TlsError};
 pub use peers::{PeerTls, names_host};
 pub use server::TlsServer;
 pub use server::begins_with_handshake;
+pub use suites::cryptography;

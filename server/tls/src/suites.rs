@@ -5,9 +5,16 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::{SupportedProtocolVersion, version};
 use zk_config::TlsFiles;
 
+/// The cryptography of all TLS connections.
+#[must_use]
+#[expect(deprecated, reason = "it has no post-quantum algorithms, but needs only a C compiler")]
+pub fn cryptography() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// The provider with the configured cipher suites only.
 pub(crate) fn provider(files: &TlsFiles) -> Result<CryptoProvider, TlsError> {
-    let mut provider = ring::default_provider();
+    let mut provider = cryptography();
     if let Some(wanted) = &files.cipher_suites {
         provider.cipher_suites.retain(|suite| {
             // Java names the suites of TLS 1.3 as the standard does.

@@ -5,7 +5,6 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType, date_time_ymd,
 };
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
@@ -146,7 +145,7 @@ impl ServerCertVerifier for AcceptAnyServer {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ring::default_provider().signature_verification_algorithms.supported_schemes()
+        crate::cryptography().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -163,7 +162,7 @@ fn client(protocol: Protocol, holder: Option<&PemIdentity>) -> ClientConfig {
         Protocol::Tls12 => &rustls::version::TLS12,
         Protocol::Tls13 => &rustls::version::TLS13,
     };
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let builder = ClientConfig::builder_with_provider(Arc::new(crate::cryptography()))
         .with_protocol_versions(&[version])
         .unwrap()
         .dangerous()
@@ -376,10 +375,10 @@ async fn certificates_of_version_1_are_checked_too() {
     der[at] = b'G';
     let trust = trust::TrustStore::new(
         vec![CertificateDer::from_pem_slice(read("ca.pem").as_bytes()).unwrap()],
-        &ring::default_provider(),
+        &crate::cryptography(),
     );
     let verifier =
-        trust::ClientVerifier::new(trust.unwrap(), true, Arc::new(ring::default_provider()));
+        trust::ClientVerifier::new(trust.unwrap(), true, Arc::new(crate::cryptography()));
     let verdict = rustls::server::danger::ClientCertVerifier::verify_client_cert(
         &verifier.unwrap(),
         &CertificateDer::from(der),

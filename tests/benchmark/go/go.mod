@@ -1,11 +1,11 @@
 module zabra/benchmark
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/go-zookeeper/zk v1.0.4
 	go.etcd.io/etcd/client/v3 v3.7.4
-	go.uber.org/zap v1.27.1
+	go.uber.org/zap v1.28.0
 )
 
 require (

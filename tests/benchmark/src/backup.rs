@@ -1,5 +1,6 @@
 //! What archiving to an S3 server costs, how far the archive lags, and how long a restore takes.
 
+use crate::archive_day::DAYS;
 use crate::ensemble::{self, Servers};
 use crate::figures::{Figure, Figures, count, line};
 use crate::load::{Load, Requests, WARM_UP};
@@ -19,6 +20,8 @@ const LOADS: [Load; 3] = [
 ];
 /// The shortest measurement. It includes two uploads.
 const SECONDS_MIN: u64 = 10;
+/// The archive's path in the bucket.
+pub(crate) const PREFIX: &str = "demo";
 const WITH_ARCHIVE: &str = "with an archive";
 const LAG_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -30,6 +33,7 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
         [1_000_000, 10_000_000].map(|nodes| (nodes, format!("{} nodes", count(nodes as u64))));
     let mut names = Vec::from(LOADS.map(|load| load.to_string()));
     names.extend(trees.iter().map(|(_, name)| name.clone()));
+    names.extend(DAYS.map(|day| day.to_string()));
     if !names.iter().any(|name| is_selected(name)) {
         return Err(no_match(&names));
     }
@@ -48,6 +52,9 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
                 record(load.to_string(), server, measure_load(programs, load, archives, length)?);
             }
         }
+        for day in DAYS.into_iter().filter(|day| is_selected(&day.to_string())) {
+            record(day.to_string(), WITH_ARCHIVE, day.measure(programs)?);
+        }
         for (nodes, name) in trees.iter().filter(|(_, name)| is_selected(name)) {
             record(name.clone(), WITH_ARCHIVE, measure_restore(programs, *nodes)?);
         }
@@ -56,8 +63,8 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
     Ok(())
 }
 
-fn config(s3: &S3) -> String {
-    format!("{SUPER_DIGEST}{}{}\narchive.standby=true", tree::CONFIG, s3.config("demo"))
+pub(crate) fn config(s3: &S3) -> String {
+    format!("{SUPER_DIGEST}{}{}\narchive.standby=true", tree::CONFIG, s3.config(PREFIX))
 }
 
 /// The `archive` of the member's report.
@@ -130,7 +137,7 @@ fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<Figures> {
     std::fs::remove_dir_all(data.join("version-2")).context("empty the disk")?;
     let restore = tree::time(|| {
         let mut command = Command::new(&programs.server);
-        command.args(["archive", "restore"]).args(s3.arguments("demo"));
+        command.args(["archive", "restore"]).args(s3.arguments(PREFIX));
         command.args(["--at", "latest", "--data-dir"]).arg(&data);
         let status = command.stdout(Stdio::null()).status().context("restore")?;
         status.success().then_some(()).ok_or_else(|| format!("the restore failed with {status}"))

@@ -23,6 +23,8 @@ pub(crate) enum Figure {
     IdleCpuPercent,
     MemoryMib,
     ArchiveMb,
+    DailyMb,
+    DailyRequests,
     BackupS,
     RestoreS,
     SnapshotS,
@@ -49,6 +51,8 @@ impl Figure {
             Figure::IdleCpuPercent => "CPU while idle",
             Figure::MemoryMib => "memory",
             Figure::ArchiveMb => "archive",
+            Figure::DailyMb => "stored a day",
+            Figure::DailyRequests => "requests to the storage a day",
             Figure::BackupS => "snapshot and upload",
             Figure::RestoreS => "restore",
             Figure::SnapshotS => "snapshot",
@@ -64,6 +68,7 @@ impl Figure {
             | Figure::PerSecond
             | Figure::PerSecondDuringSnapshot
             | Figure::OpenedPerSecond
+            | Figure::DailyRequests
             | Figure::FailedWrites => "",
             Figure::MedianMs
             | Figure::P99Ms
@@ -74,7 +79,7 @@ impl Figure {
             Figure::CpuUs => " µs",
             Figure::IdleCpuPercent => " %",
             Figure::MemoryMib => " MiB",
-            Figure::ArchiveMb => " MB",
+            Figure::ArchiveMb | Figure::DailyMb => " MB",
             Figure::BackupS
             | Figure::RestoreS
             | Figure::SnapshotS

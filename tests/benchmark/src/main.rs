@@ -6,6 +6,7 @@
 //! [`apache`] and [`etcd`]. [`results`] and [`report`] are the output.
 
 mod apache;
+mod archive_day;
 mod backup;
 mod client;
 mod ensemble;

@@ -1,5 +1,5 @@
 module zabra/e2e/sessions
 
-go 1.24
+go 1.27.0
 
 require github.com/go-zookeeper/zk v1.0.4

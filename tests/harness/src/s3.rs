@@ -1,7 +1,7 @@
 //! A real S3 server: `s3s-fs`, whose path is in `S3_SERVER`.
 
 use crate::{Context, Outcome, PATIENCE, free_ports, wait_until};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::{env, fs};
@@ -48,8 +48,14 @@ impl S3 {
             .spawn();
         self.process = Some(process.context("can't start S3_SERVER")?);
         wait_until("the S3 server to listen", PATIENCE, || {
-            TcpStream::connect(("127.0.0.1", self.port)).is_ok()
+            TcpStream::connect(self.address()).is_ok()
         })
+    }
+
+    /// Where it listens.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        SocketAddr::from(([127, 0, 0, 1], self.port))
     }
 
     /// Sends SIGKILL and waits for the end.
@@ -82,7 +88,7 @@ impl S3 {
     pub fn location(&self, prefix: &str) -> [String; 3] {
         [
             format!("s3://bucket/{prefix}"),
-            format!("http://127.0.0.1:{}", self.port),
+            format!("http://{}", self.address()),
             self.credentials_dir().display().to_string(),
         ]
     }

@@ -26,7 +26,7 @@ pub struct Prerequisite {
 pub const GO: Prerequisite = Prerequisite {
     program: "go",
     package: None,
-    advice: "install Go 1.25 or newer from https://go.dev/dl/",
+    advice: "install Go 1.27 or newer from https://go.dev/dl/",
 };
 
 /// A program in `PATH`, or the absolute path of a file, from a Debian package.

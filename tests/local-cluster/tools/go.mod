@@ -1,7 +1,7 @@
 // The programs of the local cluster, which `cargo xtask up` builds with `go build tool`.
 module zabra/local-cluster-tools
 
-go 1.25.0
+go 1.27.0
 
 // k8s.io/kubernetes requires its staging modules as v0.0.0. These are the published versions.
 replace (

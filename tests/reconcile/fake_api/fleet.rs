@@ -17,7 +17,6 @@ use kube::Client;
 use kube::client::Body;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -302,8 +301,7 @@ impl Fleet {
     async fn respond(
         self,
         request: Request<Body>,
-    ) -> Result<Response<impl hyper::body::Body<Data = Bytes, Error = Infallible>>, Infallible>
-    {
+    ) -> Result<Response<impl hyper::body::Body<Data = Bytes, Error = !>>, !> {
         let (request, body) = request.into_parts();
         let body = body.collect().await.expect("a body in memory").to_bytes();
         self.delay_request().await;

@@ -20,7 +20,6 @@ use kube::Client;
 use kube::client::Body;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
 use zabra_operator::plan::Write;
 use zabra_operator::plan::shared_nodes::Znodes;
@@ -599,7 +598,7 @@ impl FakeApi {
                 );
                 let mut response = Response::new(Body::from(answer.to_string().into_bytes()));
                 *response.status_mut() = status;
-                Ok::<_, Infallible>(response)
+                Ok::<_, !>(response)
             }
         });
         Client::new(service, "default")

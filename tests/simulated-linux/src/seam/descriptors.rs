@@ -3,7 +3,7 @@
 use super::{files, sockets, unsupported};
 use crate::descriptors::{Fd, Kind};
 use crate::scheduler::{Condition, kernel, wait_for};
-use libc::{c_int, c_uint, c_ulong, epoll_event, iovec, pollfd};
+use libc::{c_int, c_uint, c_ulong, c_void, epoll_event, iovec, pollfd};
 use std::slice;
 use std::time::Duration;
 
@@ -13,18 +13,19 @@ fn deadline(timeout_ms: c_int) -> Option<Duration> {
 }
 
 replace! {
-    fn read(fd: Fd, buffer: *mut u8, count: usize) -> isize {
+    fn read(fd: Fd, buffer: *mut c_void, count: usize) -> isize {
+        let buffer = buffer.cast();
         if matches!(kernel().descriptor(fd)?.kind, Kind::Socket) {
             return sockets::receive(fd, count, 0).map(|bytes| super::copy_out(&bytes, buffer));
         }
         files::read(fd, None, count).map(|bytes| super::copy_out(&bytes, buffer))
     }
 
-    fn write(fd: Fd, buffer: *const u8, count: usize) -> isize {
+    fn write(fd: Fd, buffer: *const c_void, count: usize) -> isize {
         if fd <= libc::STDERR_FILENO {
-            return Ok(real!(write(fd: Fd, buffer: *const u8, count: usize) -> isize));
+            return Ok(real!(write(fd: Fd, buffer: *const c_void, count: usize) -> isize));
         }
-        let (mut locked, bytes) = (kernel(), slice::from_raw_parts(buffer, count));
+        let (mut locked, bytes) = (kernel(), slice::from_raw_parts(buffer.cast(), count));
         let is_socket = match locked.descriptor(fd)?.kind {
             Kind::EventFd => {
                 locked.notify(fd);

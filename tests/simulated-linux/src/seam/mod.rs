@@ -28,7 +28,7 @@ macro_rules! replace {
 
 /// Calls the C library's own function.
 macro_rules! real {
-    ($name:ident($($argument:ident: $type:ty),*) -> $result:ty) => {{
+    ($name:ident($($argument:ident: $type:ty),* $(,)?) -> $result:ty) => {{
         use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
         static REAL: AtomicPtr<libc::c_void> = AtomicPtr::new(std::ptr::null_mut());
         if REAL.load(Relaxed).is_null() {
