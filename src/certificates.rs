@@ -363,6 +363,11 @@ pub fn renew(
     Ok(files)
 }
 
+/// P-256, which each client supports, and whose handshakes are the fastest.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 fn params(name: String, now: Timestamp, lifetime: SignedDuration) -> CertificateParams {
     let date = |time: Timestamp| {
         let time = ASN1Time::from_timestamp(time.as_second());
@@ -385,7 +390,7 @@ fn create_authority(
     let mut params = params(name, now, AUTHORITY_LIFETIME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let key = KeyPair::generate()?;
+    let key = new_key()?;
     let certificate = params.self_signed(&key)?;
     Ok(key.serialize_pem() + &certificate.pem())
 }
@@ -443,7 +448,7 @@ fn sign(issuer: &str, mut params: CertificateParams) -> Result<String, rcgen::Er
     let authority = certificates_in(issuer).concat();
     let issuer = Issuer::from_ca_cert_pem(&authority, KeyPair::from_pem(issuer)?)?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    let key = KeyPair::generate()?;
+    let key = new_key()?;
     let certificate = params.signed_by(&key, &issuer)?;
     Ok(key.serialize_pem() + &certificate.pem())
 }

@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn only_the_same_key_and_cluster_open_a_text() {
-        let [key, other] = [b'a', b'b'].map(|byte| SealingKey::new(&[byte; 32]).unwrap());
+        let [key, other] = b"ab".map(|byte| SealingKey::new(&[byte; 32]).unwrap());
         let credentials =
             Generated { superuser: Some("secret".to_owned()), ..Generated::default() };
         let text = key.seal("demo", &credentials).unwrap();

@@ -1,11 +1,15 @@
 //! The CronJob that restores the archive every day, for a test. It has a pod of its own, because the
 //! restored tree needs as much memory as a member's.
 
+use super::merge::strategic_merge;
 use super::pod::{MEMBER_VOLUMES, template};
 use super::{DesiredObject, Kind, archive, metadata, short_hash, to_json};
 use crate::crd::names::{GROUP, SERVER_CONTAINER};
 use crate::spec::{EffectiveCluster, ValidBackup};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use zk_protocol::server_list::Role;
 
 const DEADLINE_SECONDS: i64 = 6 * 3600;
@@ -80,10 +84,24 @@ fn pod(cluster: &EffectiveCluster, backup: &ValidBackup) -> Value {
     // A Service may select the spec's labels.
     spec["readinessGates"] = json!([{"conditionType": format!("{GROUP}/never")}]);
 
-    let options = &cluster.voters.pod;
-    let mut labels = options.labels.clone().unwrap_or_default();
+    let (common, options) = (&cluster.metadata, &cluster.voters.pod);
+    let mut own = json!({"metadata": {"labels": {}, "annotations": {}}});
+    for (labels, annotations) in
+        [(&common.labels, &common.annotations), (&options.labels, &options.annotations)]
+    {
+        let (labels, annotations) = (labels.clone(), annotations.clone());
+        strategic_merge(
+            &mut own["metadata"],
+            &to_json(&ObjectMeta { labels, annotations, ..Default::default() }),
+        );
+    }
+    options.overrides.iter().for_each(|overrides| strategic_merge(&mut own, overrides));
+    let read = |field| {
+        BTreeMap::<String, String>::deserialize(&own["metadata"][field]).unwrap_or_default()
+    };
+    let (mut labels, mut annotations) = (read("labels"), read("annotations"));
     labels.retain(|key, _| !key.starts_with(GROUP));
-    let mut annotations = options.annotations.clone().unwrap_or_default();
+    labels.insert(format!("{GROUP}/drill-of"), cluster.name.clone());
     // A Job does not end while a sidecar runs.
     labels.insert("sidecar.istio.io/inject".to_owned(), "false".to_owned());
     annotations.insert("linkerd.io/inject".to_owned(), "disabled".to_owned());

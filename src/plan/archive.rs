@@ -90,7 +90,7 @@ pub(super) fn drill(cluster: &EffectiveCluster, observed: &Observed) -> Option<D
     let backup = cluster.backup.as_ref();
     let live = observed.objects.live.get(&Kind::Drill);
     let mut archivers = observed.reports.values().flatten().flat_map(|report| &report.archive);
-    let has_archive = archivers.any(|report| report.restorable.is_some());
+    let has_archive = archivers.any(can_drill);
     let wanted = objects::drill(cluster, backup);
     let is_due = match (&wanted.body, live) {
         (Some(body), Some(live)) => !was_applied(body, &live.json),
@@ -98,6 +98,11 @@ pub(super) fn drill(cluster: &EffectiveCluster, observed: &Observed) -> Option<D
         (None, live) => live.is_some(),
     };
     is_due.then(|| DesiredObject { existing: observed.objects.version(Kind::Drill), ..wanted })
+}
+
+/// Whether there is an archive, and its server is new enough to have the drill.
+pub(crate) fn can_drill(report: &ArchiveReport) -> bool {
+    report.restorable.is_some() && report.named_backups.is_some()
 }
 
 type Archiver<'a> = (ClusterMember, &'a ArchiveReport);

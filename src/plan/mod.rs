@@ -456,12 +456,14 @@ fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) ->
         return Action::ChangeCertificates(change);
     }
     let context = build_context(requested, observed, plan, &plan.roster);
-    if let Some(change) = users::due(&plan.effective, observed, &context) {
-        return Action::IssueCredentials(change);
-    }
     let connection = || crate::objects::connection_entries(&plan.effective, &context);
     if let Some(action) = sealed_credentials::restore(&plan.effective, observed, connection) {
         return action;
+    }
+    if !sealed_credentials::are_withheld(&plan.effective, observed)
+        && let Some(change) = users::due(&plan.effective, observed, &context)
+    {
+        return Action::IssueCredentials(change);
     }
 
     let mut differing = objects_to_write(requested, observed, plan, &plan.roster);
@@ -719,6 +721,9 @@ fn objects_to_write(
     let mut desired = desired_objects(&plan.effective, &context);
     // The cluster waits for those that it needs.
     desired.retain(|desired| !observed.foreign.contains_key(&desired.kind));
+    if sealed_credentials::are_withheld(&plan.effective, observed) {
+        desired.retain(|desired| desired.kind != Kind::BindingSecret);
+    }
     let config_map = desired.iter().find(|object| object.kind == Kind::ConfigMap).cloned();
     let mut differing = drift::differing(desired, observed, &plan.answers);
 

@@ -1,20 +1,22 @@
 //! Keeps the generated credentials in the archive, and brings them back after a rebuild.
 //!
 //! Only a member reads the archive, and it needs credentials to start. So a rebuilt ensemble begins with
-//! new ones. Its first member reports the sealed old ones, which then replace them. Only afterwards does
-//! the ConfigMap get sealed credentials for the archive, and that ends the member's report.
+//! new ones, which no client gets. Its first member reports the sealed old ones, which then replace them.
+//! Until they have, the ConfigMap has the old text, so the archive keeps it even if the key is wrong.
 
 use super::Action;
 use super::observed::{Observed, UserPassword};
 use super::users::{CredentialChange, UserWithoutCredentials};
 use crate::certificates::CertificateUse::Clients;
 use crate::objects::{
-    ConnectionEntries, DesiredObject, Kind, ObjectVersion, Password, certificate_secrets,
+    ConnectionEntries, DesiredObject, ObjectVersion, Password, certificate_secrets,
     superuser_secret,
 };
 use crate::sealing::{Generated, SealingKey};
 use crate::spec::{PasswordSource, ValidCluster, ValidUser};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+/// Before a sealed text whose credentials are not yet in effect.
+const PENDING: &str = "restored:";
 
 fn key(observed: &Observed) -> Option<&SealingKey> {
     observed.secrets.sealing_key.as_ref()?.as_ref().ok()
@@ -22,30 +24,32 @@ fn key(observed: &Observed) -> Option<&SealingKey> {
 
 /// What a rebuild has found in the archive, until the operator has sealed credentials itself.
 fn reported(observed: &Observed) -> Option<&str> {
-    if observed.objects.config.sealed_credentials.is_some() {
-        return None;
+    if let Some(stored) = &observed.objects.config.sealed_credentials {
+        return stored.strip_prefix(PENDING);
     }
     let mut archives =
         observed.reports.values().flatten().filter_map(|report| report.archive.as_ref());
-    archives.find_map(|archive| archive.restored_credentials.as_deref())
+    let text = archives.find_map(|archive| archive.restored_credentials.as_deref())?;
+    Some(text.trim_start_matches(PENDING))
+}
+
+/// Whether the first member, which alone restores, has yet to say what it has found.
+fn is_undecided(cluster: &ValidCluster, observed: &Observed) -> bool {
+    observed.objects.config.sealed_credentials.is_none()
+        && cluster.members.first().is_none_or(|first| observed.report(first.id).is_none())
+}
+
+/// Whether clients get no Secrets yet, because a rebuild may replace the credentials. Many clients
+/// read theirs only once.
+pub(super) fn are_withheld(cluster: &ValidCluster, observed: &Observed) -> bool {
+    cluster.sealing_key().is_some()
+        && cluster.restores_if_present()
+        && observed.cluster_id.is_none()
+        && is_undecided(cluster, observed)
 }
 
 fn opened(cluster: &ValidCluster, observed: &Observed) -> Option<Generated> {
     key(observed)?.open(&cluster.cluster_id, reported(observed)?)
-}
-
-/// Whether the operator has generated this Secret. A person's copy of an old one is older than the cluster.
-fn is_new(cluster: &ValidCluster, secret: &ObjectMeta) -> bool {
-    secret.creation_timestamp.as_ref().map(|time| time.0) >= cluster.created
-}
-
-/// Whether the cluster has generated this Secret of its own anew.
-pub(crate) fn has_new(cluster: &ValidCluster, observed: &Observed, kind: Kind) -> bool {
-    observed
-        .objects
-        .generated_secrets
-        .get(&kind)
-        .is_some_and(|secret| is_new(cluster, &secret.metadata))
 }
 
 fn generated_users(cluster: &ValidCluster) -> impl Iterator<Item = &ValidUser> {
@@ -80,18 +84,14 @@ pub(super) fn restore(
 
     // Only the issuer counts: an old one may get a successor at once.
     let issuer = observed.objects.certificates.issuer(Clients);
-    let is_old_issuer = old.authorities.values().any(|file| Some(file.as_str()) == issuer);
-    if !old.authorities.is_empty()
-        && !is_old_issuer
-        && has_new(cluster, observed, Kind::AuthoritySecret)
-    {
+    let is_new = |issuer| old.authorities.values().all(|file| file != issuer);
+    if !old.authorities.is_empty() && issuer.is_some_and(is_new) {
         let mut files = observed.objects.certificates.clone();
         files.replace_authorities(Clients, &old.authorities);
         return Some(Action::Apply(certificate_secrets(cluster, files).map(replacing).into()));
     }
     if let Some((old, new)) = old.superuser.clone().zip(new.superuser)
         && old != new
-        && has_new(cluster, observed, Kind::SuperuserSecret)
     {
         return Some(Action::Apply(vec![replacing(superuser_secret(cluster, &Password(old)))]));
     }
@@ -100,7 +100,8 @@ pub(super) fn restore(
         let (password, secret) =
             (old.users.get(&user.name)?, observed.secrets.generated.get(&user.secret));
         let is_due = new.users.get(&user.name) != Some(password)
-            && secret.is_some_and(|secret| is_new(cluster, &secret.metadata));
+            && (secret.is_some()
+                || observed.secrets.users.get(&user.name) == Some(&UserPassword::NotGenerated));
         is_due.then(|| UserWithoutCredentials {
             user: user.clone(),
             password: Some(Password(password.clone())),
@@ -117,20 +118,17 @@ pub(super) fn restore(
 /// The sealed credentials for the ConfigMap.
 pub(super) fn sealed(cluster: &ValidCluster, observed: &Observed) -> Option<String> {
     cluster.sealing_key()?;
-    let stored = observed.objects.config.sealed_credentials.clone();
-    let is_settled = || match reported(observed) {
-        Some(_) => {
-            opened(cluster, observed).is_some() && restore(cluster, observed, Vec::new).is_none()
-        }
-        // Only the first member restores.
-        None => cluster.members.first().is_some_and(|first| observed.report(first.id).is_some()),
-    };
-    if stored.is_none() && !is_settled() {
+    if let Some(text) = reported(observed)
+        && (opened(cluster, observed).is_none() || restore(cluster, observed, Vec::new).is_some())
+    {
+        return Some(format!("{PENDING}{text}"));
+    }
+    if is_undecided(cluster, observed) {
         return None;
     }
-    key(observed)
-        .and_then(|key| key.seal(&cluster.cluster_id, &current(cluster, observed)))
-        .or(stored)
+    let own =
+        key(observed).and_then(|key| key.seal(&cluster.cluster_id, &current(cluster, observed)));
+    own.or_else(|| observed.objects.config.sealed_credentials.clone())
 }
 
 /// Why credentials are neither sealed nor brought back.

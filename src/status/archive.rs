@@ -7,9 +7,8 @@ use crate::crd::backup::{
     ZooKeeperBackupStatus,
 };
 use crate::objects::Kind;
-use crate::plan::archive::CONDITION;
+use crate::plan::archive::{CONDITION, can_drill};
 use crate::plan::observed::{RestoreView, timestamp};
-use crate::plan::sealed_credentials::has_new;
 use crate::plan::{Observed, Plan};
 use crate::reasons::{BackupReason, Explanation, Reason};
 use crate::spec::ValidCluster;
@@ -189,7 +188,7 @@ pub(super) fn overdue_drill(
             created.or(observed.archive_status()?.member_since.as_ref().map(|since| since.0))?
         }
     };
-    (report.restorable.is_some() && observed.now.duration_since(since) > AGE_MAX).then(|| {
+    (can_drill(report) && observed.now.duration_since(since) > AGE_MAX).then(|| {
         format!(
             "no restore of the archive has passed for two days. Check the pods of the CronJob {}. If it \
              does not exist, the operator's log says why",
@@ -202,7 +201,13 @@ pub(super) fn overdue_drill(
 pub(super) fn new_credentials(cluster: &ValidCluster, observed: &Observed) -> Option<String> {
     let restored = restored_from(cluster, observed)?;
     let kinds = [Kind::SuperuserSecret, Kind::AuthoritySecret].into_iter();
-    let new = kinds.filter(|kind| has_new(cluster, observed, *kind));
+    // A person's copy of an old Secret is older than the cluster.
+    let new = kinds.filter(|kind| {
+        let secret = observed.objects.generated_secrets.get(kind);
+        secret.is_some_and(|secret| {
+            secret.metadata.creation_timestamp.as_ref().map(|time| time.0) >= cluster.created
+        })
+    });
     let names = Vec::from_iter(new.map(|kind| kind.name(&cluster.name)));
     (restored.is_rebuild == Some(true) && restored.has_credentials != Some(true) && !names.is_empty()).then(|| {
         format!(

@@ -67,7 +67,7 @@ pub(super) fn worst_problem(
 pub(super) const NAMED_OBJECTS_MAX: usize = 5;
 
 const OWNED_KINDS: &str =
-    "statefulset,service,configmap,secret,serviceaccount,poddisruptionbudget,networkpolicy";
+    "statefulset,service,configmap,secret,serviceaccount,poddisruptionbudget,networkpolicy,cronjob";
 
 /// Objects that the cluster does not own have names that it needs, so nothing is written.
 fn object_not_owned(

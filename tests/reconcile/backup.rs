@@ -275,10 +275,12 @@ const DRILL: &str = "/apis/batch/v1/namespaces/default/cronjobs/demo-drill";
 #[tokio::test]
 async fn the_drill_has_the_archive_and_the_pods_overrides_but_nothing_of_a_member() {
     let server = json!({"name": "zookeeper", "env": [{"name": "HTTPS_PROXY", "value": "proxy"}]});
-    let pod =
-        json!({"serviceAccountName": "backups", "overrides": {"spec": {"containers": [server]}}});
-    let mut cluster =
-        TestCluster::ready(json!({"replicas": 1, "pod": pod, "backup": backup()})).await;
+    let overrides =
+        json!({"metadata": {"labels": {"identity": "on"}}, "spec": {"containers": [server]}});
+    let pod = json!({"serviceAccountName": "backups", "overrides": overrides});
+    let metadata = json!({"labels": {"team": "a"}});
+    let spec = json!({"replicas": 1, "metadata": metadata, "pod": pod, "backup": backup()});
+    let mut cluster = TestCluster::ready(spec).await;
     let template = cluster.object(DRILL)["spec"]["jobTemplate"]["spec"]["template"].take();
     let (spec, container) = (&template["spec"], &template["spec"]["containers"][0]);
     let options =
@@ -293,7 +295,11 @@ async fn the_drill_has_the_archive_and_the_pods_overrides_but_nothing_of_a_membe
     );
     let volumes = spec["volumes"].as_array().unwrap().iter().map(|volume| &volume["name"]);
     assert_eq!(Vec::from_iter(volumes), ["archive-credentials", "archive-key"]);
-    assert!(!template["metadata"]["labels"].to_string().contains("zookeeper.ensemble.dev"));
+    assert_eq!(
+        template["metadata"]["labels"],
+        json!({"team": "a", "identity": "on", "zookeeper.ensemble.dev/drill-of": "demo",
+            "app.kubernetes.io/component": "drill", "sidecar.istio.io/inject": "false"})
+    );
 
     cluster.state().now += SignedDuration::from_hours(50);
     cluster.settle().await;
@@ -314,6 +320,17 @@ async fn the_drill_has_the_archive_and_the_pods_overrides_but_nothing_of_a_membe
 }
 
 #[tokio::test]
+async fn a_server_without_the_drill_gets_no_cron_job_and_no_warning() {
+    let mut cluster = archived(1, 0).await;
+    report(&cluster, 1, "namedBackups", Value::Null);
+    cluster.state().objects.remove(DRILL);
+    cluster.state().now += SignedDuration::from_hours(50);
+    cluster.settle().await;
+    assert!(!cluster.state().objects.contains_key(DRILL));
+    assert!(cluster.warnings().iter().all(|warning| !warning.contains("demo-drill")));
+}
+
+#[tokio::test]
 async fn a_missing_backup_does_not_hold_up_a_rebuild_and_permits_no_empty_start() {
     let mut backup = backup();
     backup["restorePolicy"] = json!("IfPresent");
@@ -331,6 +348,7 @@ async fn a_rebuild_gets_the_sealed_credentials_back_before_it_seals_its_own() {
     let create = |key: &str, found: Option<&Value>| {
         let mut backup = backup();
         backup["sealingKeySecretRef"] = json!({"name": "seal"});
+        backup["restorePolicy"] = json!("IfPresent");
         let cluster = TestCluster::new(
             json!({"replicas": 1, "backup": backup, "auth": {"users": [{"name": "app"}]}}),
         );
@@ -352,12 +370,32 @@ async fn a_rebuild_gets_the_sealed_credentials_back_before_it_seals_its_own() {
     assert!(sealed(&lost).is_string());
     assert!(!lost.object(STATEFUL_SET).to_string().contains("\"seal\""));
 
+    // A client that starts at once may read its Secret only once.
+    let rebuilt = create("a", Some(&sealed(&lost)));
+    let published = ["demo-user-app", "demo-binding"]
+        .map(|name| format!("/api/v1/namespaces/default/secrets/{name}"));
+    let is_published = |path| rebuilt.state().objects.contains_key(path);
+    for _ in 0..30 {
+        rebuilt.run(1).await;
+        for (path, key) in
+            published.iter().zip(["password", "ca.crt"]).filter(|(path, _)| is_published(*path))
+        {
+            assert_eq!(rebuilt.object(path)["data"][key], lost.object(path)["data"][key]);
+        }
+    }
+    assert!(published.iter().all(is_published));
+
     let mut rebuilt = create("b", Some(&sealed(&lost)));
     rebuilt.settle_ready().await;
     assert!(held(&rebuilt).iter().zip(held(&lost)).all(|(new, old)| *new != old));
     assert!(rebuilt.warnings().iter().any(|warning| warning.contains("Provide the old key")));
-    assert_eq!(sealed(&rebuilt), Value::Null);
 
+    // The archive keeps the old ones, and Secrets from before the cluster do not outweigh them.
+    let mut rebuilt = create("b", Some(&sealed(&rebuilt)));
+    rebuilt.settle_ready().await;
+    rebuilt.state().restored_credentials = None;
+    rebuilt
+        .edit(|resource| resource["metadata"]["creationTimestamp"] = json!("2099-01-01T00:00:00Z"));
     rebuilt.put_secret("seal", "key", &"a".repeat(32));
     rebuilt.settle_ready().await;
     assert_eq!((held(&rebuilt), sealed(&rebuilt)), (held(&lost), sealed(&lost)));

@@ -40,7 +40,8 @@ async fn the_objects_are_as_recorded() {
     });
     for object in owned.values_mut() {
         let metadata = object["metadata"].as_object_mut().expect("metadata");
-        for field in ["generation", "managedFields", "resourceVersion", "uid"] {
+        for field in ["creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"]
+        {
             metadata.remove(field);
         }
         // A new certificate each time.

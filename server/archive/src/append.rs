@@ -39,13 +39,16 @@ pub(crate) struct Meeting {
 
 /// Finds the last object up to `committed` whose end is in the member's history.
 pub(crate) fn meet(objects: &Objects, local: &LocalLog, committed: Zxid) -> Result<Meeting> {
-    /// How far below `committed` the listings begin. The first one usually has the archive's end.
-    const DISTANCES: [i64; 6] = [1 << 9, 1 << 14, 1 << 19, 1 << 24, 2 << 32, i64::MAX];
+    /// How many transactions before `committed` the listings begin. The first one usually has the
+    /// archive's end.
+    const DISTANCES: [i64; 4] = [1 << 9, 1 << 14, 1 << 19, 1 << 24];
     let mut histories = objects.check_key_for_uploads()?;
     let (mut archived, mut head, mut checked_from) = (None, None, committed.next());
     let mut point = None;
-    for first in DISTANCES.map(|distance| Zxid(committed.0.saturating_sub(distance).max(0))) {
-        if first == checked_from {
+    let starts = DISTANCES.into_iter().map(|distance| local.count_back(committed, distance));
+    for first in starts.chain([Ok(Zxid::ZERO)]) {
+        let first = first?;
+        if first >= checked_from {
             continue;
         }
         let listed = objects.list_from(first, &mut histories)?.by_writer.into_values().flatten();

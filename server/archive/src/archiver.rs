@@ -2,6 +2,7 @@
 
 use crate::catalog::{Catalog, DAY_MS, Retention};
 use crate::credentials::CredentialFiles;
+use crate::journals::JournalShipper;
 use crate::local_log::LocalLog;
 use crate::names::{Kind, Object, Point, Writer};
 use crate::objects::Objects;
@@ -18,7 +19,7 @@ use std::time::{Duration, Instant};
 use zk_config::{ArchiveConfig, ServerConfig};
 use zk_os::now;
 use zk_protocol::ids::{WallMs, Zxid};
-use zk_protocol::moment::{Position, Range};
+use zk_protocol::moment::{Moment, Position, Range};
 use zk_storage::{StorageError, VERSION_DIR, files, read_cluster_id};
 use zk_tree::FrozenDatabase;
 
@@ -136,8 +137,9 @@ pub struct Archiver {
     config: Mutex<ArchiveConfig>,
     /// The last one whose files could be read.
     connection: Mutex<Option<Objects>>,
-    pub(crate) server_id: i64,
-    pub(crate) data_dir: PathBuf,
+    server_id: i64,
+    data_dir: PathBuf,
+    journals: Mutex<JournalShipper>,
     pub(crate) local: LocalLog,
     pub(crate) credentials: CredentialFiles,
     member: Arc<dyn ArchivedMember>,
@@ -186,6 +188,7 @@ impl Archiver {
             connection: Mutex::default(),
             server_id: config.server_id.map_or(0, |id| id.0),
             data_dir: config.data_dir.clone(),
+            journals: Mutex::default(),
             local: LocalLog {
                 snapshots: config.data_dir.join(VERSION_DIR),
                 logs: config.data_log_dir.join(VERSION_DIR),
@@ -201,14 +204,18 @@ impl Archiver {
             wake: Condvar::new(),
         };
         archiver.status.lock().set_active(is_active);
-        archiver.report_restored_credentials();
+        archiver.set_task_result(Task::Credentials, &archiver.report_restored_credentials());
         archiver
     }
 
-    pub(crate) fn report_restored_credentials(&self) {
-        let restored = self.credentials.read_restored();
-        self.set_task_result(Task::Credentials, &restored.clone().map(drop));
-        self.status.lock().restored_credentials = restored.unwrap_or_default();
+    pub(crate) fn report_restored_credentials(&self) -> Result<()> {
+        let restored = self.credentials.read_restored()?;
+        self.status.lock().restored_credentials = restored;
+        Ok(())
+    }
+
+    pub(crate) fn upload_journals(&self, objects: &Objects) -> Result<()> {
+        self.journals.lock().upload(objects, &self.data_dir, self.server_id)
     }
 
     /// Changes which objects expire, from the next verification on.
@@ -237,12 +244,19 @@ impl Archiver {
         self.connection.lock().clone()
     }
 
-    /// Opens the branch that this member writes.
+    /// Opens the branch that this member writes. Before its first upload, that is the only branch.
     pub fn open(&self) -> Result<Archive> {
         let shipped = self.last_shipped.lock().clone();
-        shipped
-            .ok_or_else(|| ArchiveError::local("this member does not write the archive now"))?
-            .open_own_branch()
+        if let Some(shipped) = shipped {
+            return shipped.open_own_branch();
+        }
+        let archive = Survey::of(self.connect()?)?.branch_at(Moment::Latest)?;
+        match archive.origin().filter(|origin| origin.is_foreign_to(&self.origin)) {
+            Some(other) => {
+                Err(ArchiveError::local(format!("the archive is another ensemble's: {other}")))
+            }
+            None => Ok(archive),
+        }
     }
 
     pub(crate) fn stop(&self) {

@@ -189,12 +189,22 @@ impl Catalog {
         by_age.last().max(by_size).copied()
     }
 
-    /// The objects that expire when `base` becomes the oldest snapshot, except the snapshots of the
-    /// `named` backups. Snapshots come first: an interrupted deletion then leaves no gap.
+    /// The objects that expire when `base` becomes the oldest snapshot, except those of the `named`
+    /// backups. Snapshots come first: an interrupted deletion then leaves no gap.
     pub(crate) fn expired(&self, base: &Object, named: &BTreeSet<Zxid>) -> Vec<Object> {
-        let kept = Vec::from_iter(named.iter().filter_map(|zxid| self.snapshot_at(*zxid)));
+        let kept = BTreeSet::from_iter(named.iter().flat_map(|zxid| self.needed_for(*zxid)));
         let all = self.snapshots.iter().chain(&self.segments).chain(&self.damaged);
         all.filter(|object| precedes(object, base) && !kept.contains(object)).copied().collect()
+    }
+
+    /// What restores a zxid: its snapshot, or else an earlier one and the log since.
+    fn needed_for(&self, zxid: Zxid) -> Vec<&Object> {
+        let earlier = || self.snapshots.iter().rfind(|snapshot| snapshot.last < zxid);
+        let mut needed = Vec::from_iter(self.snapshot_at(zxid).or_else(earlier));
+        if let Some(start) = needed.first().map(|base| base.last).filter(|start| *start < zxid) {
+            needed.extend(self.chain(start).take_while(|segment| segment.after < zxid));
+        }
+        needed
     }
 
     pub(crate) fn snapshot_at(&self, zxid: Zxid) -> Option<&Object> {
@@ -290,6 +300,17 @@ mod tests {
         catalog.expired_before = Zxid(8);
         assert_eq!(zxids(&catalog.ranges()), [(2, 2), (8, 9)]);
         assert_eq!(catalog.gaps(), []);
+    }
+
+    #[test]
+    fn a_named_backup_whose_snapshot_is_damaged_keeps_what_restores_it() {
+        let mut catalog =
+            catalog(&[(0, 0), (0, 1), (1, 1), (1, 2), (2, 4), (4, 5), (5, 9), (8, 8)]);
+        catalog.mark_damaged(object(3, 3));
+        for object in catalog.expired(&object(8, 8), &BTreeSet::from([Zxid(3)])) {
+            catalog.remove(&object);
+        }
+        assert_eq!(zxids(&catalog.ranges()), [(1, 4), (8, 9)]);
     }
 
     #[test]

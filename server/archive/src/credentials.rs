@@ -28,7 +28,7 @@ impl Archive {
     pub fn restore_credentials(&self, data_dir: &Path) -> Result<bool> {
         let survey = &self.survey;
         let is_own =
-            |writer| survey.run_of(writer).is_some_and(|run| self.branch().has_part_of(run));
+            |writer| survey.run_of(writer).is_some_and(|run| self.branch().whole.contains(&run));
         let mut names = survey.records.iter();
         let newest = names.rfind(|name| name.is::<SealedCredentials>() && is_own(name.writer));
 

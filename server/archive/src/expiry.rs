@@ -5,7 +5,7 @@ use crate::credentials::SealedCredentials;
 use crate::journals::lengths;
 use crate::names::{HEARTBEATS, Kind, Object, Writer};
 use crate::records::{Inventory, Origin, RecordName};
-use crate::{Archive, Result};
+use crate::{Archive, ArchiveError, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::info;
 use zk_protocol::ids::WallMs;
@@ -23,15 +23,27 @@ pub(crate) struct Expiry {
 
 impl Archive {
     /// `None` if nothing expires. That is so at a fork, because another branch may need any part of
-    /// this one. The caller must have verified the newest snapshot.
-    pub(crate) fn find_expired(&self, retention: Retention) -> Result<Option<Expiry>> {
+    /// this one. An ensemble runs if it has uploaded since `recently`. The caller must have verified
+    /// the newest snapshot.
+    pub(crate) fn find_expired(
+        &self,
+        retention: Retention,
+        recently: WallMs,
+    ) -> Result<Option<Expiry>> {
         let (survey, own) = (&self.survey, self.branch());
-        let mut others = survey.branches.iter().filter(|other| other.tip != own.tip);
-        let has_expired = |other| {
-            survey.is_abandoned(other) && survey.summarize(other).end.time <= retention.since
-        };
-        if survey.is_abandoned(own) || !others.all(has_expired) {
+        if survey.is_abandoned(own) || survey.fork().is_some() {
             return Ok(None);
+        }
+        let others = survey.branches.iter().filter(|other| other.tip != own.tip);
+        match others.map(|other| survey.summarize(other)).max_by_key(|other| other.end.time) {
+            Some(other) if other.end.time > retention.since.max(recently) => {
+                let problem = format!(
+                    "has an abandoned branch whose ensemble still uploads ({other}); stop that ensemble, or give it another URL"
+                );
+                return Err(ArchiveError::Changed { url: survey.url(), problem });
+            }
+            Some(other) if other.end.time > retention.since => return Ok(None),
+            _ => {}
         }
         let verified = self.catalog.snapshots.last();
         let Some(base) = verified.and_then(|verified| self.catalog.base(verified, retention))

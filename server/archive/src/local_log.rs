@@ -59,11 +59,28 @@ impl LocalLog {
     }
 
     /// The last transaction before `zxid` in the file that would have `zxid`.
-    pub(crate) fn point_before(&self, objects: &Objects, zxid: Zxid) -> Result<Option<Point>> {
+    fn last_before(&self, zxid: Zxid) -> Result<Option<Zxid>> {
         let mut reader = read_log(&self.logs, zxid)?;
         read(&mut reader)?;
-        let marks = self.marks(objects, &reader.last_skipped().into_iter().collect())?;
+        Ok(reader.last_skipped())
+    }
+
+    /// As [`LocalLog::last_before`], with its mark.
+    pub(crate) fn point_before(&self, objects: &Objects, zxid: Zxid) -> Result<Option<Point>> {
+        let marks = self.marks(objects, &self.last_before(zxid)?.into_iter().collect())?;
         Ok(marks.into_iter().next().map(|(zxid, mark)| Point { zxid, mark }))
+    }
+
+    /// The transaction `count` before `zxid`, or the start of the oldest epoch that the log has.
+    pub(crate) fn count_back(&self, mut zxid: Zxid, mut count: i64) -> Result<Zxid> {
+        while count >= zxid.counter() {
+            let start = zxid.epoch().start();
+            let Some(before) = self.last_before(start)? else {
+                return Ok(start);
+            };
+            (count, zxid) = (count - zxid.counter(), before);
+        }
+        Ok(Zxid(zxid.0 - count))
     }
 
     /// The log after `head`, if it has all transactions from there to `committed`. This reads all of
@@ -212,6 +229,13 @@ mod tests {
         let objects = crate::download::tests::connect(dir.path(), None);
         let before = local(&dir).point_before(&objects, Zxid(zxid(13))).unwrap();
         assert_eq!(before.map(|point| point.zxid), Some(Zxid(zxid(12))));
+    }
+
+    #[test]
+    fn counting_back_continues_at_the_end_of_the_epoch_before() {
+        let dir = write_files(0, &[11, 12, 13, 31, 32]);
+        let back = |count| local(&dir).count_back(Zxid(zxid(32)), count).unwrap().0;
+        assert_eq!([1, 2, 3, 9].map(back), [31, 13, 12, 10].map(zxid));
     }
 
     #[test]

@@ -157,7 +157,8 @@ impl Archive {
     pub(crate) fn object_with(&self, moment: Moment) -> Option<Object> {
         let reaches = |object: &&Object| match moment {
             Moment::Zxid(zxid) => object.last >= zxid,
-            _ => !moment.includes(object.end()),
+            // A snapshot's time says nothing about a branch that has left its writer's.
+            _ => object.kind == Kind::Segment && !moment.includes(object.end()),
         };
         let first =
             self.catalog.objects().filter(reaches).min_by_key(|object| object.last).copied();

@@ -2,8 +2,7 @@
 
 use crate::append::{Appender, meet};
 use crate::archiver::{Archiver, Committed, LocalSnapshot, Shipped};
-use crate::journals::JournalShipper;
-use crate::names::{Likeness, Object};
+use crate::names::{Likeness, Object, Writer};
 use crate::objects::Objects;
 use crate::status::Task;
 use crate::{ArchiveError, Result};
@@ -17,8 +16,8 @@ const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The loop of the thread that ships the log: one round in each interval, until the process ends.
 pub(crate) fn run(archiver: &Archiver) {
-    let mut shipper = Shipper { archiver, current: None, snapshot: None };
-    let (mut journals, mut slow_round) = (JournalShipper::default(), None::<(Instant, bool)>);
+    let mut shipper = Shipper { archiver, current: None, announced: None, snapshot: None };
+    let mut slow_round = None::<(Instant, bool)>;
     loop {
         let started = Instant::now();
         let is_active = archiver.status.lock().is_active;
@@ -48,23 +47,28 @@ pub(crate) fn run(archiver: &Archiver) {
             shipper.current = None;
         }
         if !is_active {
-            (shipper.current, shipper.snapshot) = (None, None);
+            (shipper.current, shipper.announced, shipper.snapshot) = (None, None, None);
         }
         archiver.set_task_result(Task::Log, &result);
+
+        let mut carried = archiver.report_restored_credentials();
+        if let (Ok(objects), Ok(()), Some(current)) = (&objects, &result, &mut shipper.current) {
+            let Current { appender, sealed, .. } = current;
+            carried = carried.and(archiver.credentials.upload(objects, appender.writer, sealed));
+        }
+        archiver.set_task_result(Task::Credentials, &carried);
 
         if slow_round.is_none_or(|(last, was_active)| {
             last.elapsed() >= archiver.heartbeat_interval() || was_active != is_active
         }) {
             slow_round = Some((Instant::now(), is_active));
-            archiver.report_restored_credentials();
             let archived = archiver.status.lock().archived;
             if let Err(error) = write_archived_zxid(&archiver.local.snapshots, is_active, archived)
             {
                 debug!(%error, "can't tell `purge` which logs are archived");
             }
             if let Ok(objects) = &objects {
-                let uploaded = journals.upload(objects, &archiver.data_dir, archiver.server_id);
-                archiver.set_task_result(Task::Journals, &uploaded);
+                archiver.set_task_result(Task::Journals, &archiver.upload_journals(objects));
             }
         }
 
@@ -76,6 +80,8 @@ pub(crate) fn run(archiver: &Archiver) {
 struct Shipper<'a> {
     archiver: &'a Archiver,
     current: Option<Current>,
+    /// A writer whose run has not begun. Each attempt with a new one would leave a record.
+    announced: Option<Writer>,
     /// Kept until its upload succeeds.
     snapshot: Option<LocalSnapshot>,
 }
@@ -111,7 +117,8 @@ impl Shipper<'_> {
             Some(current) => current,
             None => self.begin(objects, committed)?,
         };
-        let Current { appender, serving_since, last_upload, sealed } = self.current.insert(current);
+        self.announced = None;
+        let Current { appender, serving_since, last_upload, .. } = self.current.insert(current);
         loop {
             let segment = appender.append(objects, committed.durable)?;
             let mut uploaded = segment;
@@ -142,7 +149,7 @@ impl Shipper<'_> {
             archiver.last_shipped.lock().clone_from(&archiver.shipped.lock());
             archiver.wake.notify_all();
             if segment.is_none() || !archiver.status.lock().is_active || archiver.is_stopping() {
-                return archiver.credentials.upload(objects, appender.writer, sealed);
+                return Ok(());
             }
         }
     }
@@ -174,7 +181,10 @@ impl Shipper<'_> {
         let archiver = self.archiver;
         *archiver.shipped.lock() = None;
         let meeting = meet(objects, &archiver.local, committed.durable)?;
-        let writer = objects.announce_writer(&archiver.origin)?;
+        let writer = match self.announced.filter(|writer| objects.has_key_of(*writer)) {
+            Some(writer) => writer,
+            None => *self.announced.insert(objects.announce_writer(&archiver.origin)?),
+        };
         let serving_since = committed.serving_since;
         if let Some((head, tail)) = meeting.start {
             info!(url = objects.store.url, after = %head.zxid, %writer, "archiving the log");
@@ -242,5 +252,5 @@ pub(crate) fn ship_rest(
         }
         _ => progress(committed),
     }
-    JournalShipper::default().upload(&objects, &archiver.data_dir, archiver.server_id)
+    archiver.upload_journals(&objects)
 }

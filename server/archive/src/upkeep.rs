@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_os::now;
-use zk_protocol::ids::Zxid;
+use zk_protocol::ids::{WallMs, Zxid};
 use zk_protocol::moment::Range;
 
 /// Each new snapshot is verified at once.
@@ -161,8 +161,9 @@ impl Upkeep<'_> {
 
         let mut errors = Vec::new();
         archive.check(&Vec::from_iter(checked), &mut |_, _| {}, &mut errors)?;
+        let recently = WallMs(now().0 - 2 * archiver.heartbeat_interval().as_millis() as i64);
         let mut expiry = match errors.is_empty() {
-            true => archive.find_expired(archiver.retention()),
+            true => archive.find_expired(archiver.retention(), recently),
             false => Ok(None),
         };
         if let Ok(Some(found)) = &expiry

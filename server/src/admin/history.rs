@@ -194,6 +194,9 @@ pub(super) fn read_history(
         }
         Part::Tree => {
             let tree = read_database(context, runtime, Database::freeze)?;
+            if tree.last_processed() <= Zxid::ZERO && context.frontend.serving().is_none() {
+                return Err("the observer is replacing its tree".into());
+            }
             require_applied(context, query.seen)?;
             let bytes_max = context.frontend.config.client.jute_buffer_bytes_max.try_into()?;
             sink.send(&Item::Current(tree.last_processed(), bytes_max));
@@ -226,8 +229,9 @@ fn committed(context: &AdminContext) -> Outcome<Zxid> {
     let applied = context.frontend.replica.applied();
     match (context.frontend.serving(), &context.status.read().observation) {
         (None | Some(Serving::ReadOnly), None) => Err("the member is not part of a quorum".into()),
-        (None | Some(Serving::ReadOnly), Some(_)) if applied <= Zxid::ZERO => {
-            Err("the observer is replacing its tree".into())
+        // It has freed its tree for a leader's snapshot, which it may refuse. Its disk is unchanged.
+        (None | Some(Serving::ReadOnly), Some(observation)) if applied <= Zxid::ZERO => {
+            Ok(observation.committed)
         }
         // Leaders send it only committed transactions.
         _ => Ok(applied),

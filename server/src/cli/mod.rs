@@ -105,7 +105,6 @@ enum Command {
 }
 
 /// Runs the command line of this process.
-#[must_use]
 pub fn main() -> ExitCode {
     let Cli { command } = command_line::parse();
     match command {

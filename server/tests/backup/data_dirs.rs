@@ -34,6 +34,8 @@ enum Fate {
     Missed,
     /// Logged and never committed.
     Stale,
+    /// Logged by a leader with `digest.enabled=false`.
+    WithoutDigest,
 }
 
 impl Disk {
@@ -78,10 +80,9 @@ impl Disk {
             };
             if fate != Fate::Stale {
                 self.database.apply(&entry, &mut Vec::new(), &mut Watches::new());
-                entry.digest = Some(TxnDigest {
-                    version: DIGEST_VERSION,
-                    tree_digest: self.database.digest(),
-                });
+                let digest =
+                    TxnDigest { version: DIGEST_VERSION, tree_digest: self.database.digest() };
+                entry.digest = (fate != Fate::WithoutDigest).then_some(digest);
             }
             if fate != Fate::Missed {
                 self.log.append(zxid, &entry.to_vec()).unwrap();
@@ -231,6 +232,14 @@ fn a_wrong_digest_is_restored_only_on_request() {
     disk.write(1, 5..=5, Fate::Logged);
     disk.refuses("old", "latest", "leader's after 0x100000003");
     assert_eq!(disk.restore("old", "latest --ignore-digest").0, 5);
+}
+
+#[test]
+fn a_drill_does_not_pass_for_writes_without_a_digest() {
+    let mut disk = Disk::new();
+    disk.write(1, 4..=5, Fate::WithoutDigest);
+    let [_, url] = disk.sources();
+    fails(disk.path(), &format!("archive drill {url}"), "digest.enabled");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::backup::archiver::{
 };
 use crate::backup::bucket::{Bucket, EXPIRES, back_up, copy_disk};
 use crate::backup::restore::{configure, exits, fails, succeeds};
-use harness::{PATIENCE, wait_until};
+use harness::{Ensemble, PATIENCE, wait_until};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs;
@@ -47,6 +47,87 @@ fn a_copy_of_the_disks_is_a_branch_that_restores_whole_and_expires_only_after_a_
         assert!(bucket.run("verify", 0).contains("no damage"));
         assert_eq!(bucket.restored("--at latest", 0), ["common", "later", "original"]);
     }
+}
+
+/// An ensemble that has `/common`, and its copy, which also has `/copy`.
+fn original_and_copy(bucket: &Bucket, config: &str) -> [Ensemble; 2] {
+    let original = bucket.start("S", config);
+    create_archived(&original.members[0], "/common");
+    let mut copy = bucket.configure("S", config);
+    copy_disk(&original.members[0], &copy.members[0]);
+    copy.start_all().unwrap();
+    create_archived(&copy.members[0], "/copy");
+    [original, copy]
+}
+
+#[test]
+fn a_time_after_a_fork_is_refused_though_both_branches_have_a_later_snapshot() {
+    let bucket = Bucket::new();
+    let [original, copy] = original_and_copy(&bucket, "");
+    let time = jiff::Timestamp::now();
+    back_up(&original.members[0], "scheduled_1");
+    create_archived(&copy.members[0], "/later");
+    create_archived(&original.members[0], "/original");
+    assert!(bucket.run(&format!("restore --at {time} --data-dir new"), 1).contains("--branch"));
+}
+
+#[test]
+fn a_fork_is_no_failed_drill_and_an_abandoned_ensemble_that_runs_is_reported() {
+    let bucket = Bucket::new();
+    let [original, _copy] = original_and_copy(&bucket, "");
+    let member = &original.members[0];
+    create_archived(member, "/original");
+    assert!(bucket.run("drill", 1).contains("--branch"));
+
+    let is_original = |id: &String| {
+        bucket.restored(&format!("--at latest --branch {id}"), 0) == ["common", "original"]
+    };
+    let id = bucket.branches().into_iter().find(is_original).unwrap();
+    bucket.run(&format!("choose --branch {id}"), 0);
+    back_up(member, "scheduled_1");
+    let status = wait_for_status(member, |status| status["expiryError"].is_string());
+    assert!(status["expiryError"].to_string().contains("still uploads"), "{status}");
+    assert_eq!(status["drillError"], json!(null));
+}
+
+#[test]
+fn a_rebuild_gets_the_credentials_of_the_chosen_branch() {
+    let bucket = Bucket::new();
+    let [original, copy] = original_and_copy(&bucket, "archive.sealedFile=DIR/sealed\n");
+    for (ensemble, name) in [(&copy, "copy"), (&original, "original")] {
+        let records = bucket.count("records");
+        fs::write(ensemble.members[0].dir.join("sealed"), name).unwrap();
+        create_archived(&ensemble.members[0], &format!("/of-{name}"));
+        create_archived(&ensemble.members[0], &format!("/of-{name}/next"));
+        assert!(bucket.count("records") > records);
+    }
+    let location = zk_archive::Location { url: bucket.url(), ..Default::default() };
+    let dir = harness::scratch().unwrap();
+    let survey = zk_archive::Survey::take(&location).unwrap();
+    for id in bucket.branches() {
+        assert!(survey.branch(&id).unwrap().restore_credentials(dir.path()).unwrap());
+        let sealed = fs::read_to_string(dir.path().join("restored-credentials")).unwrap();
+        assert!(
+            bucket
+                .restored(&format!("--at latest --branch {id}"), 0)
+                .contains(&format!("of-{sealed}"))
+        );
+    }
+}
+
+#[test]
+fn unreadable_credentials_are_reported_and_begin_no_new_writer() {
+    let bucket = Bucket::new();
+    let ensemble = bucket.start("S", "archive.sealedFile=DIR/sealed\n");
+    let member = &ensemble.members[0];
+    create_archived(member, "/a");
+    fs::create_dir(member.dir.join("sealed")).unwrap();
+    wait_for_status(member, |status| status["error"].to_string().contains("sealed"));
+    for path in ["/b", "/c"] {
+        let zxid = create(member, path);
+        wait_for_status(member, |status| zxid_of(&status["restorable"]["until"]) == Some(zxid));
+    }
+    assert_eq!(member.log().matches("archiving the log").count(), 1);
 }
 
 #[test]
@@ -126,7 +207,12 @@ fn members_that_stop_one_after_the_other_archive_each_acknowledged_write() {
     create(&ensemble.members[2], "/b");
     // The last member stops without a quorum.
     ensemble.members[1].kill();
-    wait_for_status(&ensemble.members[2], |status| status["error"].is_object());
+    let is_alone = || {
+        ensemble.members[2]
+            .admin_page("/member")
+            .is_some_and(|page| page.json()["serving"] == false)
+    };
+    wait_until("the loss of the quorum", PATIENCE, is_alone).unwrap();
     ensemble.members[2].stop().unwrap();
     assert_eq!(bucket.restored("--at latest", 0), ["a", "b"]);
 }

@@ -82,6 +82,7 @@ fn only_a_choice_begins_an_unencrypted_archive_and_it_continues_without() {
 }
 
 #[test]
+#[ignore = "compresses 300 MB at a low priority: cargo xtask test full"]
 fn archiving_and_verifying_300_large_writes_stay_within_the_budget() {
     const BUDGET_BYTES: u64 = 48 << 20;
     let mut value = vec![0; 1_000_000];

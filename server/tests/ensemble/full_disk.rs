@@ -48,7 +48,9 @@ impl SmallDisk {
     fn new(mount_point: PathBuf, bytes: u64) -> Self {
         let mut holder = Command::new("unshare")
             .args(["--mount", "--propagation", "private", "sh", "-c"])
-            .arg("mount -t tmpfs -o size=$1 tmpfs \"$2\" && echo mounted && exec sleep 600")
+            .arg(
+                "mount -t tmpfs -o size=$1,mode=755 tmpfs \"$2\" && echo mounted && exec sleep 600",
+            )
             .args(["sh", &bytes.to_string()])
             .arg(&mount_point)
             .stdin(Stdio::null())

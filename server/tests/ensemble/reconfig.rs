@@ -85,19 +85,19 @@ async fn an_ensemble_grows_from_one_to_five_and_shrinks_to_one_under_load_and_lo
     ensemble.wait_until_all_serve().unwrap();
     let writer = start_writer(&ensemble);
     let servers = ensemble.connect_string();
-    for index in 1..5 {
-        ensemble.members[index].start().unwrap();
-        let joining = [server_line(&ensemble.members[index], "participant")];
+    for (index, member) in ensemble.members.iter_mut().enumerate().skip(1) {
+        member.start().unwrap();
+        let joining = [server_line(member, "participant")];
         let config = reconfigure(&servers, &joining, &[]).await;
         assert_eq!(count_voters(&config), index + 1, "{config}");
         writer.wait_for_writes(5).unwrap();
     }
     ensemble.wait_until_all_serve().unwrap();
-    for index in 0..4 {
-        let leaving = [ensemble.members[index].id.to_string()];
+    for (index, member) in ensemble.members[..4].iter_mut().enumerate() {
+        let leaving = [member.id.to_string()];
         let config = reconfigure(&servers, &[], &leaving).await;
         assert_eq!(count_voters(&config), 4 - index, "{config}");
-        let status = ensemble.members[index].terminate().unwrap();
+        let status = member.terminate().unwrap();
         assert_eq!(status.code(), Some(0));
         writer.wait_for_writes(5).unwrap();
     }

@@ -174,7 +174,7 @@ fn client(protocol: Protocol, holder: Option<&PemIdentity>) -> ClientConfig {
         CertificateDer::pem_slice_iter(holder.chain.as_bytes()).collect();
     let key = PrivateKeyDer::from_pem_slice(holder.key.as_bytes()).unwrap();
     // rustls's own check of key and certificate refuses version 1.
-    let key = ring::sign::any_supported_type(&key).unwrap();
+    let key = crate::cryptography().key_provider.load_private_key(key).unwrap();
     let certified = rustls::sign::CertifiedKey::new(chain.unwrap(), key);
     builder.with_client_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(certified)))
 }
@@ -363,8 +363,10 @@ async fn certificates_of_version_1_are_checked_too() {
     let subject = Some("CN=server,O=golden".to_owned());
     assert_eq!(connect_with_each_protocol(&server, Some(&old)).await, Ok(subject));
     // Refused with a key that is not the certificate's.
-    let thief =
-        PemIdentity { key: KeyPair::generate().unwrap().serialize_pem(), chain: old.chain.clone() };
+    let thief = PemIdentity {
+        key: KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem(),
+        chain: old.chain.clone(),
+    };
     for protocol in BOTH {
         let error = connect(&server, client(protocol, Some(&thief))).await.unwrap_err();
         assert!(error.contains("BadSignature"), "{error}");

@@ -35,7 +35,6 @@ enum Plugin {
 }
 
 /// Runs the command line of this process.
-#[must_use]
 pub fn main() -> ExitCode {
     let program = env::args_os().next().unwrap_or_default();
     let result = if Path::new(&program).ends_with(COMPLETION_NAME) {

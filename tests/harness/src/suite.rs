@@ -16,7 +16,6 @@ pub fn is_requested(arguments: &Arguments) -> bool {
 }
 
 /// Runs the trials like tests with `#[ignore]`. `needs` is the reason, such as `Java`.
-#[must_use]
 pub fn run(arguments: &Arguments, needs: &str, trials: Vec<Trial>) -> ExitCode {
     if !arguments.list && !is_requested(arguments) {
         println!("\nthese tests need {needs}: cargo xtask test");

@@ -695,7 +695,8 @@ impl State {
         match command {
             ArchiveCommand::Start => {
                 *report = json!({"active": true, "lagSeconds": 0.0, "backups": [],
-                    "restorable": {"from": first, "until": first}, "newestSnapshot": first});
+                    "restorable": {"from": first, "until": first}, "newestSnapshot": first,
+ "namedBackups": []});
             }
             ArchiveCommand::Stop => *report = json!({"active": false}),
             ArchiveCommand::Backup(name) => {

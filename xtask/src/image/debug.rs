@@ -59,7 +59,7 @@ fn files(project: &Project, program: &Path, name: &str) -> Result<Vec<Entry>> {
 }
 
 /// The libraries that a program loads, also for resolving names.
-pub(super) fn libraries(program: &Path) -> Result<BTreeSet<PathBuf>> {
+pub(crate) fn libraries(program: &Path) -> Result<BTreeSet<PathBuf>> {
     let ldd = command::output(Command::new("ldd").arg(program))?;
     let paths = ldd.split_whitespace().filter(|word| word.starts_with('/'));
     let mut libraries: BTreeSet<_> = paths.map(PathBuf::from).collect();
@@ -70,10 +70,12 @@ pub(super) fn libraries(program: &Path) -> Result<BTreeSet<PathBuf>> {
     Ok(libraries)
 }
 
-/// The libraries at their paths on this machine, and the resolver's configuration.
+/// The libraries at their paths on this machine, and the configuration of the loader and the resolver.
 pub(super) fn library_entries(libraries: BTreeSet<PathBuf>) -> Result<Vec<Entry>> {
     let mut entries = vec![Entry::document("etc/nsswitch.conf", b"hosts: files dns\n".into())];
-    for library in libraries {
+    // A compiler's own libgcc may be in a directory that only the cache names.
+    let cache = Some(PathBuf::from("/etc/ld.so.cache")).filter(|cache| cache.exists());
+    for library in libraries.into_iter().chain(cache) {
         let path = library.strip_prefix("/")?.to_string_lossy();
         entries.push(Entry::program(&path, fs::read(&library)?));
     }

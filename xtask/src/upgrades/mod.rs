@@ -69,6 +69,10 @@ impl Release {
             let mut image = std::process::Command::new(built.join("xtask"));
             image.args(["image", "--programs"]).arg(&built);
             image.env("CARGO_MANIFEST_DIR", release.root.join("xtask"));
+            // Its images find only the libraries that are beside libc.
+            let libraries = crate::image::debug::libraries(&built.join("zabra"))?;
+            let libc = libraries.iter().find(|path| path.ends_with("libc.so.6"));
+            image.envs(libc.and_then(|libc| Some(("LD_LIBRARY_PATH", libc.parent()?))));
             command::run_logged(image.env("CARGO_TARGET_DIR", &release.target), &log)?;
 
             // The rest of the build directory takes gigabytes.

@@ -106,10 +106,6 @@ impl Branch {
         self.parts.get(&run).is_some_and(|cut| zxid <= *cut)
     }
 
-    pub(crate) fn has_part_of(&self, run: usize) -> bool {
-        self.parts.contains_key(&run)
-    }
-
     pub(crate) fn contains(&self, run: usize, object: &Object) -> bool {
         match object.kind {
             Kind::Heartbeat => self.whole.contains(&run),
@@ -206,10 +202,10 @@ impl Sorter<'_> {
 
         if let Some(next) = branch.next_after(runs, end.zxid) {
             // Where the histories meet, only a heartbeat can say that this one has stayed behind.
-            let is_heartbeat =
-                runs[index].objects.last().is_some_and(|last| last.kind == Kind::Heartbeat);
-            let stays_behind = (is_heartbeat || !meets)
-                && end.time.0 > next.time.0.saturating_add(CLOCK_MARGIN_MS);
+            let mut signs = runs[index].reaching(end.zxid).iter();
+            let last_sign = signs.rfind(|object| !meets || object.kind == Kind::Heartbeat);
+            let stays_behind = last_sign
+                .is_some_and(|sign| sign.time.0 > next.time.0.saturating_add(CLOCK_MARGIN_MS));
             if stays_behind || !(meets || self.evidence.may_continue(&runs[index], next.writer)) {
                 return Ok(());
             }

@@ -100,6 +100,17 @@ fn an_idle_ensemble_that_lives_beside_its_copy_is_a_branch() {
 }
 
 #[test]
+fn a_later_snapshot_does_not_hide_that_an_idle_ensemble_lives() {
+    let mut world = World::new(&[5]);
+    let at =
+        |kind, minute| Object { time: WallMs(minute * MINUTE_MS), ..world.object(kind, 0, 5, 5) };
+    let idle = [at(Kind::Heartbeat, 60), at(Kind::Snapshot, 61)];
+    world.write(0, &[1, 5], &idle);
+    world.write(1, &[5, 8], &[]);
+    assert_eq!(world.branches().len(), 2);
+}
+
+#[test]
 fn a_rebuild_continues_its_predecessor_and_contradicts_later_writes_of_that() {
     let mut world = World::new(&[5]);
     world.start(0, &[1, 5]);

@@ -139,7 +139,7 @@ impl Drill {
         let started = Instant::now();
         let survey = self.place.survey()?;
         let result =
-            self.branch.at(&survey, Moment::Latest).and_then(|archive| Ok(archive.drill(started)?));
+            self.branch.at(&survey, Moment::Latest)?.drill(started).map_err(PrintError::from);
         let recorded = match self.no_record {
             true => Ok(()),
             false => survey.record_drill(result.as_ref().map_err(ToString::to_string)),

@@ -291,9 +291,7 @@ fn a_log_that_ends_before_the_watermark_is_damaged_even_if_its_end_is_intact() {
     accept_loss_after(data_dir, Zxid(5)).unwrap();
     assert!(start(&member).unwrap().damage.is_some());
     accept_loss_after(data_dir, Zxid::ZERO).unwrap();
-    fs::write(member.path("archive-id"), "history").unwrap();
     assert!(start(&member).unwrap().damage.is_none());
-    assert!(!member.path("archive-id").exists());
 }
 
 #[test]

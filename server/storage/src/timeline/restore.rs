@@ -211,13 +211,19 @@ pub fn rehearse(source: &dyn Source) -> Result<Rehearsal, RestoreError> {
 
     let unproved = |problem: &str| RestoreError::Unproved(problem.to_owned());
     first_warning.get().map_or(Ok(()), |warning| Err(unproved(warning)))?;
-    let compared_at =
-        last_match.ok_or_else(|| unproved("the ensemble has recorded no digest that matches"))?;
+    // A failed request may have no digest, but it changes no node.
+    let Some((compared_at, _)) = last_match.filter(|(_, digest)| *digest == database.digest())
+    else {
+        return Err(unproved("its last writes have no digest to compare; check digest.enabled"));
+    };
     if database.tree.digest_recomputed() != database.digest() {
         return Err(unproved("its nodes do not add up to its digest"));
     }
     Ok(Rehearsal { position, compared_at, nodes: database.tree.node_count() })
 }
+
+/// A zxid at which the tree had the ensemble's digest, and that digest.
+type Match = (Zxid, i64);
 
 struct Restore<'a> {
     source: &'a dyn Source,
@@ -229,7 +235,7 @@ struct Restore<'a> {
 impl Restore<'_> {
     /// The database at `moment`, from the newest snapshot that can be used, and the last zxid at which
     /// its digest matched.
-    fn rebuild(&self, moment: Moment) -> Result<(Database, Position, Option<Zxid>), RestoreError> {
+    fn rebuild(&self, moment: Moment) -> Result<(Database, Position, Option<Match>), RestoreError> {
         let mut unusable = None;
         for base in bases(self.source, moment)? {
             let mut loaded = match self.load(&base) {
@@ -288,9 +294,9 @@ impl Restore<'_> {
         loaded: &mut LoadedSnapshot,
         base: &Snapshot,
         moment: Moment,
-    ) -> Result<(Position, Option<Zxid>), RestoreError> {
+    ) -> Result<(Position, Option<Match>), RestoreError> {
         let (mut last, mut matched) = (base.position(), loaded.digest_matches());
-        let mut last_match = matched.then_some(last.zxid);
+        let mut last_match = matched.then(|| (last.zxid, loaded.database.digest()));
         let (mut fired, mut watches) = (Vec::new(), Watches::new());
         let transactions = transactions_until(self.source, base, moment)?;
         for transaction in self.show("applying transactions", last.time, moment, transactions) {
@@ -298,14 +304,17 @@ impl Restore<'_> {
             let applied = loaded.database.apply(&transaction.decode()?, &mut fired, &mut watches);
             match applied.digest {
                 DigestCheck::NotCompared => {}
-                DigestCheck::Match => (matched, last_match) = (true, Some(transaction.zxid)),
+                DigestCheck::Match => {
+                    (matched, last_match) =
+                        (true, Some((transaction.zxid, loaded.database.digest())))
+                }
                 DigestCheck::Mismatch { .. } => matched = false,
             }
             last = transaction.position();
         }
         if !matched
             && !self.settings.ignores_digest
-            && let Some(zxid) = last_match
+            && let Some((zxid, _)) = last_match
         {
             return Err(RestoreError::WrongDigest(zxid));
         }

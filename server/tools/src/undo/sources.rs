@@ -63,7 +63,11 @@ impl Sources {
                 Ok(page) => {
                     match &page.archive {
                         // Only a member that writes the archive knows which branch is its own.
-                        Some(status) if status.restorable.is_some() => {
+                        // Without a quorum, it may not have begun.
+                        Some(status)
+                            if status.restorable.is_some()
+                                || (status.active && !has_quorum && archive.is_none()) =>
+                        {
                             archive = Some(member.clone());
                         }
                         Some(status) => archive_error = status.error.clone().or(archive_error),

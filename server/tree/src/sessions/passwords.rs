@@ -353,11 +353,11 @@ pub fn apache_password(session: SessionId) -> Password {
     const MASK: i64 = (1 << 48) - 1;
     let mut seed = ((session.0 ^ SUPER_SECRET) ^ MULTIPLIER) & MASK;
     let mut bytes = [0; 16];
-    for chunk in bytes.chunks_exact_mut(4) {
+    for chunk in bytes.as_chunks_mut().0 {
         seed = seed.wrapping_mul(MULTIPLIER).wrapping_add(0xB) & MASK;
         // nextInt() is the upper 32 of the 48 bits; nextBytes() takes its bytes from the low end.
         let next = (seed >> 16) as u32;
-        chunk.copy_from_slice(&next.to_le_bytes());
+        *chunk = next.to_le_bytes();
     }
     bytes
 }

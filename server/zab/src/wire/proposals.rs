@@ -60,7 +60,10 @@ impl BatchEncoder {
             Bytes::copy_from_slice(self.buffer.as_slice())
         };
         self.buffer.truncate(0);
-        Batch::new(self.first, buffer, self.ranges.drain(..).collect())
+        // A copy has no spare capacity, and the next batch need not grow.
+        let ranges = self.ranges.clone();
+        self.ranges.clear();
+        Batch::new(self.first, buffer, ranges)
     }
 }
 

@@ -91,7 +91,7 @@ fn cluster(name: &str, field: &str, value: Value) -> Value {
     manifest(name, &spec)
 }
 
-fn start_s3(suite: &Suite, secret: &str) -> Outcome<Background> {
+pub(super) fn start_s3(suite: &Suite, secret: &str) -> Outcome<Background> {
     let root = suite.directory().join("s3");
     fs::create_dir_all(root.join("backups")).map_err(|error| error.to_string())?;
     let mut command = suite.environment.command(suite.environment.s3_server.as_ref()?);
@@ -111,7 +111,7 @@ pub(super) fn host_address(kube: &Kube) -> Outcome<IpAddr> {
     address.and_then(|text| text.parse().ok()).ok_or("the API server has no address".to_owned())
 }
 
-fn archive(kube: &Kube) -> Outcome<Value> {
+pub(super) fn archive(kube: &Kube) -> Outcome<Value> {
     let address = host_address(kube)?;
     Ok(json!({
         "url": format!("s3://backups/{NAME}"),
@@ -121,7 +121,7 @@ fn archive(kube: &Kube) -> Outcome<Value> {
     }))
 }
 
-fn apply_secrets(kube: &Kube, s3_secret: &str) -> Outcome {
+pub(super) fn apply_secrets(kube: &Kube, s3_secret: &str) -> Outcome {
     let s3 = json!({"AWS_ACCESS_KEY_ID": "zookeeper", "AWS_SECRET_ACCESS_KEY": s3_secret});
     let key = json!({"key": "a key for tests with more than 32 bytes"});
     for (name, data) in [("s3", s3), ("archive-key", key)] {

@@ -5,7 +5,8 @@ use crate::connection::{expect, open, sync_and_find};
 use harness::wire::{code, create_mode::PERSISTENT_SEQUENTIAL};
 use harness::{Ensemble, Outcome, Server};
 
-const CONFIG: &str = "jute.maxbuffer=8388608\n";
+/// With a delay of -1, a member that is down always counts as Apache's.
+const CONFIG: &str = "jute.maxbuffer=8388608\nkeyedPasswordsDelayMs=3600000\n";
 
 pub(super) fn cases() -> Vec<Case> {
     [

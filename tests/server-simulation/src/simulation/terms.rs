@@ -130,9 +130,9 @@ impl Term {
         }
 
         let mut joined_at = Vec::new();
-        for voter in 0..plan.voters {
+        for (voter, member) in ensemble.members[..plan.voters].iter().enumerate() {
             let first_reply = self.first_replies.get(&voter).copied();
-            let starts = ensemble.members[voter].starts.iter();
+            let starts = member.starts.iter();
             let started_at = *starts.rev().find(|at| **at < first_reply.unwrap_or(between.end))?;
             let has_served = earlier
                 .iter()

@@ -41,7 +41,7 @@ replace! {
         let parts = slice::from_raw_parts(parts, count as usize).iter();
         let parts = parts.map(|part| slice::from_raw_parts(part.iov_base.cast(), part.iov_len));
         let bytes: Vec<u8> = parts.collect::<Vec<_>>().concat();
-        Ok(write(fd, bytes.as_ptr(), bytes.len()))
+        Ok(write(fd, bytes.as_ptr().cast(), bytes.len()))
     }
 
     fn close(fd: Fd) -> c_int {
