@@ -94,7 +94,7 @@ fn share(suite: &Suite, [one, other, stranger]: &[Kube; 3]) -> Outcome {
         request(other, "get", "/public", "NoAuthError")
     })?;
     let anonymous = connect(suite, &format!("{service}{root}/public"), &[])?;
-    ensure(anonymous == "refused NoAuthError", || anonymous)?;
+    ensure(anonymous == "refused SessionClosedRequireSaslError", || anonymous)?;
 
     let grantee = format!("{}.{USER}", other.namespace);
     user["spec"]["grants"] = json!([{"user": grantee, "path": "/public"}]);
