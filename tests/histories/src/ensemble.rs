@@ -1,7 +1,8 @@
 //! Ensembles whose members run in network namespaces.
 
 use crate::environment::Environment;
-use crate::network::{Host, Network, Partition};
+use crate::network::{CLIENTS, Host, Network, Partition};
+use crate::relay::relay;
 use harness::{Outcome, PATIENCE, Server, scratch, wait_for};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -114,6 +115,31 @@ impl Ensemble {
         fs::write(&temp, delay.as_millis().to_string())
             .and_then(|()| fs::rename(&temp, &file))
             .map_err(|error| format!("{}: {error}", file.display()))
+    }
+
+    /// Restarts all members with `delay` in each direction between them. Their connections then pass a
+    /// proxy on the clients' host.
+    pub fn restart_at_distance(&mut self, delay: Duration) -> Outcome {
+        for (listener, target) in self.network.intercept_members()? {
+            std::thread::spawn(move || relay(&listener, target, delay));
+        }
+        self.restart_with(&format!(
+            "quorum.allowedAddresses={}\n",
+            self.network.address_of(CLIENTS)
+        ))
+    }
+
+    /// Kills all members, adds `lines` to their zoo.cfg, and waits until they serve again.
+    pub fn restart_with(&mut self, lines: &str) -> Outcome {
+        for member in &mut self.members {
+            member.kill();
+            let path = member.dir.join("zoo.cfg.original");
+            fs::read_to_string(&path)
+                .and_then(|config| fs::write(&path, config + lines))
+                .map_err(|error| format!("{}: {error}", path.display()))?;
+        }
+        self.start_all()?;
+        self.wait_until_all_serve()
     }
 
     /// Changes a member's address, but no hosts file: a name server, too, returns stale addresses

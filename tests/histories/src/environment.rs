@@ -22,6 +22,9 @@ pub const ELECTION_SECONDS: &str = "HISTORIES_ELECTION_SECONDS";
 /// The variable of [`Environment::bad_day_runs`].
 pub const BAD_DAYS: &str = "HISTORIES_BAD_DAYS";
 
+/// The variable with the seeds of generated days, such as `0..78`. If set, these days replace the tests.
+pub const SEARCH: &str = "HISTORIES_SEARCH";
+
 /// The settings.
 #[derive(Clone, Debug)]
 pub struct Environment {
@@ -80,7 +83,10 @@ impl Environment {
     /// The members' snapCount: small, so that faults hit many snapshots, but larger in long runs,
     /// whose snapshots would fill the memory. Measurements use the default.
     pub fn snap_count(&self) -> u32 {
-        if self.election_count_length.is_some() || self.bad_day_runs.is_some() {
+        if self.election_count_length.is_some()
+            || self.bad_day_runs.is_some()
+            || variable(SEARCH).is_some()
+        {
             100_000
         } else if self.length <= Duration::from_secs(60) {
             500
@@ -88,6 +94,20 @@ impl Environment {
             10_000
         }
     }
+}
+
+/// The seeds of [`SEARCH`]: numbers and ranges, with commas between them.
+pub fn search_seeds() -> Outcome<Vec<u64>> {
+    let mut seeds = Vec::new();
+    for part in variable(SEARCH).iter().flat_map(|list| list.split(',')) {
+        let parse =
+            |text: &str| text.parse::<u64>().map_err(|error| format!("{SEARCH}: {part}: {error}"));
+        match part.split_once("..") {
+            Some((first, end)) => seeds.extend(parse(first)?..parse(end)?),
+            None => seeds.push(parse(part)?),
+        }
+    }
+    Ok(seeds)
 }
 
 fn variable(name: &str) -> Option<String> {

@@ -13,4 +13,5 @@ pub mod history;
 pub mod nemesis;
 pub mod network;
 pub mod reconfigurer;
+mod relay;
 pub mod workload;

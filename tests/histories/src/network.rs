@@ -77,7 +77,7 @@ impl Network {
         Ok(network)
     }
 
-    fn address_of(&self, host: Host) -> Ipv4Addr {
+    pub(crate) fn address_of(&self, host: Host) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, self.number, host.0)
     }
 
@@ -197,13 +197,14 @@ impl Network {
     }
 
     /// Acts like Docker's proxy for published ports: election connections come from a gateway, and
-    /// connections to that gateway reach the member itself.
-    pub fn hide_source_addresses(&self) -> Outcome {
+    /// connections to that gateway reach the member itself. Returns the gateway.
+    pub fn hide_source_addresses(&self) -> Outcome<Ipv4Addr> {
         let gateway = self.address_of(GATEWAY);
         self.filter_members(&format!(
             "*nat\n-A INPUT -i eth0 -p tcp --dport 3888 -j SNAT --to-source {gateway}\n\
              -A OUTPUT -d {gateway} -p tcp -j DNAT --to-destination OWN\nCOMMIT\n"
-        ))
+        ))?;
+        Ok(gateway)
     }
 
     /// Redirects new connections between members to listeners of this process. Returns each listener

@@ -9,14 +9,15 @@
 //! - `HISTORIES_LOG_LEVEL`: the `--log-level` of the members;
 //! - `HISTORIES_ELECTION_SECONDS`: runs no tests, and counts elections for this long;
 //! - `HISTORIES_BAD_DAYS`: runs no tests, and measures each bad day this many times;
+//! - `HISTORIES_SEARCH`: runs no tests, and compares the generated days with these seeds;
 //! - `ZOOKEEPER_CLASSPATH`: Apache ZooKeeper's jars, with which only ensembles of both servers run.
 
 mod cases;
 
 use cases::Case;
-use cases::bad_days::{self, BadDay};
+use cases::bad_days::{self, BadDay, GeneratedDay};
 use harness::{Outcome, suite};
-use histories::environment::{BAD_DAYS, ELECTION_SECONDS, Environment};
+use histories::environment::{BAD_DAYS, ELECTION_SECONDS, Environment, search_seeds};
 use histories::network;
 use libtest_mimic::{Arguments, Failed, Trial};
 use std::process::ExitCode;
@@ -42,8 +43,20 @@ fn main() -> ExitCode {
     let of_case = |case: &'static Case| trial(suite::long_name(case.name), Box::new(case.run));
     let of_day = |day: &BadDay, run| trial(suite::long_name(&format!("bad_day_{}", day.name)), run);
 
+    let seeds = match search_seeds() {
+        Ok(seeds) => seeds,
+        Err(error) => {
+            eprintln!("error: {error}");
+            return ExitCode::FAILURE;
+        }
+    };
+
     let mut trials = Vec::new();
-    if std::env::var_os(ELECTION_SECONDS).is_some() {
+    if !seeds.is_empty() {
+        trials.extend(seeds.into_iter().map(GeneratedDay::new).map(|day| {
+            trial(suite::long_name(&day.name()), Box::new(move |read| day.compare(read)))
+        }));
+    } else if std::env::var_os(ELECTION_SECONDS).is_some() {
         trials.extend(cases::elections::ALL.iter().map(of_case));
     } else if std::env::var_os(BAD_DAYS).is_some() {
         trials.extend(

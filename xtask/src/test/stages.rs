@@ -313,7 +313,10 @@ impl Session<'_> {
         ])?;
         let checker = simulate::build_checker(self.project, self.progress, "histories", log)?;
         // With a class path, it runs the cases with Apache's servers instead.
-        let mut tests = match env::var_os("HISTORIES_MIXED").or(env::var_os("HISTORIES_BAD_DAYS")) {
+        let mut tests = match ["HISTORIES_MIXED", "HISTORIES_BAD_DAYS", "HISTORIES_SEARCH"]
+            .into_iter()
+            .find_map(env::var_os)
+        {
             Some(_) => self.java_tests(HISTORIES)?,
             None => self.ignored_tests(HISTORIES)?,
         };

@@ -64,11 +64,9 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
 /// All members start behind proxies, and then lose their leader.
 pub(crate) fn behind_proxies(environment: &Environment) -> Outcome<String> {
     let mut ensemble = Ensemble::start(environment, "SSS")?;
-    ensemble.members.iter_mut().for_each(Server::kill);
-    ensemble.network.hide_source_addresses()?;
-    ensemble.start_all()?;
+    let proxy = ensemble.network.hide_source_addresses()?;
     ensemble
-        .wait_until_all_serve()
+        .restart_with(&format!("quorum.allowedAddresses={proxy}\n"))
         .and_then(|()| fail_over(&mut ensemble))
         .map_err(|error| format!("{error}\n{}", ensemble.explain("proxies")))
 }
@@ -81,8 +79,19 @@ pub(crate) fn behind_firewalls(environment: &Environment) -> Outcome<String> {
 }
 
 /// A partition outlasts the election connections, and heals while no name resolves to a member.
+/// Only members with a login or TLS trust a former address.
 pub(crate) fn without_dns(environment: &Environment) -> Outcome<String> {
-    let ensemble = Ensemble::start(environment, "SSS")?;
+    const JAAS: &str = r#"
+        QuorumServer { org.apache.zookeeper.server.auth.DigestLoginModule required user_member="test"; };
+        QuorumLearner { org.apache.zookeeper.server.auth.DigestLoginModule required username="member" password="test"; };"#;
+    let mut ensemble = Ensemble::start(environment, "SSS")?;
+    let jaas = ensemble.dir().join("jaas.conf");
+    std::fs::write(&jaas, JAAS).map_err(|error| error.to_string())?;
+    ensemble.restart_with(&format!(
+        "java.security.auth.login.config={}\nquorum.auth.enableSasl=true\n\
+         quorum.auth.learnerRequireSasl=true\nquorum.auth.serverRequireSasl=true\n",
+        jaas.display()
+    ))?;
     ensemble.write_wrong_hosts()?;
     ensemble.network.set_faults(&ensemble.partition(|_, _| true), 0)?;
     std::thread::sleep(LONG_PARTITION);

@@ -8,8 +8,8 @@ use harness::{Client, Connect, Context as _, Outcome, PATIENCE, Server, request,
 use histories::ensemble::{Ensemble, HUNG};
 use histories::environment::Environment;
 use std::fs;
-use std::io::{self, BufReader, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::io::{self, BufReader, Write};
+use std::net::SocketAddr;
 use std::sync::mpsc;
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
@@ -75,12 +75,7 @@ fn stalling_disks(environment: &Environment) -> Outcome<String> {
 
 fn distant_members(environment: &Environment) -> Outcome<String> {
     let mut ensemble = Ensemble::start_with_tick(environment, "SSSSS", TICK)?;
-    ensemble.members.iter_mut().for_each(Server::kill);
-    for (listener, target) in ensemble.network.intercept_members()? {
-        spawn(move || relay(&listener, target));
-    }
-    ensemble.start_all()?;
-    ensemble.wait_until_all_serve()?;
+    ensemble.restart_at_distance(DELAY)?;
     let (report, latencies) = measure(environment, &ensemble, LIGHT, |_| Ok(()))?;
     if latencies[0] < DELAY * 2 {
         Err(format!("a write was not delayed: {report}"))
@@ -180,34 +175,4 @@ fn write_until(
 /// Full load writes gigabytes of logs, and autopurge runs only every hour.
 fn purge(member: &Server) -> io::Result<()> {
     histories::nemesis::list_logs(&member.dir)?.iter().rev().skip(4).try_for_each(fs::remove_file)
-}
-
-/// A proxy that delays all bytes, because not every kernel has netem.
-fn relay(listener: &TcpListener, target: SocketAddr) -> io::Result<()> {
-    loop {
-        let (source, _) = listener.accept()?;
-        if let Ok(target) = TcpStream::connect(target) {
-            copy_delayed(source.try_clone()?, target.try_clone()?)?;
-            copy_delayed(target, source)?;
-        }
-    }
-}
-
-fn copy_delayed(mut from: TcpStream, mut to: TcpStream) -> io::Result<()> {
-    to.set_nodelay(true)?;
-    let (sender, chunks) = mpsc::channel();
-    spawn(move || {
-        let mut buffer = [0; 16 << 10];
-        while let Ok(count @ 1..) = from.read(&mut buffer)
-            && sender.send((Instant::now(), buffer[..count].to_vec())).is_ok()
-        {}
-    });
-    spawn(move || {
-        for (read_at, bytes) in chunks {
-            sleep(DELAY.saturating_sub(read_at.elapsed()));
-            to.write_all(&bytes)?;
-        }
-        to.shutdown(Shutdown::Both)
-    });
-    Ok(())
 }

@@ -11,13 +11,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant};
 
-const TICK: Duration = Duration::from_secs(2);
+pub(super) const TICK: Duration = Duration::from_secs(2);
 /// Of all sessions but those of a burst. It is the default of Hadoop's electors.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// A lock that is not free by then counts with this time.
 pub(super) const LOCK_PATIENCE: Duration = Duration::from_secs(60);
 const LOCK: &str = "/lock";
-const PAUSE: Duration = Duration::from_millis(100);
+pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
 /// What the applications have seen.
 #[derive(Clone, Copy, Default)]
@@ -39,8 +39,7 @@ pub(super) struct Day {
     writers: Vec<JoinHandle<Seen>>,
     readers: Vec<JoinHandle<Seen>>,
     idle: Vec<JoinHandle<Seen>>,
-    /// What the clients of a burst have seen.
-    burst: Seen,
+    burst: Vec<JoinHandle<Seen>>,
     /// Returns how long the lock has stayed.
     rival: Option<JoinHandle<Duration>>,
 }
@@ -48,7 +47,12 @@ pub(super) struct Day {
 impl Day {
     /// Starts the members of `layout`. Each gets one client that writes, one that reads, and an idle one.
     pub(super) fn start(environment: &Environment, layout: &str) -> Outcome<Self> {
-        let ensemble = Ensemble::start_with_tick(environment, layout, TICK)?;
+        Self::begin(Ensemble::start_with_tick(environment, layout, TICK)?, PAUSE)
+    }
+
+    /// The same for an ensemble that serves, with `pause` between a client's requests.
+    pub(super) fn begin(ensemble: Ensemble, pause: Duration) -> Outcome<Self> {
+        let members = 0..ensemble.members.len();
         let mut day = Day {
             leader: ensemble.leader()?,
             ensemble,
@@ -57,16 +61,16 @@ impl Day {
             writers: Vec::new(),
             readers: Vec::new(),
             idle: Vec::new(),
-            burst: Seen::default(),
+            burst: Vec::new(),
             rival: None,
         };
         // Java's first requests are slow.
-        (0..layout.len()).for_each(|member| day.client(member, TIMEOUT).write(10, 100));
+        members.clone().for_each(|member| day.client(member, TIMEOUT).write(10, 100));
 
-        for member in 0..layout.len() {
-            day.writers.push(day.client(member, TIMEOUT).keep_writing(PAUSE));
+        for member in members {
+            day.writers.push(day.client(member, TIMEOUT).keep_writing(pause));
             day.readers
-                .push(day.client(member, TIMEOUT).keep_reading(PAUSE, Arc::clone(&day.moves)));
+                .push(day.client(member, TIMEOUT).keep_reading(pause, Arc::clone(&day.moves)));
             day.idle.push(day.client(member, TIMEOUT).stay_idle());
         }
         sleep(TICK);
@@ -145,34 +149,29 @@ impl Day {
         self.moves.fetch_add(1, Relaxed);
     }
 
-    /// Each of `clients` sends `count` writes at once. Waits for at most `patience` until all have succeeded.
-    pub(super) fn send_burst(
-        &mut self,
-        clients: usize,
-        count: usize,
-        bytes: usize,
-        patience: Duration,
-    ) -> Outcome {
-        let members = self.ensemble.members.len();
-        let clients: Vec<_> =
-            (0..clients).map(|number| self.client(number % members, TIMEOUT * 3)).collect();
-        let send = |mut client: RetryingClient| {
+    /// Opens the sessions of a burst, at all members.
+    pub(super) fn connect_many(&self, count: usize) -> Vec<RetryingClient> {
+        let running = self.ensemble.running();
+        running.iter().cycle().take(count).map(|member| self.client(*member, TIMEOUT * 3)).collect()
+    }
+
+    /// Each of `clients` sends `count` writes at once.
+    pub(super) fn start_burst(&mut self, clients: Vec<RetryingClient>, count: usize, bytes: usize) {
+        self.burst.extend(clients.into_iter().map(|mut client| {
             spawn(move || {
                 client.write(bytes, count);
                 client.seen
             })
-        };
-        let (senders, started): (Vec<_>, _) =
-            (clients.into_iter().map(send).collect(), Instant::now());
+        }));
+    }
 
-        while senders.iter().any(|sender| !sender.is_finished()) && started.elapsed() < patience {
+    /// Waits for at most `patience` until all writes of the burst have succeeded.
+    pub(super) fn wait_for_burst(&self, patience: Duration) {
+        let started = Instant::now();
+        while self.burst.iter().any(|sender| !sender.is_finished()) && started.elapsed() < patience
+        {
             sleep(PAUSE);
         }
-        if started.elapsed() >= patience {
-            self.must_stop.store(true, Relaxed);
-        }
-        self.burst = join(senders)?;
-        Ok(())
     }
 
     /// Waits for the lock, and stops the clients. A request that still waits counts with its time so far.
@@ -181,7 +180,7 @@ impl Day {
         let lock_free_after = rival.map_err(|_| "the lock's rival has panicked")?;
         self.must_stop.store(true, Relaxed);
 
-        let writers = join(self.writers.drain(..))?.combine(self.burst);
+        let writers = join(self.writers.drain(..).chain(self.burst.drain(..)))?;
         let readers = join(self.readers.drain(..))?;
         let idle = join(self.idle.drain(..))?;
         let Seen { closed_connections, lost_sessions, .. } = writers.combine(readers).combine(idle);

@@ -5,6 +5,10 @@
 
 mod clients;
 mod day;
+mod generated;
+mod search;
+
+pub(crate) use generated::GeneratedDay;
 
 use day::{Day, LOCK_PATIENCE, Observed, TIMEOUT};
 use harness::Outcome;
@@ -167,7 +171,10 @@ fn network_stops(day: &mut Day) -> Outcome {
 fn burst_on_slow_links(day: &mut Day) -> Outcome {
     // The leader has 25 Mbit/s for each follower.
     day.ensemble.network.limit_bandwidth(50)?;
-    day.send_burst(100, 8, 60_000, seconds(90))
+    let clients = day.connect_many(100);
+    day.start_burst(clients, 8, 60_000);
+    day.wait_for_burst(seconds(90));
+    Ok(())
 }
 
 fn follower_is_reset(day: &mut Day) -> Outcome {
