@@ -5,7 +5,7 @@
 //! hangs, the others elect a leader as if that member had crashed.
 
 use std::collections::VecDeque;
-use zk_zab::Output;
+use zk_zab::{LeaderMessage, Output};
 
 /// Messages to other members that wait for files.
 #[derive(Default)]
@@ -32,7 +32,10 @@ impl DelayedMessages {
 
     /// Whether the output is a message that has to wait for files.
     pub(super) fn must_delay(&self, output: &Output) -> bool {
-        self.waits_for_file() && is_message(output)
+        // It promises nothing, and lets the followers' disks work at the same time as this one.
+        let proposes_epoch =
+            matches!(output, Output::ToLearner { message: LeaderMessage::Info { .. }, .. });
+        self.waits_for_file() && is_message(output) && !proposes_epoch
     }
 
     /// Queues a message until the files are durable. An election notification replaces the queued

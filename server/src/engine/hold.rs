@@ -153,6 +153,11 @@ impl Engine {
         if waited >= self.leader_timeout() && is_shut_out() {
             return Some("the other members or their leader refuse this member's connections");
         }
+        // This member can neither vote nor join, and others may well serve.
+        let disk_wait = self.disk.writing_since().map(|since| since.elapsed());
+        if disk_wait > Some(self.sessions.sync_limit() / 2) {
+            return Some("this member's disk is slow or hangs");
+        }
         if hold.deferred_bytes > DEFERRED_BYTES_MAX {
             return Some("this member has missed too many transactions");
         }

@@ -295,7 +295,6 @@ impl Engine {
         } else {
             info!(role = role.as_str(), "serving clients");
         }
-        self.slow_disk.reset();
         self.measurements.record_serving(role);
         self.status.write().serving_since = Instant::now();
         self.publish_status(true);
@@ -398,7 +397,6 @@ impl Engine {
     /// | the hold has lasted too long, or can't show the results of the writes | `hold` |
     /// | the tree must get transactions that no quorum has | `send_snapshot`, `begin_read_only_if_due` |
     /// | the tree is replaced | `drop_tree` |
-    /// | the disk is slow | `slow_disk` |
     /// | the server stops | `start_shutdown` |
     ///
     /// The assertions of [`super::invariants`] fail if the tree changes without it.
@@ -631,7 +629,6 @@ impl Engine {
         self.sessions.end_role();
         self.shortages.end_role();
         self.digests.end_role();
-        self.slow_disk.end_role();
         self.update_write_refusal();
     }
 }

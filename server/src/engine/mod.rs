@@ -30,7 +30,7 @@
 //! 5. `hold`: the clients' connections and their writes when the leader is lost. `drain`: when this
 //!    server stops.
 //! 6. `replace`: truncations, and snapshots that replace the tree.
-//! 7. `slow_disk`, `recovery` and `empty_disk`: a slow, full, damaged or empty disk.
+//! 7. `recovery` and `empty_disk`: a full, damaged or empty disk.
 //! 8. `digests`: a tree that differs from the other members'.
 //! 9. `unlisted`: an observer that the ensemble does not list.
 //!
@@ -68,7 +68,6 @@ mod run_loop;
 mod sessions;
 mod settings;
 mod shortages;
-mod slow_disk;
 mod standalone;
 mod start;
 mod status;

@@ -86,12 +86,10 @@ impl Engine {
             }
             Output::WriteAcceptedEpoch(epoch) => {
                 self.delayed_messages.add_pending_file();
-                self.slow_disk.begin_epoch();
                 self.disk.write_accepted_epoch(epoch)?;
             }
             Output::WriteCurrentEpoch(epoch) => {
                 self.delayed_messages.add_pending_file();
-                self.slow_disk.record_quorum();
                 self.disk.write_current_epoch(epoch)?;
             }
             Output::Truncate { to, reload } => self.truncate(to, reload)?,

@@ -15,7 +15,6 @@ use super::recovery::{FullDiskBackoff, WaitResult};
 use super::replace::TreeState;
 use super::sessions::{Revalidation, Sessions};
 use super::shortages::Shortages;
-use super::slow_disk::SlowDisk;
 use super::syncs::SyncOrigin;
 use super::unlisted::Unlisted;
 use super::writes::Writes;
@@ -59,7 +58,6 @@ pub(super) struct Engine {
     pub(super) config: watch::Sender<ServerConfig>,
     pub(super) config_changes: watch::Receiver<ServerConfig>,
     pub(super) full_disk_backoff: FullDiskBackoff,
-    pub(super) slow_disk: SlowDisk,
     pub(super) empty_disk_wait: Option<EmptyDiskWait>,
     pub(super) digests: Digests,
     /// `None` for a member of the ensemble.
@@ -168,8 +166,10 @@ impl Engine {
     /// Completes a batch of events: runs periodic work that is due, then sends, logs and applies
     /// the results.
     fn complete_batch(&mut self) -> Result<(), EngineError> {
+        if let Some(member) = self.mode.member_mut() {
+            member.zab.set_waits_for_file(self.delayed_messages.waits_for_file());
+        }
         self.step(Input::Tick)?;
-        self.react_to_slow_disk()?;
         self.give_up_hold_if_necessary();
         self.resume_if_fenced()?;
         self.begin_read_only_if_due()?;
@@ -530,7 +530,6 @@ impl Engine {
             Some(self.sessions.next_deadline(self.tracks_sessions(), self.may_propose())),
             self.containers.next_deadline(self.frontend.replica.applied()),
             self.mode.read_only_at(),
-            self.slow_disk_deadline(),
         ];
         others.into_iter().flatten().fold(consensus, Instant::min)
     }

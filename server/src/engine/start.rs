@@ -18,7 +18,6 @@ use super::recovery::FullDiskBackoff;
 use super::replace::TreeState;
 use super::sessions::Sessions;
 use super::shortages::Shortages;
-use super::slow_disk::SlowDisk;
 use super::standalone::Standalone;
 use super::unlisted::{EvidenceFile, Unlisted};
 use super::writes::Writes;
@@ -379,7 +378,6 @@ pub(super) async fn prepare(
         config: live_config,
         config_changes,
         full_disk_backoff: FullDiskBackoff::new(),
-        slow_disk: SlowDisk::default(),
         empty_disk_wait: None,
         digests: Digests::default(),
         unlisted: observation.map(|observation| Unlisted::new(config, observation)),

@@ -600,6 +600,25 @@ impl Election {
         }
     }
 
+    /// Sends a follower's vote to its leader, if voters look for a leader and could follow this member. Its
+    /// [`Reach::hears`] has only these.
+    pub(super) fn report_strays(
+        &self,
+        core: &Core,
+        now: NowMs,
+        leader: ServerId,
+        out: &mut Vec<Output>,
+    ) {
+        let hears = self.reachability.strays(core, now);
+        if hears.is_empty() || hears.contains(&leader) {
+            return;
+        }
+        let reach = Some(Reach { hears, ..self.reachability.own(core, now) });
+        let own = self.own_notification(core, now, PeerState::Following);
+        let notification = Box::new(Notification { reach, ..own });
+        out.push(Output::Notify { to: leader, notification });
+    }
+
     /// Sets the new leader's epoch in our vote: all members must report the same vote to late
     /// members (ZOOKEEPER-1732). Source: `QuorumPeer.java` updateElectionVote.
     pub(super) fn set_vote_epoch(&mut self, epoch: Epoch) {

@@ -103,8 +103,10 @@ struct Core {
     history: History,
     accepted_epoch: Epoch,
     current_epoch: Epoch,
-    /// This member has stepped down because its commits stalled, and has not led all voters since.
-    has_stalled: bool,
+    /// See [`Zab::set_waits_for_file`].
+    waits_for_file: bool,
+    /// This member has stepped down for a slow disk, and has neither followed nor led all voters since.
+    has_given_way: bool,
 }
 
 impl Core {
@@ -192,7 +194,8 @@ impl Zab {
             current_epoch: durable.current_epoch,
             history: History::new(durable, settings.recent_max, settings.recent_bytes_max),
             settings,
-            has_stalled: false,
+            waits_for_file: false,
+            has_given_way: false,
         };
         core.match_proposed_config_to_history(out);
         // After a crash, the epoch files may be behind the log. Java refuses to start from such a
@@ -338,6 +341,7 @@ impl Zab {
         };
         if serving {
             self.failed_leaderships = 0;
+            self.core.has_given_way &= matches!(self.phase, Phase::Leading(_));
             self.election.reachability.record_success();
             self.election.set_vote_epoch(self.core.current_epoch);
             self.core.clear_reported_config(out);
@@ -351,6 +355,11 @@ impl Zab {
     pub fn set_recent_bytes_max(&mut self, bytes: usize) {
         self.core.settings.recent_bytes_max = bytes;
         self.core.history.set_recent_bytes_max(bytes);
+    }
+
+    /// Sets whether this member's messages wait for an epoch file. The next [`Input::Tick`] acts on it.
+    pub fn set_waits_for_file(&mut self, waits: bool) {
+        self.core.waits_for_file = waits;
     }
 
     /// The latest time for the next [`Input::Tick`].
@@ -553,6 +562,30 @@ impl Zab {
             self.check_election(now, out);
         } else {
             self.election.answer(&self.core, now, state, from, &notification, out);
+            self.pass_on_strays(now, from, notification, out);
+        }
+    }
+
+    /// Lets a leader know of the voters that miss it, but could follow one of its followers.
+    fn pass_on_strays(
+        &mut self,
+        now: NowMs,
+        from: ServerId,
+        Notification { state, reach, .. }: Notification,
+        out: &mut Vec<Output>,
+    ) {
+        let core = &self.core;
+        if !self.election.reachability.applies(core) || !core.configs.is_voter(from) {
+            return;
+        }
+        match (&mut self.phase, state, reach) {
+            (Phase::Learning(learner), PeerState::Looking, _) if learner.is_serving() => {
+                self.election.report_strays(core, now, learner.leader(), out);
+            }
+            (Phase::Leading(leader), PeerState::Following, Some(reach)) => {
+                leader.record_strays(from, reach.hears, now.plus(reachability::recent_ms(core)));
+            }
+            _ => {}
         }
     }
 

@@ -134,7 +134,7 @@ impl Reachability {
 
     /// The members whose last notification is recent enough to count.
     fn recent(&self, core: &Core, now: NowMs) -> impl Iterator<Item = (ServerId, &Heard)> {
-        let timeout_ms = core.settings.leader_timeout_ms.max(RECENT_MS_MIN);
+        let timeout_ms = recent_ms(core);
         let recent = self.heard.iter().filter(move |(_, heard)| now <= heard.at.plus(timeout_ms));
         recent.map(|(id, heard)| (*id, heard))
     }
@@ -143,6 +143,15 @@ impl Reachability {
     pub(super) fn recent_peers(&self, core: &Core, now: NowMs) -> Vec<ServerId> {
         let of_zabra = self.recent(core, now).filter(|(_, heard)| heard.reach.is_some());
         of_zabra.map(|(id, _)| id).collect()
+    }
+
+    /// The members that look for a leader, and can follow this one.
+    pub(super) fn strays(&self, core: &Core, now: NowMs) -> BTreeSet<ServerId> {
+        let could_follow = |reach: &Reach| reach.can_follow.contains(&core.settings.me);
+        let strays = self.recent(core, now).filter(|(_, heard)| {
+            heard.state == PeerState::Looking && heard.reach.as_ref().is_some_and(could_follow)
+        });
+        strays.map(|(id, _)| id).collect()
     }
 
     /// What this member tells the others.
@@ -221,4 +230,9 @@ impl Reachability {
 
 fn own_history(core: &Core) -> (Epoch, Zxid) {
     (core.history_epoch(), core.history.end())
+}
+
+/// For how long a notification counts.
+pub(super) fn recent_ms(core: &Core) -> u64 {
+    core.settings.leader_timeout_ms.max(RECENT_MS_MIN)
 }

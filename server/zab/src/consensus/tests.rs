@@ -1109,23 +1109,55 @@ fn an_unlisted_observer_tells_the_members_nothing_that_they_could_adopt() {
 }
 
 impl Member {
-    /// Proposes a transaction that only the follower at `CONN` acknowledges, and lets time pass.
-    /// Returns after how many milliseconds this leader steps down, if it does before `syncLimit`.
-    fn stall(&mut self, proposal: Entry) -> Option<u64> {
-        let (start, zxid) = (self.now, proposal.zxid);
-        self.propose(proposal);
-        self.receive_from(CONN, ack(zxid));
+    /// Lets time pass, in which the follower `OTHER` reports that it hears `strays`. Returns after how many
+    /// milliseconds this leader steps down, if it does before `syncLimit`.
+    fn gives_way_after(&mut self, strays: &[ServerId]) -> Option<u64> {
+        let start = self.now;
         (0..10_000).step_by(250).find(|ms| {
             self.now = start.plus(*ms);
+            self.notify_with_reach(OTHER, PeerState::Following, strays, &[]);
             self.step(Input::Tick);
             self.state() == ZabState::Looking
         })
     }
 
-    /// A leader of epoch 3, which has stepped down once because its disk was slow.
+    fn notify_with_reach(
+        &mut self,
+        from: ServerId,
+        state: PeerState,
+        hears: &[ServerId],
+        can_follow: &[ServerId],
+    ) -> Vec<Output> {
+        let reach = Reach {
+            history: (Epoch(1), zxid(1, 1)),
+            hears: hears.iter().copied().collect(),
+            can_follow: can_follow.iter().copied().collect(),
+            can_lead: false,
+        };
+        let notification = Notification {
+            state,
+            vote: vote(ME, zxid(1, 1), 1),
+            config_text: String::new(),
+            proposed_text: String::new(),
+            reach: Some(reach),
+        };
+        self.step(Input::Notification { from, notification })
+    }
+
+    /// Proposes a transaction that only the follower at `CONN` acknowledges.
+    fn stall(&mut self, proposal: Entry, strays: &[ServerId]) -> Option<u64> {
+        // The election of these tests is Apache's.
+        self.notify_with_reach(LEADER, PeerState::Following, &[], &[]);
+        let zxid = proposal.zxid;
+        self.propose(proposal);
+        self.receive_from(CONN, ack(zxid));
+        self.gives_way_after(strays)
+    }
+
+    /// A leader of epoch 3, which has given way once because its disk was slow.
     fn leading_after_stall() -> Self {
         let mut member = Member::leading();
-        assert_eq!(member.stall(entry(2, 1)), Some(2_500));
+        assert_eq!(member.stall(entry(2, 1), &[LEADER]), Some(1_250));
         member.persisted(zxid(2, 1));
         for voter in [OTHER, LEADER] {
             member.notify(voter, PeerState::Looking, vote(ME, zxid(2, 1), 2));
@@ -1141,20 +1173,64 @@ impl Member {
         self.receive_from(conn, LearnerMessage::AckEpoch { last_logged, current_epoch });
         self.receive_from(conn, ack(Epoch(3).start()));
     }
+
+    /// An elected member whose epoch file hangs. These followers write theirs in `took_ms`.
+    fn elected_with_hung_disk(followers: &[ServerId], took_ms: u64) -> Self {
+        let mut member = Member::elected();
+        let conns = || (1..).map(LearnerConn).zip(followers);
+        conns().for_each(|(conn, id)| drop(member.receive_from(conn, info(*id, Role::Participant, 1))));
+        member.zab.set_waits_for_file(true);
+        member.step(Input::Tick);
+        member.now = member.now.plus(took_ms);
+        conns().for_each(|(conn, _)| drop(member.receive_from(conn, ack_epoch(Some(zxid(1, 1))))));
+        member
+    }
 }
 
 #[test]
-fn a_leader_steps_down_early_for_a_stall_only_once() {
-    assert_eq!(Member::leading_after_stall().stall(entry(3, 1)), None);
+fn a_leader_with_a_slow_disk_keeps_its_role_if_nobody_hears_the_missing_voter() {
+    assert_eq!(Member::leading().stall(entry(2, 1), &[]), None);
+    assert_eq!(Member::elected_with_hung_disk(&[OTHER], 0).gives_way_after(&[]), None);
 }
 
 #[test]
-fn a_leader_that_has_had_all_voters_again_steps_down_early_for_the_next_stall() {
+fn an_elected_member_gives_way_to_followers_that_are_a_quorum_and_much_faster() {
+    for (took_ms, expected_ms) in [(0, 1_250), (3_000, 6_000)] {
+        let mut member = Member::elected_with_hung_disk(&[OTHER, LEADER], took_ms);
+        assert_eq!(member.gives_way_after(&[]), Some(expected_ms));
+    }
+
+    let mut member = Member::elected_with_hung_disk(&[OTHER, LEADER], 0);
+    member.zab.set_waits_for_file(false);
+    assert_eq!(member.gives_way_after(&[]), None, "it waits for their synchronisation");
+}
+
+#[test]
+fn a_follower_tells_its_leader_only_of_voters_that_could_follow_it() {
+    for (can_follow, is_told) in [(&[ME][..], true), (&[], false)] {
+        let mut member = Member::serving();
+        member.notify_with_reach(LEADER, PeerState::Leading, &[], &[]);
+        let out = member.notify_with_reach(OTHER, PeerState::Looking, can_follow, can_follow);
+        let told = out.into_iter().find_map(|output| match output {
+            Output::Notify { to: LEADER, notification } => Some(notification.reach?.hears),
+            _ => None,
+        });
+        assert_eq!(told, is_told.then(|| [OTHER].into()));
+    }
+}
+
+#[test]
+fn a_leader_gives_way_early_only_once() {
+    assert_eq!(Member::leading_after_stall().stall(entry(3, 1), &[LEADER]), None);
+}
+
+#[test]
+fn a_leader_that_has_had_all_voters_again_gives_way_early_for_the_next_stall() {
     let (mut member, conn) = (Member::leading_after_stall(), LearnerConn(9));
     member.add_follower_of_epoch_2(conn, LEADER);
     member.step(Input::Tick);
     member.step(Input::LearnerDisconnected { conn });
-    assert_eq!(member.stall(entry(3, 1)), Some(2_500));
+    assert_eq!(member.stall(entry(3, 1), &[LEADER]), Some(1_250));
 }
 
 #[test]
@@ -1162,5 +1238,5 @@ fn a_stall_does_not_end_the_synchronisation_of_the_last_voter() {
     let (mut member, conn) = (Member::leading(), LearnerConn(9));
     member.receive_from(conn, info(LEADER, Role::Participant, 1));
     member.receive_from(conn, ack_epoch(None));
-    assert_eq!(member.stall(entry(2, 1)), None);
+    assert_eq!(member.stall(entry(2, 1), &[LEADER]), None);
 }

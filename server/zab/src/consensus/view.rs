@@ -110,6 +110,13 @@ impl Zab {
         }
     }
 
+    /// Whether the learner is connected, and its heartbeats arrive.
+    #[must_use]
+    pub fn hears_learner(&self, conn: LearnerConn) -> bool {
+        let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
+        learners.any(|(known, learner)| known == conn && !learner.is_silent)
+    }
+
     /// The connection of a synchronised learner.
     #[must_use]
     pub fn synced_learner(&self, id: ServerId) -> Option<LearnerConn> {
@@ -166,12 +173,6 @@ impl Zab {
     #[must_use]
     pub fn ping_interval_ms(&self) -> u64 {
         self.core.settings.ping_interval_ms()
-    }
-
-    /// tickTime.
-    #[must_use]
-    pub fn tick_ms(&self) -> u64 {
-        self.core.settings.tick_ms
     }
 
     /// The active configuration.

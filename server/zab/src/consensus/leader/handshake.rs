@@ -90,9 +90,11 @@ impl Leader {
             return self.disconnect(conn, DisconnectReason::UnexpectedEpochAck, out);
         }
         learner.stage = Stage::EpochAcked { last_logged };
-        if self.progress == Progress::EpochProposed && last_logged.is_some() {
+        if last_logged.is_some() && core.configs.is_voter(learner.id) {
             self.answering.insert(learner.id);
-            if core.configs.is_quorum_of(|id| self.answering.contains(&id)) {
+            if self.progress == Progress::EpochProposed
+                && core.configs.is_quorum_of(|id| self.answering.contains(&id))
+            {
                 self.deadline = self.deadline.min(now.plus(LAST_EPOCH_ACKS_WAIT_MS));
             }
         }

@@ -4,7 +4,7 @@
 mod broadcast;
 mod hand_over;
 mod handshake;
-mod stall;
+mod slow_disk;
 mod syncs;
 
 use super::election::Candidate;
@@ -12,8 +12,8 @@ use super::learners::{LearnerState, Learners, Stage};
 use super::message::{LeaderMessage, LearnerMessage};
 use super::sync::SyncEvent;
 use super::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
-use stall::CommitWait;
-use std::collections::{BTreeSet, VecDeque};
+use slow_disk::{DiskWait, Strays};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use syncs::PendingSync;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
@@ -40,7 +40,7 @@ pub(super) struct Leader {
     connecting: BTreeSet<ServerId>,
     /// Voters that acknowledged our epoch.
     electing: BTreeSet<ServerId>,
-    /// Members with a history that answered our epoch, including those that don't count.
+    /// Voters with a history that answered our epoch, including those that don't count.
     answering: BTreeSet<ServerId>,
     /// Voters that acknowledged NEWLEADER.
     following: BTreeSet<ServerId>,
@@ -59,7 +59,9 @@ pub(super) struct Leader {
     /// How long the connected followers may be no quorum, until this leader serves.
     quorum_timeout_ms: u64,
     lacks_quorum_since: Option<NowMs>,
-    commit_wait: Option<CommitWait>,
+    disk_wait: Option<DiskWait>,
+    /// By the follower that has reported them.
+    strays: BTreeMap<ServerId, Strays>,
     next_ping: NowMs,
     next_check: NowMs,
     /// Set during a handover: nothing new is proposed, and pending proposals may commit until then.
@@ -91,7 +93,8 @@ impl Leader {
             deadline: now.plus(core.settings.init_limit_ms()),
             quorum_timeout_ms,
             lacks_quorum_since: None,
-            commit_wait: None,
+            disk_wait: None,
+            strays: BTreeMap::new(),
             next_ping: now,
             next_check: now,
             hand_over_deadline: None,
@@ -273,7 +276,7 @@ impl Leader {
     }
 
     /// Sends the pings that are due, and disconnects unresponsive learners. Ends the role if a
-    /// quorum is late or lost, if commits stall, or if a handover is due.
+    /// quorum is late or lost, if a disk is slow, or if a handover is due.
     pub(super) fn tick(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> Next {
         if now >= self.deadline && self.is_synchronising_voters(core) {
             // Each of these learners has its own timeout, which restarts whenever it receives more
@@ -296,7 +299,7 @@ impl Leader {
             self.start_round(core, false, out);
         }
         self.check_connected_quorum(core, now);
-        if let next @ Next::Look(_) = self.step_down_if_stalled(core, now) {
+        if let next @ Next::Look(_) = self.give_way_to_faster_quorum(core, now) {
             return next;
         }
         // A quorum could commit without our disk until our memory is full.
