@@ -6,6 +6,8 @@
 
 use crate::error::StorageError;
 use crate::files;
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use zk_protocol::ids::{Epoch, Zxid};
 
@@ -93,10 +95,10 @@ impl Epochs {
             files::replace(&path, epoch.to_string().as_bytes())?;
         }
 
-        for (name, stored, epoch) in both {
-            if !has_checksum(stored) {
-                write(dir, name, epoch)?;
-            }
+        // Also those with a checksum: the last process may have failed to sync what was read here.
+        files::sync_dir(dir)?;
+        for (name, _, epoch) in both {
+            update(dir, name, epoch)?;
         }
         Ok(Epochs { accepted, current })
     }
@@ -122,12 +124,12 @@ impl Epochs {
 }
 
 pub(crate) fn write_accepted(dir: &Path, epoch: Epoch) -> Result<(), StorageError> {
-    write(dir, ACCEPTED, epoch)
+    update(dir, ACCEPTED, epoch)
 }
 
 /// Writes `currentEpoch` durably. The epoch's initial history must already be in the log.
 pub(crate) fn write_current(dir: &Path, epoch: Epoch) -> Result<(), StorageError> {
-    write(dir, CURRENT, epoch)
+    update(dir, CURRENT, epoch)
 }
 
 /// Writes `currentEpoch.tmp`. Both servers use it only if the history is ahead of `currentEpoch`.
@@ -189,9 +191,34 @@ fn write(dir: &Path, name: &str, epoch: Epoch) -> Result<(), StorageError> {
     files::replace(&dir.join(name), with_checksum(epoch).as_bytes())
 }
 
+/// As [`write`], but with one sync instead of two, because an election waits for it. No crash tears
+/// a file that keeps its length and lies in one sector.
+fn update(dir: &Path, name: &str, epoch: Epoch) -> Result<(), StorageError> {
+    let (path, text) = (dir.join(name), with_checksum(epoch));
+    let has_same_length =
+        |file: &File| file.metadata().is_ok_and(|known| known.len() == text.len() as u64);
+    // The file may belong to the user of Apache's server.
+    let Some(file) = File::options().write(true).open(&path).ok().filter(has_same_length) else {
+        return write(dir, name, epoch);
+    };
+    let written = file.write_all_at(text.as_bytes(), 0).and_then(|()| file.sync_data());
+    written.map_err(StorageError::io("write", path))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_epoch_is_written_in_place_unless_it_has_more_digits() {
+        let dir = tempfile::tempdir().unwrap();
+        Epochs::open(dir.path(), Zxid::ZERO).unwrap();
+        let first_file = File::open(dir.path().join(ACCEPTED)).unwrap();
+        write_accepted(dir.path(), Epoch(9)).unwrap();
+        write_accepted(dir.path(), Epoch(10)).unwrap();
+        assert_eq!(std::io::read_to_string(first_file).unwrap(), with_checksum(Epoch(9)));
+        assert_eq!(Epochs::open(dir.path(), Zxid::ZERO).unwrap().accepted, Epoch(10));
+    }
 
     #[test]
     fn a_disk_without_epoch_files_starts_at_the_epoch_of_its_log() {
