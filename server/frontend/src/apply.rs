@@ -2,7 +2,7 @@
 
 use crate::admission::{EventWork, FinishedWrites, Work};
 use crate::audit::Author;
-use crate::connection::{CloseReason, ConnState, Connection, EventPath, Phase, Queued, StateGuard};
+use crate::connection::{Barrier, CloseReason, ConnState, Connection, EventPath, Phase, Queued, StateGuard};
 use crate::connections::Registry;
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
@@ -219,7 +219,7 @@ impl Frontend {
     /// has become a global one. If it resumes the session, it waits for the leader's answer to the
     /// revalidation.
     fn complete_session(&self, connection: &Connection, state: &mut ConnState, db: &Database) {
-        if state.phase == Phase::Opening && state.queue.has_passed_barrier {
+        if state.phase == Phase::Opening && !state.session.is_resumed {
             let password = SessionPasswords::of(db).password(state.session.id);
             self.open_session(connection, state, password);
             // Not by the wake list: the task has kept what the client sent with its connect request,
@@ -246,10 +246,14 @@ impl Frontend {
             if state.is_open() && header.zxid > state.session.marker {
                 state.close(CloseReason::SessionMoved);
                 add_to_wake_list(connection, state, answers.wake);
+            } else if header.zxid == state.session.marker {
+                state.queue.barrier = Barrier::Passed;
+                add_to_wake_list(connection, state, answers.wake);
             }
             return;
         }
-        if !is_end && !state.queue.has_passed_barrier {
+        let is_resuming = state.phase == Phase::Opening && state.session.is_resumed;
+        if !is_end && (is_resuming || state.queue.barrier != Barrier::Passed) {
             return;
         }
 
@@ -348,7 +352,7 @@ impl Frontend {
         let mut watches = self.replica.lazy_watches();
         let mut state = connection.lock();
         answer_reads_before_write(self, &connection, &mut state, &db, &mut watches);
-        state.queue.has_passed_barrier = true;
+        state.queue.barrier = Barrier::Passed;
         let first = match state.queue.first() {
             Some(Queued::Write { number: first, op, known: None, .. })
                 if *op != OpCode::CLOSE_SESSION =>
@@ -384,7 +388,7 @@ impl Frontend {
     ) {
         let write = state.queue.submitted().find(|(_, request)| request.op != OpCode::SYNC);
         let is_result = write.is_some_and(|(_, request)| request.xid == entry.header.cxid)
-            && state.queue.has_passed_barrier
+            && state.queue.barrier == Barrier::Passed
             && !matches!(entry.txn, Txn::Error { err: ErrorCode::SESSION_MOVED });
         while let Some(sync) = state.queue.pop_if(is_result && state.queue.is_first_sync()) {
             self.answer_sync(state, sync, db);

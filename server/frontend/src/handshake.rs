@@ -3,7 +3,7 @@
 
 use crate::admission::Stage;
 use crate::audit::{Event, Login, Outcome};
-use crate::connection::{ClientPort, CloseReason, ConnState, Connection, Phase, Queued, Standing};
+use crate::connection::{Barrier, ClientPort, CloseReason, ConnState, Connection, Phase, Queued, Standing};
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
 use crate::login::is_authenticated;
@@ -20,7 +20,7 @@ use zk_protocol::client::reply::Frame;
 use zk_protocol::ids::{ConnId, SessionId, Zxid};
 use zk_protocol::jute::{Reader, Record};
 use zk_protocol::tenant::Principal;
-use zk_protocol::txn::Request;
+use zk_protocol::txn::{Request, Resumption};
 use zk_tree::prepare::ENDING_TIMEOUT_MS;
 use zk_tree::sessions::{Password, SessionPasswords};
 
@@ -177,7 +177,6 @@ impl Frontend {
             state.session.is_resumed = !is_new;
             state.stats.received += 1;
             state.session.id = session;
-            state.queue.has_passed_barrier = is_new;
             state.session.timeout_ms = timeout_ms;
             state.session.requested_timeout_ms = request.timeout_ms;
             state.session.supports_read_only = request.read_only.is_some();
@@ -201,7 +200,7 @@ impl Frontend {
         }
         if is_read_only {
             // The session may have begun after this member's last contact with a leader.
-            self.complete_revalidation(connection.id, session, true);
+            self.complete_revalidation(connection.id, session, Resumption::Unmarked);
         } else if is_new {
             let request = WriteRequest {
                 conn: connection.id,
@@ -259,25 +258,13 @@ impl Frontend {
         self.audit.record_login(login, || connection.audit_event(&connection.lock()));
         tracing::warn!(peer = %connection.peer, %session, in_total = self.stats.wrong_passwords(),
                 "refusing a client: wrong password for its session");
-        self.complete_revalidation(connection.id, session, false);
+        self.complete_revalidation(connection.id, session, Resumption::Refused);
     }
 
-    /// Opens or refuses the session, as the leader has answered `Consensus::revalidate`.
-    pub fn complete_revalidation(&self, conn: ConnId, session: SessionId, valid: bool) {
-        self.complete_revalidation_before(conn, session, valid, Zxid::ZERO);
-    }
-
-    /// Opens the session on the connection if it is `valid`, and otherwise tells the client that it
-    /// has expired. Ignores an answer for which the connection no longer waits. `marker` is the
-    /// zxid of the transaction that logs the session's move to this connection, which may not be
-    /// applied yet.
-    pub fn complete_revalidation_before(
-        &self,
-        conn: ConnId,
-        session: SessionId,
-        valid: bool,
-        marker: Zxid,
-    ) {
+    /// Opens or refuses the session, as the leader has answered `Consensus::revalidate`. Ignores an answer
+    /// for which the connection no longer waits.
+    pub fn complete_revalidation(&self, conn: ConnId, session: SessionId, answer: Resumption) {
+        let valid = answer != Resumption::Refused;
         let (created_with_ms, password) = {
             let db = self.replica.read();
             let created_with_ms = db.sessions().get(&session).copied();
@@ -306,7 +293,16 @@ impl Frontend {
                 if let Some(created_with_ms) = created_with_ms {
                     state.session.timeout_ms = state.session.timeout_ms.min(created_with_ms);
                 }
-                state.session.marker = marker;
+                (state.queue.barrier, state.session.marker) = match answer {
+                    Resumption::Behind(marker) if marker > self.replica.applied() => {
+                        (Barrier::Marker, marker)
+                    }
+                    Resumption::Behind(marker) | Resumption::Fenced(marker) => {
+                        (Barrier::Passed, marker)
+                    }
+                    _ if state.session.is_resumed => (Barrier::Sync, Zxid::ZERO),
+                    _ => (Barrier::Passed, Zxid::ZERO),
+                };
                 self.open_session(&connection, &mut state, password);
             } else {
                 self.refuse_session(&mut state);
@@ -340,8 +336,7 @@ impl Frontend {
             self.admission.shares.add_resumption_without_login(state);
         }
         state.stats.last_op = "SESS";
-        // Always true for a new session.
-        if state.queue.has_passed_barrier {
+        if !state.session.is_resumed {
             self.audit.record_session(|| Event {
                 operation: "createSession",
                 ..connection.audit_event(state)

@@ -3,7 +3,7 @@
 //! After [`Frontend::stop_accepting`], the open connections continue under their leases. The tree must
 //! have only committed transactions for as long as they exist.
 
-use crate::connection::{CloseReason, Connection, Lease, Phase};
+use crate::connection::{Barrier, CloseReason, Connection, Lease, Phase};
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
 use crate::serve::answer_queued_pings;
@@ -53,9 +53,16 @@ impl Frontend {
         let connections = self.stop_accepting();
         for connection in &connections {
             let mut state = connection.lock();
+            // The marker may be lost, and the session's former connection be held too.
+            if state.queue.barrier == Barrier::Marker {
+                state.close(CloseReason::NotServing);
+                drop(state);
+                connection.wake();
+                continue;
+            }
             // A resumed connection waits for its `barrier_sync`, which the old leader may never answer. It
             // needs none: the leader has opened it when no former connection's result could follow.
-            state.queue.has_passed_barrier = true;
+            state.queue.barrier = Barrier::Passed;
             answer_queued_pings(self, connection, &mut state);
             drop(state);
             connection.wake();

@@ -45,6 +45,8 @@ pub enum Capability {
     KeyedPasswords,
     /// Disconnects its clients after a change of the key of session passwords.
     KeyChanges,
+    /// Opens a resumed session before its former connection is known to be closed.
+    EarlyResumes,
 }
 
 /// What a dialect needs for a [`Capability`].
@@ -69,6 +71,7 @@ impl Capability {
             | Capability::KeeperWrites => Requirement::Version(1),
             Capability::KeyedPasswords => Requirement::Flag(1 << 0),
             Capability::KeyChanges => Requirement::Flag(1 << 1),
+            Capability::EarlyResumes => Requirement::Flag(1 << 2),
         }
     }
 }
@@ -97,7 +100,8 @@ impl Dialect {
     pub const OWN: Dialect =
         Dialect::Zabra(ZabraDialect { version: VERSION, oldest_version: OLDEST_VERSION, flags: 0 })
             .with(Capability::KeyedPasswords, true)
-            .with(Capability::KeyChanges, true);
+            .with(Capability::KeyChanges, true)
+            .with(Capability::EarlyResumes, true);
 
     /// The least that a member can do if it runs Zabra, and shares a version with this build.
     pub const OLDEST_ZABRA: Dialect = Dialect::Zabra(ZabraDialect {

@@ -1,16 +1,16 @@
 //! Moves a session to a new connection, on a leader or a standalone server.
 //!
-//! The new connection may open once no write of the former one can take effect any more. Otherwise the
+//! The new connection may read once no write of the former one can take effect any more. Otherwise the
 //! client could miss its own write, or get that write's result for another one.
 //!
 //! So the leader logs a *marker* (`TxnEntry::session_resumed`), which closes the former connection at every
-//! member, even after a change of the leader. The new connection opens at the latest when the marker is
-//! committed. It opens earlier, without any disk, if all of this holds:
+//! member, even after a change of the leader. The new connection opens without a disk, once a quorum has
+//! confirmed the leader and remembers that the session was active. Its writes follow the marker in the log,
+//! and its reads wait until the marker is applied. They need not wait if both of this holds:
 //!
 //! - The session's earlier transactions are applied.
 //! - The member of the former connection has answered that it has closed it. So that member submits none of
 //!   its writes to a later leader, even if the marker is lost.
-//! - A quorum has confirmed the leader since, and remembers that the session was active.
 
 use super::EngineError;
 use super::run_loop::Engine;
@@ -18,7 +18,7 @@ use super::sessions::RevalidationOrigin;
 use super::syncs::SyncOrigin;
 use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{ServerId, SessionId, Zxid};
-use zk_protocol::txn::TxnEntry;
+use zk_protocol::txn::{Resumption, TxnEntry};
 use zk_tree::sessions::FormerConnection;
 use zk_zab::LearnerConn;
 use zk_zab::wire::{FromLeader, FromLearner};
@@ -92,7 +92,7 @@ impl Engine {
         let former = self.sessions.move_to(session, timeout_ms, self.me, last_zxid);
         if former.is_some_and(|former| former.last_zxid <= self.frontend.replica.applied()) {
             self.sessions.complete_move(session, last_zxid);
-            self.sessions.answer_revalidation(&self.mode, origin, session, true, Zxid::ZERO);
+            self.sessions.answer_revalidation(&self.mode, origin, session, Resumption::Unmarked);
             return Ok(());
         }
         self.sync_without_session(SyncOrigin::Revalidation {
@@ -103,8 +103,7 @@ impl Engine {
     }
 
     /// Closes a moved session's former connection, or asks its learner to, so that the new
-    /// connection can open before the marker commits. Returns [`Former::Unknown`] if the move must
-    /// wait for the marker.
+    /// connection can read before the marker commits.
     fn close_former_connection(
         &self,
         origin: RevalidationOrigin,
@@ -112,12 +111,7 @@ impl Engine {
         marker: Zxid,
         former: FormerConnection,
     ) -> Former {
-        let knows_markers = match origin {
-            RevalidationOrigin::Client(_) => true,
-            RevalidationOrigin::Learner(conn) => {
-                self.mode.learner_link_has(conn, Capability::SessionMoves)
-            }
-        };
+        let knows_markers = origin.has(&self.mode, Capability::SessionMoves);
         let has_writes = former.last_zxid > self.frontend.replica.applied();
         if !knows_markers || has_writes {
             return Former::Unknown;
@@ -155,18 +149,25 @@ impl Engine {
         }
     }
 
-    /// Opens the connections that need not wait for their markers.
-    pub(super) fn complete_fenced_moves(&mut self) {
+    /// Opens the connections of the moves that a quorum has confirmed.
+    pub(super) fn complete_confirmed_moves(&mut self) {
         let (Some(service), Some(zab)) = (self.state.service_mut(), self.mode.zab()) else {
             return;
         };
-        let is_fenced = |_: &Zxid, waiting: &mut Move| {
-            waiting.former == Former::Closed && zab.is_confirmed(waiting.round)
-        };
-        for (marker, Move { origin, session, .. }) in service.moves.extract_if(.., is_fenced) {
-            self.sessions.complete_move(session, marker);
-            self.sessions.answer_revalidation(&self.mode, origin, session, true, marker);
-        }
+        service.moves.retain(|&marker, &mut Move { origin, session, round, former }| {
+            let answer = match former {
+                _ if !zab.is_confirmed(round) => return true,
+                Former::Closed => {
+                    self.sessions.complete_move(session, marker);
+                    Resumption::Fenced(marker)
+                }
+                Former::Closing(conn) if zab.hears_learner(conn) => return true,
+                _ if origin.has(&self.mode, Capability::EarlyResumes) => Resumption::Behind(marker),
+                _ => return true,
+            };
+            self.sessions.answer_revalidation(&self.mode, origin, session, answer);
+            false
+        });
     }
 
     /// Opens the connection that waits for `marker`, unless it has opened earlier. Call this when
@@ -174,7 +175,12 @@ impl Engine {
     pub(super) fn complete_move(&mut self, marker: Zxid) {
         let waiting = self.state.service_mut().and_then(|service| service.moves.remove(&marker));
         if let Some(Move { origin, session, .. }) = waiting {
-            self.sessions.answer_revalidation(&self.mode, origin, session, true, Zxid::ZERO);
+            let answer = if origin.has(&self.mode, Capability::SessionMoves) {
+                Resumption::Fenced(marker)
+            } else {
+                Resumption::Unmarked
+            };
+            self.sessions.answer_revalidation(&self.mode, origin, session, answer);
         }
     }
 }

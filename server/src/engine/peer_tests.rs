@@ -32,7 +32,7 @@ use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
 use zk_protocol::server_list::HostPort;
 use zk_protocol::server_list::Role;
-use zk_protocol::txn::{Request, Txn, TxnEntry, TxnHeader};
+use zk_protocol::txn::{Resumption, Request, Txn, TxnEntry, TxnHeader};
 use zk_storage::{Directories, SnapshotDir, SnapshotOptions, StorageError};
 use zk_tree::prepare::ENDING_TIMEOUT_MS;
 use zk_zab::wire::{
@@ -202,7 +202,7 @@ impl TestMember {
 
         let client = Client::connect(&member.frontend, SESSION);
         leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
-        leader.send(FromLeader::Revalidated { session: SESSION, valid: true, marker: Zxid::ZERO });
+        leader.send(FromLeader::Revalidated { session: SESSION, answer: Resumption::Unmarked });
         leader.grant_lease(lease_ms);
         client.await_replies(1);
         (member, leader, client)
@@ -690,7 +690,7 @@ async fn a_session_moves_without_a_commit_if_its_former_member_has_closed_its_co
 
     one.send(revalidate.clone());
     let marker = one.next_marker();
-    assert_eq!(one.next(), FromLeader::Revalidated { session, valid: true, marker });
+    assert_eq!(one.next(), FromLeader::Revalidated { session, answer: Resumption::Fenced(marker) });
     assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
 
     two.send(revalidate);
@@ -698,29 +698,30 @@ async fn a_session_moves_without_a_commit_if_its_former_member_has_closed_its_co
         panic!("the former member was not asked");
     };
     one.send(FromLearner::SessionMoved { marker });
-    while two.next() != (FromLeader::Revalidated { session, valid: true, marker }) {}
+    while two.next() != (FromLeader::Revalidated { session, answer: Resumption::Fenced(marker) }) {}
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_moves_with_a_commit_if_its_former_connection_may_still_write() {
+async fn a_session_moves_behind_its_marker_if_its_former_connection_may_still_write() {
     let (leader, learners) = TestMember::leading().await;
     let client = leader.client(&learners);
     let (session, [one, two]) = (client.session(), &learners);
     client.send(&[create(1, "/in-flight")]);
-    let (created, _) = one.next_proposal();
+    one.next_proposal();
 
-    // The second move follows one that is not complete.
+    // Nothing is committed, and the client tries a second member.
     let [first, second] = [one, two].map(|learner| {
         learner.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
-        one.next_marker()
+        let answers = std::iter::repeat_with(|| learner.next()).find_map(|message| match message {
+            FromLeader::Revalidated { answer: Resumption::Behind(marker), .. } => Some(marker),
+            FromLeader::Zab(LeaderMessage::Proposals(_)) => None,
+            other => panic!("{other:?}"),
+        });
+        answers.unwrap()
     });
+    assert_eq!(first.next(), second);
     one.ack(second);
-    let commit = |zxid| FromLeader::Zab(LeaderMessage::Commit { zxid });
-    let revalidated = FromLeader::Revalidated { session, valid: true, marker: Zxid::ZERO };
-    // The write gets its own commit if the leader's disk finishes it first.
-    let messages =
-        std::iter::repeat_with(|| one.next()).filter(|message| *message != commit(created));
-    assert_eq!(Vec::from_iter(messages.take(3)), [commit(first), revalidated, commit(second)]);
+    leader.wait_for("the end of the former connection", |_| client.closed().is_some());
     assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
 }
 
@@ -733,7 +734,7 @@ async fn a_connection_that_opens_before_its_marker_is_closed_only_by_a_later_one
     });
     let client = Client::connect(&follower.frontend, SESSION);
     leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
-    leader.send(FromLeader::Revalidated { session: SESSION, valid: true, marker: own.header.zxid });
+    leader.send(FromLeader::Revalidated { session: SESSION, answer: Resumption::Fenced(own.header.zxid) });
     client.await_replies(1);
 
     leader.commit(&own);
@@ -836,7 +837,7 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
     two.send(revalidate.clone());
     leader.receive(|message| (*message == revalidate).then_some(()));
     let valid = true;
-    let revalidated = FromLeader::Revalidated { session, valid, marker: Zxid::ZERO };
+    let revalidated = FromLeader::Revalidated { session, answer: Resumption::unmarked(valid) };
     leader.send(revalidated.clone());
     let moved = FromLeader::SessionMoved { session, marker: Zxid::ZERO };
     assert_eq!((one.next(), two.next()), (moved.clone(), revalidated.clone()));
@@ -871,7 +872,7 @@ async fn a_session_stays_with_its_newest_revalidation_and_a_local_one_does_not_m
         observer.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
         leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
     }
-    let revalidated = FromLeader::Revalidated { session, valid: true, marker: Zxid::ZERO };
+    let revalidated = FromLeader::Revalidated { session, answer: Resumption::Unmarked };
     leader.send(revalidated.clone());
     while one.next() != revalidated {}
     one.forward(session, create(1, "/late"));

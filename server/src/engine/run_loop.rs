@@ -178,7 +178,7 @@ impl Engine {
 
         let has_half_tick_passed = self.sessions.pass_time(self.state.is_synchronised());
         self.renew_leases()?;
-        self.complete_fenced_moves();
+        self.complete_confirmed_moves();
         self.expire_sessions()?;
         if has_half_tick_passed {
             self.sessions.renew_client_passwords();
@@ -459,10 +459,10 @@ impl Engine {
     /// Processes a message of the leader that does not concern the consensus.
     fn process_leader_message(&mut self, message: FromLeader) -> Result<(), EngineError> {
         match message {
-            FromLeader::Revalidated { session, valid, marker } => {
+            FromLeader::Revalidated { session, answer } => {
                 // The transaction that created the session may be committed, but not applied yet.
                 self.flush()?;
-                self.sessions.finish_forwarded_revalidation(&self.mode, session, valid, marker);
+                self.sessions.finish_forwarded_revalidation(&self.mode, session, answer);
             }
             FromLeader::Sync => self.complete_syncs(1)?,
             FromLeader::SessionMoved { session, marker } => {

@@ -44,7 +44,10 @@ pub(super) fn frontend_config(config: &ServerConfig) -> FrontendConfig {
 
 /// What this member announces to the others.
 pub(super) fn dialect(config: &ServerConfig) -> Dialect {
-    Dialect::OWN.with(Capability::KeyedPasswords, keyed_passwords_delay_ms(config).is_some())
+    Dialect::OWN
+        .with(Capability::KeyedPasswords, keyed_passwords_delay_ms(config).is_some())
+        // An observer master would pass the leader's answer to observers that may lack this.
+        .with(Capability::EarlyResumes, config.quorum.observer_master_port == 0)
 }
 
 /// How long an election must last until read-only mode starts. `None` if that mode is off. Source:

@@ -9,7 +9,7 @@ use std::sync::mpsc;
 use tokio::sync::OwnedSemaphorePermit;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ConnId, SessionId, Zxid};
-use zk_protocol::txn::Request;
+use zk_protocol::txn::{Request, Resumption};
 use zk_tree::sessions::Password;
 use zk_zab::wire::FromLeader;
 use zk_zab::{Input, LearnerConn};
@@ -84,13 +84,8 @@ impl Engine {
                     self.frontend.check_password(conn, session, &password);
                 }
                 SyncOrigin::Revalidation { origin, session, is_open } => {
-                    self.sessions.answer_revalidation(
-                        &self.mode,
-                        origin,
-                        session,
-                        is_open,
-                        Zxid::ZERO,
-                    );
+                    let answer = Resumption::unmarked(is_open);
+                    self.sessions.answer_revalidation(&self.mode, origin, session, answer);
                 }
                 SyncOrigin::Move(marker) => self.complete_move(marker),
                 SyncOrigin::Fence => self.complete_fence(),

@@ -15,7 +15,7 @@ pub(crate) use event_costs::{EventCosts, PeriodCost};
 pub(crate) use identities::{host_address, is_tenant_of, user_name};
 pub(crate) use memory::{EventPath, MemoryUse, StateGuard};
 pub(crate) use output::{IDLE_CAPACITY, TryWrite};
-pub(crate) use queue::{Queued, RequestQueue};
+pub(crate) use queue::{Barrier, Queued, RequestQueue};
 pub(crate) use share::{Budget, Namespace, Share, Total};
 pub use state::{CloseReason, Wait};
 pub(crate) use state::{ConnState, KeeperClient, Lease, Phase, Standing, WatchRestore};

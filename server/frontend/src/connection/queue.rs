@@ -81,6 +81,17 @@ impl Queued {
     }
 }
 
+/// What ends the results of a session's former connection. Until then, no transaction answers a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Barrier {
+    #[default]
+    Passed,
+    /// The session's marker. Reads wait for it too.
+    Marker,
+    /// The return of a sync, because the leader has named no marker.
+    Sync,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct RequestQueue {
     requests: VecDeque<Queued>,
@@ -88,9 +99,7 @@ pub(crate) struct RequestQueue {
     read_cost: usize,
     /// Writes and syncs submitted so far.
     submitted: u64,
-    /// Whether a sync has returned since this connection resumed its session; always true for a new
-    /// session. Until then, a transaction may answer a request of the session's former connection.
-    pub(crate) has_passed_barrier: bool,
+    pub(crate) barrier: Barrier,
 }
 
 impl RequestQueue {
@@ -127,6 +136,7 @@ impl RequestQueue {
     /// Whether the first request can be answered now.
     pub(crate) fn is_first_ready(&self) -> bool {
         matches!(self.first(), Some(Queued::Read { .. } | Queued::Write { known: Some(_), .. }))
+            && self.barrier != Barrier::Marker
     }
 
     /// Whether the first request is a sync that still waits for the ensemble.
@@ -170,9 +180,9 @@ impl RequestQueue {
         before - self.len()
     }
 
-    /// Whether a sync has to be submitted before the next write. See `has_passed_barrier`.
+    /// Whether a sync has to be submitted before the next write.
     pub(crate) fn needs_barrier(&self) -> bool {
-        !self.has_passed_barrier && self.submitted == 0
+        self.barrier == Barrier::Sync && self.submitted == 0
     }
 
     /// Counts a submitted write or sync, and returns its number on this connection. The first is 1.

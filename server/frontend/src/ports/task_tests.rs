@@ -17,6 +17,7 @@ use zk_protocol::client::OpCode;
 use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::jute::Record as _;
+use zk_protocol::txn::Resumption;
 
 /// Sends the connect request of a client that has seen `last_zxid_seen`.
 async fn request_session(
@@ -76,9 +77,9 @@ async fn a_session_that_is_being_opened_is_opened_under_the_next_leader() {
     assert!(
         frontend.connections.has_session(session()) && !frontend.connections.has_session(first)
     );
-    frontend.complete_revalidation(connection.id, first, true);
+    frontend.complete_revalidation(connection.id, first, Resumption::Unmarked);
     assert_eq!(connection.lock().phase, Phase::Opening);
-    frontend.complete_revalidation(connection.id, session(), true);
+    frontend.complete_revalidation(connection.id, session(), Resumption::Unmarked);
     assert_eq!(connection.lock().phase, Phase::Open);
 }
 

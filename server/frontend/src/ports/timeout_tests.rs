@@ -17,6 +17,7 @@ use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::jute::Record as _;
 use zk_tree::Limit;
+use zk_protocol::txn::Resumption;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const SOCKET_BYTES: usize = 1_000;
@@ -58,7 +59,7 @@ impl Client {
         client.send(&request.to_vec()).await;
         let session = client.connection.lock().session.id;
         let conn = client.connection.id;
-        client.frontend.complete_revalidation(conn, session, true);
+        client.frontend.complete_revalidation(conn, session, Resumption::Unmarked);
         client
     }
 

@@ -11,7 +11,7 @@ use crate::admission::{
     NextRequest, OUTPUT_HIGH_WATER, ReadBudget, Requester, SMALL_BYTES, WaitState,
 };
 use crate::audit::path_in_request;
-use crate::connection::{CloseReason, Connection, Queued, Standing, Wait};
+use crate::connection::{Barrier, CloseReason, Connection, Queued, Standing, Wait};
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
 use crate::load::{LARGE_BYTES, one_request};
@@ -26,7 +26,7 @@ use bytes::Bytes;
 use parking_lot::RwLockReadGuard;
 use queries::estimate_cost;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::OwnedSemaphorePermit;
 use turn::Turn;
 use zk_protocol::client::record::paths_in_request;
@@ -45,6 +45,9 @@ const USUAL_IDENTITY_BYTES: usize = 1 << 10;
 /// The limit on a request's operations times the bytes of its identities. Each operation may compare them all
 /// with an ACL. With the usual identities, no request reaches it.
 const CHECKED_BYTES_MAX: usize = 64 << 20;
+
+/// Pings overtake a request that has waited so long.
+const SLOW_REQUEST: Duration = Duration::from_millis(500);
 
 /// Logins while the connection's lock is held once. The engine may wait for that lock.
 pub(crate) const LOGINS_AT_ONCE: usize = 8;
@@ -285,11 +288,12 @@ impl<'a> Dispatcher<'a> {
     /// Answers a read, or queues it behind the connection's outstanding writes.
     fn read(&mut self, request: ClientRequest<'_>) -> Result<(), Wait> {
         let ClientRequest { op, body, .. } = request;
-        let is_first = self.turn.state.queue.is_empty();
+        let queue = &self.turn.state.queue;
+        // Restored watches only report changes, so they can precede a marker.
+        let is_first = queue.is_empty() && (queue.barrier != Barrier::Marker || is_set_watches(op));
         let cost = match &self.db {
-            // Without the tree, which thousands of writes may keep locked. Clients accept this reply
-            // out of order (`ClientCnxn.java` readResponse), so it need not wait for an election.
-            _ if op == OpCode::PING && (is_first || self.turn.frontend.serving().is_none()) => {
+            // Without the tree, which thousands of writes may keep locked.
+            _ if op == OpCode::PING && self.answers_ping_at_once() => {
                 self.turn.reply_without_tree(PING_XID, op, ErrorCode::OK);
                 return Ok(());
             }
@@ -312,6 +316,14 @@ impl<'a> Dispatcher<'a> {
         let (xid, at) = (request.xid, self.turn.now);
         self.turn.state.queue.push(Queued::Read { xid, op, body, at, cost });
         Ok(())
+    }
+
+    /// Clients accept a ping's reply out of order (`ClientCnxn.java` readResponse), so it need not wait for
+    /// an election or a slow write.
+    fn answers_ping_at_once(&self) -> bool {
+        let Turn { frontend, state, now, .. } = &self.turn;
+        let is_slow = |first: &Queued| *now >= first.xid_op_and_arrival().2 + SLOW_REQUEST;
+        state.queue.first().is_none_or(is_slow) || frontend.serving().is_none()
     }
 
     /// Submits a write. [`Frontend::apply`] writes the reply.

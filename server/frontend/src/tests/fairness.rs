@@ -188,7 +188,6 @@ fn a_write_waits_for_expensive_reads_before_it_but_not_for_cheap_ones() {
             *data = Some(vec![0; 1 << 20].into());
         }
         frontend.apply(&[large]);
-        connection.lock().queue.has_passed_barrier = true;
         let ping = request(-2, OpCode::PING, &[]);
         let input = [&write[..], &request(2, op, &body), &ping, &write].concat();
         let rest = &input[serve(&frontend, &connection, &input).consumed..];

@@ -11,6 +11,7 @@ use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
 use zk_protocol::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
 use zk_tree::sessions::apache_password;
 use zk_tree::{DIGEST_VERSION, Database, open_unsafe};
+use zk_protocol::txn::Resumption;
 
 struct TestMember {
     frontend: Arc<Frontend>,
@@ -91,7 +92,7 @@ impl TestMember {
     /// A client that resumes a session.
     fn resume(&self, session: SessionId) -> Client {
         let client = self.connect(session);
-        self.frontend.complete_revalidation(client.conn(), session, true);
+        self.frontend.complete_revalidation(client.conn(), session, Resumption::Unmarked);
         assert_eq!(client.replies().len(), 1);
         self.submitted();
         client
@@ -115,6 +116,38 @@ fn refused_writes_of_a_sessions_former_connection_do_not_affect_its_new_one() {
     member.sync(&client, 4);
     assert_eq!(client.replies(), [(1, ErrorCode::OK), (2, ErrorCode::OK)]);
     assert_eq!(client.closed(), None);
+}
+
+#[test]
+fn a_connection_that_opens_behind_its_marker_submits_writes_and_lets_reads_wait() {
+    let mut member = TestMember::new();
+    let session = member.open().session();
+    let (client, marker) = (member.connect(session), member.frontend.replica.applied().plus(2));
+    member.frontend.complete_revalidation(client.conn(), session, Resumption::Behind(marker));
+    assert_eq!(client.replies().len(), 1, "the connect response");
+    member.submitted();
+
+    let exists = [&2_i32.to_be_bytes()[..], b"/x\0"].concat();
+    client.send(&[(-2, OpCode::PING, Vec::new()), (9, OpCode::EXISTS, exists), create(1, "/a")]);
+    assert_eq!(member.submitted(), [OpCode::CREATE]);
+    // The former connection's write has the same xid.
+    member.refuse(session, 1, ErrorCode::NODE_EXISTS);
+    client.send(&[]);
+    assert_eq!(client.replies(), [(-2, ErrorCode::OK)]);
+
+    member.refuse(session, -1, ErrorCode::SESSION_MOVED);
+    member.commit_create(session, 1);
+    assert_eq!(client.replies(), [(9, ErrorCode::NO_NODE), (1, ErrorCode::OK)]);
+}
+
+#[test]
+fn a_connection_whose_marker_may_be_lost_is_not_held() {
+    let mut member = TestMember::new();
+    let session = member.open().session();
+    let (client, marker) = (member.connect(session), member.frontend.replica.applied().next());
+    member.frontend.complete_revalidation(client.conn(), session, Resumption::Behind(marker));
+    member.frontend.hold_connections();
+    assert_eq!(client.closed(), Some(CloseReason::NotServing));
 }
 
 #[test]
@@ -144,7 +177,7 @@ fn a_session_resumes_only_after_the_leader_has_validated_it() {
     assert_eq!(client.replies(), []);
     // The leader's message about an earlier move does not concern this connection.
     member.frontend.connections.close_moved_session(SessionId(5));
-    member.frontend.complete_revalidation(client.conn(), SessionId(5), true);
+    member.frontend.complete_revalidation(client.conn(), SessionId(5), Resumption::Unmarked);
     assert_eq!(client.replies().len(), 1);
     member.frontend.connections.close_moved_session(SessionId(5));
     assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
@@ -154,7 +187,7 @@ fn a_session_resumes_only_after_the_leader_has_validated_it() {
 fn a_validation_opens_no_connection_that_does_not_have_the_session_yet() {
     let member = TestMember::new();
     let client = Client::connect(&member.frontend, SessionId(5));
-    member.frontend.complete_revalidation(client.conn(), SessionId(5), true);
+    member.frontend.complete_revalidation(client.conn(), SessionId(5), Resumption::Unmarked);
     assert_eq!(client.replies(), []);
 }
 

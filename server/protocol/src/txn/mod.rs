@@ -4,4 +4,4 @@ mod records;
 mod request;
 
 pub use records::{Txn, TxnDigest, TxnEntry, TxnHeader};
-pub use request::{Request, SessionCheck};
+pub use request::{Request, Resumption, SessionCheck};

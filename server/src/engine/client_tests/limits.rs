@@ -164,7 +164,7 @@ fn the_total_number_of_connections_is_limited() {
     });
 }
 
-fn wait_for_outstanding(server: &Server, count: i64) {
+pub(super) fn wait_for_outstanding(server: &Server, count: i64) {
     wait_until(&format!("{count} outstanding requests"), PATIENCE, || {
         server.frontend.admission.outstanding_writes() == count
     })

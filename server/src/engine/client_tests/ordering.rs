@@ -25,6 +25,18 @@ fn reads_and_pings_wait_for_the_writes_before_them() {
 }
 
 #[test]
+fn a_ping_overtakes_a_slow_write() {
+    with_server(config(), |server| {
+        let mut client = connect(server);
+        let _paused = server.pause_engine();
+        client.write(&create(1, "/w", b"", 0));
+        limits::wait_for_outstanding(server, 1);
+        std::thread::sleep(Duration::from_millis(600));
+        assert_eq!(client.exchange_ok(&ping()).xid, xid::PING);
+    });
+}
+
+#[test]
 fn events_carry_the_zxid_of_their_transaction() {
     with_server(config(), |server| {
         let mut client = connect(server);

@@ -16,7 +16,7 @@ use zk_protocol::client::create::CreateMode;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{ConnId, ServerId, SessionId};
 use zk_protocol::jute::Reader;
-use zk_protocol::txn::{Request, SessionCheck};
+use zk_protocol::txn::{Request, Resumption, SessionCheck};
 use zk_tree::sessions::SessionTracker;
 
 /// This member's local sessions.
@@ -112,7 +112,7 @@ impl Sessions {
                 };
                 local.tracker.add(session, timeout_ms, now_ms);
                 self.update_local_session_count();
-                self.frontend.complete_revalidation(conn, session, true);
+                self.frontend.complete_revalidation(conn, session, Resumption::Unmarked);
                 LocalResult::Answered
             }
             _ if !local.tracker.contains(session) => LocalResult::Submit,

@@ -4,6 +4,8 @@
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
+use zk_protocol::dialect::Capability;
+use zk_protocol::txn::Resumption;
 use zk_protocol::ids::{ConnId, ServerId, SessionId, Zxid};
 use zk_tree::sessions::FormerConnection;
 use zk_zab::LearnerConn;
@@ -22,6 +24,15 @@ pub(crate) struct Revalidation {
 pub(crate) enum RevalidationOrigin {
     Client(ConnId),
     Learner(LearnerConn),
+}
+
+impl RevalidationOrigin {
+    pub(crate) fn has(self, mode: &Mode, capability: Capability) -> bool {
+        match self {
+            RevalidationOrigin::Client(_) => true,
+            RevalidationOrigin::Learner(conn) => mode.learner_link_has(conn, capability),
+        }
+    }
 }
 
 impl Sessions {
@@ -56,9 +67,9 @@ impl Sessions {
         &mut self,
         mode: &Mode,
         session: SessionId,
-        valid: bool,
-        marker: Zxid,
+        answer: Resumption,
     ) {
+        let valid = answer != Resumption::Refused;
         let Some(origins) = self.forwarded_revalidations.get_mut(&session) else {
             return;
         };
@@ -75,7 +86,7 @@ impl Sessions {
         } else {
             self.session_observers.remove(&session);
         }
-        self.answer_revalidation(mode, origin, session, valid, marker);
+        self.answer_revalidation(mode, origin, session, answer);
         if valid && let Some(newest) = newest {
             self.move_session(mode, newest, session);
         }
@@ -134,22 +145,20 @@ impl Sessions {
         self.tracker.complete_move(session, marker);
     }
 
-    /// Tells the client or learner that asked whether the session may be resumed. `marker` is the
-    /// transaction of the move if that may not be applied yet, otherwise [`Zxid::ZERO`].
+    /// Tells the client or learner that asked whether the session may be resumed.
     pub(crate) fn answer_revalidation(
         &self,
         mode: &Mode,
         origin: RevalidationOrigin,
         session: SessionId,
-        valid: bool,
-        marker: Zxid,
+        answer: Resumption,
     ) {
         match origin {
             RevalidationOrigin::Client(conn) => {
-                self.frontend.complete_revalidation_before(conn, session, valid, marker)
+                self.frontend.complete_revalidation(conn, session, answer)
             }
             RevalidationOrigin::Learner(conn) => {
-                mode.send_to_learner(conn, FromLeader::Revalidated { session, valid, marker })
+                mode.send_to_learner(conn, FromLeader::Revalidated { session, answer })
             }
         }
     }

@@ -175,6 +175,12 @@ impl Zab {
         self.core.settings.ping_interval_ms()
     }
 
+    /// tickTime.
+    #[must_use]
+    pub fn tick_ms(&self) -> u64 {
+        self.core.settings.tick_ms
+    }
+
     /// The active configuration.
     #[must_use]
     pub fn config(&self) -> &Arc<Config> {

@@ -11,6 +11,7 @@ use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{Epoch, ServerId, SessionId, Xid, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Writer};
 use zk_protocol::server_list::Role;
+use zk_protocol::txn::Resumption;
 
 /// Why a packet is invalid. The receiver closes the connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -87,10 +88,8 @@ pub enum FromLeader {
     Revalidated {
         /// The session.
         session: SessionId,
-        /// Whether it is alive.
-        valid: bool,
-        /// The transaction of this move, if it may still follow. Otherwise [`Zxid::ZERO`].
-        marker: Zxid,
+        /// Whether and how its new connection opens.
+        answer: Resumption,
     },
     /// SYNC: the leader has sent everything that was committed before the learner's sync request.
     Sync,
@@ -343,6 +342,9 @@ impl FromLeader {
             FromLeader::DigestRequest | FromLeader::DigestResult { .. } => {
                 Some(Capability::DigestComparison)
             }
+            FromLeader::Revalidated { answer: Resumption::Behind(_), .. } => {
+                Some(Capability::EarlyResumes)
+            }
             FromLeader::Zab(_) | FromLeader::Revalidated { .. } | FromLeader::Sync => None,
         }
     }
@@ -360,12 +362,13 @@ impl FromLeader {
     pub fn encode(self, mut send: impl FnMut(QuorumPacket)) {
         let packet = match self {
             FromLeader::Zab(message) => return encode_zab(message, send),
-            FromLeader::Revalidated { session, valid, marker } => {
+            FromLeader::Revalidated { session, answer } => {
                 let mut data = Writer::new();
                 data.long(session.0);
-                data.boolean(valid);
-                if marker != Zxid::ZERO {
+                data.boolean(answer != Resumption::Refused);
+                if let Resumption::Fenced(marker) | Resumption::Behind(marker) = answer {
                     data.long(marker.0);
+                    data.boolean(matches!(answer, Resumption::Behind(_)));
                 }
                 packet(PacketType::REVALIDATE, -1, Some(data.into_vec()))
             }
@@ -439,11 +442,9 @@ impl FromLeader {
                 return Ok(Some(FromLeader::SessionMoved { session, marker }));
             }
             PacketType::REVALIDATE => {
-                return Ok(Some(FromLeader::Revalidated {
-                    session: SessionId(input.long()?),
-                    valid: input.boolean()?,
-                    marker: if input.is_empty() { Zxid::ZERO } else { Zxid(input.long()?) },
-                }));
+                let session = SessionId(input.long()?);
+                let answer = read_resumption(&mut input)?;
+                return Ok(Some(FromLeader::Revalidated { session, answer }));
             }
             PacketType::SYNC => return Ok(Some(FromLeader::Sync)),
             PacketType::DIGEST_REQUEST => return Ok(Some(FromLeader::DigestRequest)),
@@ -496,6 +497,16 @@ fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
         LeaderMessage::Ping { round, .. } => packet(PacketType::PING, round, None),
     };
     send(packet);
+}
+
+fn read_resumption(input: &mut Reader<'_>) -> Result<Resumption, JuteError> {
+    let is_open = input.boolean()?;
+    if !is_open || input.is_empty() {
+        return Ok(Resumption::unmarked(is_open));
+    }
+    let marker = Zxid(input.long()?);
+    let is_behind = !input.is_empty() && input.boolean()?;
+    Ok(if is_behind { Resumption::Behind(marker) } else { Resumption::Fenced(marker) })
 }
 
 #[cfg(test)]
@@ -683,8 +694,10 @@ mod tests {
             FromLeader::Zab(LeaderMessage::NewLeader { zxid, config_text: "version=0".into() }),
             FromLeader::Zab(LeaderMessage::UpToDate),
             FromLeader::Zab(LeaderMessage::Ping { round: 9, wants_report: true }),
-            FromLeader::Revalidated { session: SessionId(5), valid: true, marker: Zxid::ZERO },
-            FromLeader::Revalidated { session: SessionId(5), valid: true, marker: zxid },
+            FromLeader::Revalidated { session: SessionId(5), answer: Resumption::Unmarked },
+            FromLeader::Revalidated { session: SessionId(5), answer: Resumption::Refused },
+            FromLeader::Revalidated { session: SessionId(5), answer: Resumption::Fenced(zxid) },
+            FromLeader::Revalidated { session: SessionId(5), answer: Resumption::Behind(zxid) },
             FromLeader::Sync,
             FromLeader::DigestRequest,
             FromLeader::DigestResult { differs: true },
