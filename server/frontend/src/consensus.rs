@@ -16,8 +16,7 @@ pub struct WriteRequest {
     pub number: u64,
     /// The request.
     pub request: Request,
-    /// Held by a large write until it is applied, or by the sync after orphaned writes until it
-    /// returns.
+    /// A sync holds what the writes of an ended connection take of the limits, until it returns.
     pub permit: Option<OwnedSemaphorePermit>,
 }
 

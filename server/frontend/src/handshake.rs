@@ -44,7 +44,7 @@ impl Frontend {
         let mut state = connection.lock();
         state.abort(CloseReason::ClientGone);
         let orphans = self.admission.orphaned_writes.add(&state).into_iter();
-        let syncs = orphans.map(|permit| WriteRequest {
+        let syncs = orphans.chain(state.queue.take_parts()).map(|permit| WriteRequest {
             permit: Some(permit),
             ..state.barrier_sync(connection.id)
         });

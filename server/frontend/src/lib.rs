@@ -130,7 +130,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use admission::{Admission, MemoryLimit, WaitState, WriteWindow};
+pub use admission::{Admission, MemoryLimit, WaitState, WritePool};
 pub use apply::OPERATIONS_PER_LOCK;
 pub use config::FrontendConfig;
 pub use connection::{

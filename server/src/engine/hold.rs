@@ -30,10 +30,7 @@
 use super::EngineError;
 use super::consensus::MemberRole;
 use super::run_loop::Engine;
-use super::syncs::SyncOrigin;
-use std::mem;
 use std::time::{Duration, Instant};
-use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{Epoch, Zxid};
@@ -62,26 +59,12 @@ pub(super) struct Hold {
     /// The tree's last transaction when the last role ended. It stays the last one in `Holding`.
     pub(super) applied: Zxid,
     deferred_bytes: usize,
-    /// Of the large writes that have arrived meanwhile. They limit the memory of such writes.
-    permits: Vec<OwnedSemaphorePermit>,
 }
 
 impl Hold {
     /// The same hold, after the next leader was lost too.
     pub(super) fn continued_at(self, applied: Zxid) -> Hold {
         Hold { applied, deferred_bytes: 0, ..self }
-    }
-
-    pub(super) fn with_permits(self, permits: Vec<OwnedSemaphorePermit>) -> Hold {
-        Hold { permits, ..self }
-    }
-
-    pub(super) fn keep_permit(&mut self, permit: Option<OwnedSemaphorePermit>) {
-        self.permits.extend(permit);
-    }
-
-    pub(super) fn take_permits(&mut self) -> Vec<OwnedSemaphorePermit> {
-        mem::take(&mut self.permits)
     }
 
     pub(super) fn count_deferred(&mut self, batch: &Batch) {
@@ -119,7 +102,6 @@ impl Engine {
             since: self.sessions.last_contact(),
             applied,
             deferred_bytes: 0,
-            permits: Vec::new(),
         })
     }
 
@@ -192,12 +174,7 @@ impl Engine {
     }
 
     /// Ends a hold: submits the requests that still wait in the connections' queues, in order.
-    /// `permits` limit the memory of large writes, and are released once the leader has processed
-    /// the requests.
-    pub(super) fn submit_unanswered(
-        &mut self,
-        permits: Vec<OwnedSemaphorePermit>,
-    ) -> Result<(), EngineError> {
+    pub(super) fn submit_unanswered(&mut self) -> Result<(), EngineError> {
         // Answers what has been committed since the fence.
         self.flush()?;
 
@@ -210,9 +187,6 @@ impl Engine {
         info!(requests = unanswered.requests.len(), "continuing on the clients' connections");
         for request in unanswered.requests {
             self.receive_write(request)?;
-        }
-        for permit in permits {
-            self.sync_without_session(SyncOrigin::LargeWrite(permit))?;
         }
         Ok(())
     }

@@ -37,7 +37,6 @@ use super::syncs::SyncOrigin;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
-use tokio::sync::OwnedSemaphorePermit;
 use tracing::{debug, info, warn};
 use zk_admin_api::member::MemberState;
 use zk_frontend::Serving;
@@ -66,8 +65,8 @@ pub(super) enum State {
     /// It serves as part of the ensemble, or as a standalone server.
     Serving(Service),
     /// This leader commits its last proposals, and its role ends within a tick. New requests stay in
-    /// their connections, as during a hold. The permits are those of the large ones.
-    HandingOver(Service, Vec<OwnedSemaphorePermit>),
+    /// their connections, as during a hold.
+    HandingOver(Service),
     /// It was asked to stop, and closes its connections one by one.
     Draining(Service, Drain),
     /// As `HandingOver`, but it stops afterwards, or at this time.
@@ -159,7 +158,7 @@ impl State {
             State::Fencing(service, _)
             | State::Fenced(service, _)
             | State::Serving(service)
-            | State::HandingOver(service, _)
+            | State::HandingOver(service)
             | State::Draining(service, _)
             | State::HandingOverToStop(service, _) => Some(service),
             _ => None,
@@ -171,7 +170,7 @@ impl State {
             State::Fencing(service, _)
             | State::Fenced(service, _)
             | State::Serving(service)
-            | State::HandingOver(service, _)
+            | State::HandingOver(service)
             | State::Draining(service, _)
             | State::HandingOverToStop(service, _) => Some(service),
             _ => None,
@@ -340,7 +339,7 @@ impl Engine {
             return self.hand_over_and_stop();
         }
         self.change_state(Transition::HandOver, |state| match state {
-            State::Serving(service) => Some(State::HandingOver(service, Vec::new())),
+            State::Serving(service) => Some(State::HandingOver(service)),
             _ => None,
         });
     }
@@ -379,8 +378,7 @@ impl Engine {
         let route = self.state.service().and_then(|service| service.route);
         match route.and_then(|route| self.begin_hold(route, applied)) {
             Some(hold) => self.change_state(Transition::Hold, |state| match state {
-                State::Serving(_) => Some(State::Holding(hold)),
-                State::HandingOver(_, permits) => Some(State::Holding(hold.with_permits(permits))),
+                State::Serving(_) | State::HandingOver(_) => Some(State::Holding(hold)),
                 _ => None,
             }),
             None => self.change_state(Transition::Close, |state| match state {
@@ -435,16 +433,15 @@ impl Engine {
             return Ok(());
         }
         self.give_up_hold_if_necessary();
-        let State::Fenced(_, hold) = &mut self.state else {
+        if !matches!(self.state, State::Fenced(..)) {
             return Ok(());
-        };
+        }
 
-        let permits = hold.take_permits();
         self.change_state(Transition::Resume, |state| match state {
             State::Fenced(service, _) => Some(State::Serving(service)),
             _ => None,
         });
-        self.submit_unanswered(permits)
+        self.submit_unanswered()
     }
 }
 
@@ -571,7 +568,7 @@ impl Engine {
     fn hand_over_and_stop(&mut self) {
         let deadline = Instant::now() + HAND_OVER_TIMEOUT;
         self.change_state(Transition::HandOverAndStop, |state| match state {
-            State::Draining(service, _) | State::HandingOver(service, _) => {
+            State::Draining(service, _) | State::HandingOver(service) => {
                 Some(State::HandingOverToStop(service, deadline))
             }
             _ => None,

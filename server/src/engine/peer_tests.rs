@@ -793,37 +793,6 @@ async fn a_follower_closes_a_held_connection_whose_session_has_moved_or_may_have
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns() {
-    let (follower, mut leader) = TestMember::following().await;
-    follower.wait_for("the frontend", |frontend| frontend.serving().is_some());
-    let permits = Arc::new(Semaphore::new(1));
-    let (xid, op, body) = create(1, "/large");
-    let request = WriteRequest {
-        conn: ConnId(1),
-        number: 1,
-        request: Request {
-            session: SessionId(77),
-            xid: Xid(xid),
-            op,
-            body: body.into(),
-            auth: Arc::from([]),
-        },
-        permit: Arc::clone(&permits).try_acquire_owned().ok(),
-    };
-    assert!(follower.events.send(vec![request]));
-    for expected in [OpCode::CREATE, OpCode::SYNC] {
-        let forwarded = leader.receive(|message| match message {
-            FromLearner::Request { op, .. } => Some(*op),
-            _ => None,
-        });
-        assert_eq!(forwarded, expected);
-    }
-    assert_eq!(permits.available_permits(), 0);
-    leader.send(FromLeader::Sync);
-    follower.wait_for("the permit", |_| permits.available_permits() == 1);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_follower_notices_sessions_that_move_between_its_observers() {
     let session = SessionId(77);
     let creation = session_creation(session, 30_000);

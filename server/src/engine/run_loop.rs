@@ -201,7 +201,7 @@ impl Engine {
         if self.mode.member().is_some() {
             let disk_wait =
                 self.disk.writing_since().map_or(Duration::ZERO, |since| since.elapsed());
-            self.frontend.admission.write_window.adjust(Instant::now(), disk_wait);
+            self.frontend.admission.write_pool.adjust(Instant::now(), disk_wait);
         }
         self.publish_status(has_half_tick_passed);
         Ok(())

@@ -23,10 +23,6 @@ pub(super) enum SyncOrigin {
         _permit: Option<OwnedSemaphorePermit>,
     },
     Learner(LearnerConn),
-    /// This server follows each large write with a sync, which holds the write's permit until the
-    /// write has been processed. Waiting for the transaction instead could take forever: the leader
-    /// creates none if the session has moved.
-    LargeWrite(#[expect(dead_code, reason = "held, not read")] OwnedSemaphorePermit),
     /// This server has to know all sessions and passwords before it checks this one.
     Password(Revalidation, Password),
     /// It follows this marker. See [`super::moves`].
@@ -79,7 +75,6 @@ impl Engine {
                     self.frontend.complete_sync(conn, number)
                 }
                 SyncOrigin::Learner(conn) => self.mode.send_to_learner(conn, FromLeader::Sync),
-                SyncOrigin::LargeWrite(_) => {}
                 SyncOrigin::Password(Revalidation { conn, session, .. }, password) => {
                     self.frontend.check_password(conn, session, &password);
                 }

@@ -318,21 +318,6 @@ async fn the_next_leader_refuses_and_closes_a_session_whose_nodes_are_partly_del
 }
 
 #[tokio::test]
-async fn a_large_write_releases_its_permit_once_it_is_applied() {
-    let mut server = SteppedServer::start().await;
-    let permits = Arc::new(Semaphore::new(1));
-    let creation = create_session_request(1, 60_000);
-    server.engine.receive_write(creation).unwrap();
-    let mut write = create_node_request(1, "/large");
-    write.permit = Arc::clone(&permits).try_acquire_owned().ok();
-    server.engine.receive_write(write).unwrap();
-    assert_eq!(permits.available_permits(), 0);
-    server.apply_until(|_| permits.available_permits() == 1);
-    let database = server.engine.frontend.replica.read();
-    assert!(database.tree.get("/large").is_some());
-}
-
-#[tokio::test]
 async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_the_role_ends() {
     let mut server = SteppedServer::start().await;
     let permits = Arc::new(Semaphore::new(1));

@@ -88,7 +88,7 @@ impl Engine {
         let frontend = Arc::clone(&self.frontend);
         let db = frontend.replica.read();
         let mut count = 0;
-        while let Some(WriteRequest { request, permit: None, .. }) = writes.get(count)
+        while let Some(WriteRequest { request, .. }) = writes.get(count)
             && !matches!(request.op, OpCode::SYNC | OpCode::CLOSE_SESSION | OpCode::RECONFIG)
             && !self.writes.prepared.is_full()
             && let Some(zxid) = self.mode.next_zxid(self.writes.prepared.count())
@@ -106,25 +106,13 @@ impl Engine {
 
     /// Takes a write or sync of one of this server's clients.
     pub(super) fn receive_write(&mut self, request: WriteRequest) -> Result<(), EngineError> {
-        match &mut self.state {
-            State::Serving(_) | State::Draining(..) => return self.submit(request),
-            // This is a copy. `submit_unanswered` takes the original from its connection's queue.
-            State::Holding(hold) | State::Fencing(_, hold) | State::Fenced(_, hold) => {
-                hold.keep_permit(request.permit);
-            }
-            State::HandingOver(_, permits) => permits.extend(request.permit),
-            // Its connection is being closed, or repeats its connect request.
-            State::Joining
-            | State::ReadOnly
-            | State::HandingOverToStop(..)
-            | State::Recovering
-            | State::Stopped => {}
-        }
-        Ok(())
+        // Otherwise its connection is being closed, or repeats its connect request. Or this is a copy, and
+        // `submit_unanswered` takes the original from the connection's queue.
+        if self.state.submits_requests() { self.submit(request) } else { Ok(()) }
     }
 
     /// Passes a client's write or sync on to be ordered, unless this server can answer the request
-    /// itself. A large write is followed by a sync, which holds the write's memory permit.
+    /// itself.
     fn submit(&mut self, request: WriteRequest) -> Result<(), EngineError> {
         let Request { session, op, .. } = request.request;
         // Its connection is being closed. The sync of such a connection holds the permit of its writes.
@@ -147,12 +135,7 @@ impl Engine {
             let origin = SyncOrigin::Client { conn, number, _permit: permit };
             return self.sync(&request, origin);
         }
-        self.propose_or_forward(&request)?;
-        let Some(permit) = permit else {
-            return Ok(());
-        };
-        let sync = Request::internal(request.session, OpCode::SYNC, Bytes::new());
-        self.sync(&sync, SyncOrigin::LargeWrite(permit))
+        self.propose_or_forward(&request)
     }
 
     /// Proposes a request of this server or its clients, or forwards it to the leader.

@@ -93,7 +93,7 @@ impl<'a> ReadBudget<'a> {
         self.permit = None;
         if self.needs_permit {
             let namespace = share.map(|share| &share.namespace.long_read);
-            waiting.long_read.request(&self.long_reads.permits, 1, namespace, connection);
+            waiting.long_read.request(&self.long_reads.permits, || 1, namespace, connection);
         }
         if self.is_exhausted() {
             // Other connections are served first.

@@ -22,9 +22,8 @@
 //! | the connection's unsent replies | [`OUTPUT_HIGH_WATER`] | `admit` | [`Wait::Backlog`] |
 //! | the connection's unanswered requests | [`FrontendConfig`], [`ReadBudget::NODES`] | `admit` | [`Wait::Backlog`] |
 //! | outstanding writes, except one for each connection | `globalOutstandingLimit` | `admit` | [`Wait::Backlog`] |
-//! | their bytes, except one write for each connection | [`write_window`] | `admit` | [`Wait::Backlog`] |
+//! | their bytes, and the operations of large ones | [`write_pool`] | `admit` | [`Wait::Backlog`], [`Wait::Semaphore`] |
 //! | the memory of all connections | `connectionMemoryMaxBytes` | `admit`, [`memory`] | [`Wait::Memory`] |
-//! | outstanding long writes | [`large_writes`] | `admit` | [`Wait::Semaphore`] |
 //! | **a request in its turn** | | | |
 //! | its operations times its identities | `CHECKED_BYTES_MAX` | `serve/mod.rs` | `OVER_LIMIT` |
 //! | reads of thousands of nodes | [`long_reads`] | [`ReadBudget::try_spend`] | [`Wait::Semaphore`] |
@@ -62,7 +61,6 @@
 
 mod connection_count;
 mod event_work;
-mod large_writes;
 mod lockouts;
 mod log_use;
 mod long_reads;
@@ -73,7 +71,7 @@ mod rates;
 mod shares;
 mod wait_state;
 pub(crate) mod watches;
-mod write_window;
+mod write_pool;
 
 pub(crate) use event_work::{EventWork, Work};
 pub(crate) use long_reads::ReadBudget;
@@ -84,7 +82,7 @@ pub(crate) use memory::{
 pub(crate) use newcomers::Stage;
 pub(crate) use wait_state::NextRequest;
 pub use wait_state::WaitState;
-pub use write_window::WriteWindow;
+pub use write_pool::WritePool;
 
 use crate::config::FrontendConfig;
 use crate::connection::{
@@ -94,7 +92,6 @@ use crate::connections::Connections;
 use crate::request::{Class, ClientRequest, class_of_op, is_limitable, is_set_watches};
 use connection_count::ConnectionCountLimit;
 use crossbeam_utils::CachePadded;
-use large_writes::LargeWrites;
 use lockouts::Lockouts;
 use long_reads::LongReads;
 use orphaned_writes::OrphanedWrites;
@@ -126,7 +123,7 @@ pub struct Admission {
     /// The memory of all connections.
     pub memory: MemoryLimit,
     /// The bytes of all outstanding writes.
-    pub write_window: CachePadded<WriteWindow>,
+    pub write_pool: CachePadded<WritePool>,
     pub(crate) shares: Shares,
     pub(crate) rates: Arc<RateLimits>,
     pub(crate) orphaned_writes: OrphanedWrites,
@@ -135,7 +132,6 @@ pub struct Admission {
     pub(crate) event_work: Mutex<EventWork>,
     pub(crate) lockouts: Mutex<Lockouts>,
     outstanding_writes: CachePadded<AtomicI64>,
-    large_writes: LargeWrites,
     pub(crate) connection_count: ConnectionCountLimit,
     queue_len_max: usize,
     queue_bytes_max: usize,
@@ -163,7 +159,7 @@ impl Admission {
         let client = &config.client;
         Admission {
             memory: MemoryLimit::new(client.connection_bytes_max),
-            write_window: CachePadded::default(),
+            write_pool: CachePadded::default(),
             shares: Shares::new(client),
             rates: Arc::new(RateLimits::new(&client.limits)),
             orphaned_writes: OrphanedWrites::default(),
@@ -171,7 +167,6 @@ impl Admission {
             lockouts: Mutex::default(),
             outstanding_writes: CachePadded::default(),
             long_reads: LongReads::default(),
-            large_writes: LargeWrites::default(),
             connection_count: ConnectionCountLimit::new(client),
             queue_len_max: config.connection_outstanding_limit,
             queue_bytes_max: config.connection_outstanding_bytes,
@@ -245,7 +240,7 @@ impl Admission {
         }
         from.budget.check()?;
         if self.has_backlog(from.state, op)
-            || (is_write && self.write_window.is_full_for(&from.state.queue))
+            || (is_write && self.write_pool.is_full_for(&from.state.queue))
         {
             return Err(Wait::Backlog);
         }
@@ -264,7 +259,7 @@ impl Admission {
 
         match waiting.large_write.take() {
             None if is_write => {
-                self.large_writes.admit_or_enqueue(request, from.connection, from.state, waiting)
+                self.write_pool.take_parts(request, from.connection, from.state, waiting)
             }
             granted => Ok(granted.map(|permits| permits.member)),
         }
@@ -305,7 +300,7 @@ impl Admission {
     #[inline]
     pub(crate) fn add_write(&self, bytes: usize) {
         self.outstanding_writes.fetch_add(1, Relaxed);
-        self.write_window.add_submitted(bytes);
+        self.write_pool.add_submitted(bytes);
     }
 
     /// Subtracts a request that has left its connection's queue. If it was an outstanding write, it is
@@ -320,7 +315,7 @@ impl Admission {
 
     pub(crate) fn finish_writes(&self, writes: FinishedWrites) {
         if writes.count > 0 {
-            self.write_window.add_finished(writes.bytes);
+            self.write_pool.add_finished(writes.bytes);
             self.outstanding_writes.fetch_sub(writes.count, Relaxed);
         }
     }

@@ -31,7 +31,7 @@ pub(crate) struct NextRequest {
     pub(crate) rates: RateCheck,
     /// When its namespace may add to the log again. `None` until that is checked.
     pub(crate) log_ready_at: Option<Instant>,
-    /// When the client is next told that the server is alive, during a wait for a rate.
+    /// When the client is next told that the server is alive, during a wait for a rate or a permit.
     pub(crate) ping_due: Option<Instant>,
 }
 
@@ -74,12 +74,12 @@ pub(crate) struct PermitSlot {
 
 impl PermitSlot {
     /// Joins the semaphore's queue, unless the connection is in it. A permit of `namespace` comes
-    /// first, so that namespaces take turns however many connections they have.
+    /// first, so that namespaces take turns however many connections they have. `count` is called then.
     #[cold]
     pub(super) fn request(
         &mut self,
         from: &Arc<Semaphore>,
-        count: u32,
+        count: impl FnOnce() -> u32 + Send + 'static,
         namespace: Option<&Arc<Semaphore>>,
         connection: &Connection,
     ) {
@@ -90,7 +90,7 @@ impl PermitSlot {
                     Some(namespace) => Some(namespace.acquire_owned().await?),
                     None => None,
                 };
-                Ok(Permits { member: from.acquire_many_owned(count).await?, namespace })
+                Ok(Permits { member: from.acquire_many_owned(count()).await?, namespace })
             }));
             // The future joins the queue only when the task polls it.
             connection.wake();

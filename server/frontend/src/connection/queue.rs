@@ -4,6 +4,7 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use std::mem;
 use std::time::Instant;
+use tokio::sync::OwnedSemaphorePermit;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::Xid;
 use zk_protocol::txn::{Request, TxnHeader};
@@ -25,6 +26,8 @@ pub(crate) enum Queued {
         known: Option<ErrorCode>,
         /// Kept for the reply, the audit log and the next leader. `None` if it was not submitted.
         request: Option<Request>,
+        /// A large write's parts of the pool.
+        parts: Option<OwnedSemaphorePermit>,
     },
     /// A read behind a write.
     Read {
@@ -170,6 +173,18 @@ impl RequestQueue {
                 Some((*number, request.as_ref()?))
             }
             _ => None,
+        })
+    }
+
+    /// Takes the parts of the pool away from all large writes.
+    pub(crate) fn take_parts(&mut self) -> Option<OwnedSemaphorePermit> {
+        let all = self.requests.iter_mut().filter_map(|queued| match queued {
+            Queued::Write { parts, .. } => parts.take(),
+            Queued::Read { .. } => None,
+        });
+        all.reduce(|mut sum, parts| {
+            sum.merge(parts);
+            sum
         })
     }
 

@@ -204,16 +204,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 Err(_) => return Poll::Ready(End::Abrupt),
             }
             if !progress {
-                // Nothing wakes a stuck connection when others free their memory.
-                if self.must_retry() || self.is_stuck() {
-                    let delay = match phase {
-                        Phase::Open => RETRY_DELAY,
-                        _ => CONNECT_RETRY_DELAY,
-                    };
-                    let soon = Instant::now() + delay;
-                    if timer.deadline() > soon {
-                        timer.as_mut().reset(soon);
-                    }
+                if let Some(soon) = self.next_retry(phase).filter(|soon| *soon < timer.deadline()) {
+                    timer.as_mut().reset(soon);
                 }
                 if timer.as_mut().poll(cx).is_pending() {
                     return Poll::Pending;
@@ -227,6 +219,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         }
         cx.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    /// When the task must run again, although nothing wakes it.
+    fn next_retry(&self, phase: Phase) -> Option<Instant> {
+        let delay = if phase == Phase::Open { RETRY_DELAY } else { CONNECT_RETRY_DELAY };
+        // Nothing wakes a stuck connection when others free their memory.
+        if self.must_retry() || self.is_stuck() {
+            return Some(Instant::now() + delay);
+        }
+        let ping_due = self.waiting.next.ping_due?;
+        (self.wait == Some(Wait::Semaphore)).then(|| (Instant::now() + delay).max(ping_due.into()))
     }
 
     /// Reads once and serves the input. True if there was any.

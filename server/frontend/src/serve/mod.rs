@@ -153,14 +153,15 @@ impl<'a> Dispatcher<'a> {
                 budget: &self.turn.budget,
                 db: self.db.as_deref(),
             };
-            let admitted = frontend.admission.admit(request, &from, waiting);
-            if matches!(admitted, Err(Wait::Rate)) {
-                self.wait_for_rate(request, waiting);
+            let served = frontend.admission.admit(request, &from, waiting).and_then(|permit| {
+                let is_malformed = &mut waiting.next.is_malformed;
+                let class = class_of_request(request, self.is_read_only, is_malformed);
+                self.dispatch(request, class, permit)
+            });
+            if let Err(wait @ (Wait::Rate | Wait::Semaphore)) = served {
+                self.keep_connected(request, wait, waiting);
             }
-            let permit = admitted?;
-            let class =
-                class_of_request(request, self.is_read_only, &mut waiting.next.is_malformed);
-            self.dispatch(request, class, permit)?;
+            served?;
             waiting.next = NextRequest::default();
             self.charge_rates(request);
             self.consumed += request.wire_bytes();
@@ -171,12 +172,13 @@ impl<'a> Dispatcher<'a> {
 
     /// Keeps the client connected. Its pings wait behind the request, so it gets their replies in advance.
     #[cold]
-    fn wait_for_rate(&mut self, request: ClientRequest<'_>, waiting: &mut WaitState) {
+    fn keep_connected(&mut self, request: ClientRequest<'_>, wait: Wait, waiting: &mut WaitState) {
         // A client relies on its session after every reply. So each retry needs a lease that is valid then.
         waiting.read_at = None;
         let now = self.turn.now;
         match waiting.next.ping_due {
-            None => self.turn.record_limited(request.op, request.body),
+            None if wait == Wait::Rate => self.turn.record_limited(request.op, request.body),
+            None => {}
             // The reply's zxid must overtake neither other replies nor missed events.
             Some(due)
                 if now >= due
@@ -378,10 +380,11 @@ impl<'a> Dispatcher<'a> {
             at: *now,
             identity_bytes: state.identities.bytes,
             request: Some(request.clone()),
+            parts: permit,
         };
         state.queue.push(queued);
         frontend.admission.add_write(request.body.len());
-        self.writes.push(WriteRequest { conn: connection.id, number, request, permit });
+        self.writes.push(WriteRequest { conn: connection.id, number, request, permit: None });
     }
 
     /// A read-only server queues no requests, so the reply is in order.

@@ -76,6 +76,7 @@ impl<'a> Turn<'a> {
             at: self.now,
             identity_bytes: 0,
             request: None,
+            parts: None,
         });
     }
 

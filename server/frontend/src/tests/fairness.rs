@@ -343,13 +343,14 @@ fn large_writes_are_limited_to_a_megabyte_and_small_ones_of_other_clients_pass()
     assert!(!poll_permit(waiting));
     assert_eq!(serve(&frontend, &other, &small).consumed, small.len());
 
+    frontend.remove_connection(&hostile);
+    assert!(!poll_permit(waiting), "the write outlasts its connection");
     submitted.0.lock().clear();
     assert!(poll_permit(waiting));
     for _ in 0..2 {
         assert_eq!(frontend.serve(&other, &medium, waiting).consumed, medium.len());
     }
     assert_eq!(serve(&frontend, &third, &large).wait, Some(Wait::Semaphore));
-    assert_eq!(serve(&frontend, &hostile, &large).consumed, 0);
 }
 
 #[test]

@@ -233,6 +233,18 @@ fn the_bytes_of_outstanding_requests_are_limited_for_each_connection() {
 }
 
 #[test]
+fn a_client_whose_large_write_waits_for_its_turn_gets_replies_to_pings() {
+    with_server(config(), |server| {
+        let [mut first, mut second] = [connect(server), connect_for(server, 3_000)];
+        let _paused = server.pause_engine();
+        first.write(&create(1, "/first", &[0; 900_000], 0));
+        wait_for_outstanding(server, 1);
+        second.write(&create(1, "/second", &[0; 900_000], 0));
+        assert_eq!(second.next_reply().xid, xid::PING);
+    });
+}
+
+#[test]
 fn large_writes_of_several_clients_take_turns_and_small_writes_pass_them() {
     with_server(config(), |server| {
         let mut clients = [connect(server), connect(server)];

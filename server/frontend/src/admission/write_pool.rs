@@ -1,18 +1,33 @@
-//! Keeps the queues between members short, however slow their links or disks are.
+//! The pool of outstanding writes. It keeps the queues between members short, however slow their links or
+//! disks are. No write is refused.
 //!
-//! A commit, a sync or a small write waits behind all earlier writes. So this member's clients may have only
-//! as many bytes outstanding as the ensemble has lately completed in a second. Beyond that, each connection
-//! may still have one write, or a few small ones. No write is refused, and the connections take turns.
+//! A commit, a sync or a small write waits behind all earlier writes. So the pool has only as many bytes as
+//! the ensemble has lately completed in a second. A slow fsync takes no longer for more writes, so it also
+//! covers the time that the disk needs.
 //!
-//! A slow fsync takes no longer for more writes. So the window also covers the time that the disk needs.
+//! Each connection may always have a few small writes, and waits for its own replies beyond that. Large writes
+//! take turns for their parts of the pool, and keep them until they are answered.
 
-use crate::connection::RequestQueue;
+use super::wait_state::WaitState;
+use crate::connection::{ConnState, Connection, RequestQueue, Wait};
+use crate::request::ClientRequest;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use zk_protocol::client::record::paths_in_request;
+use zk_protocol::client::reply::REQUEST_HEADER;
 
-/// The window of an idle member.
+/// The pool of an idle member.
 const BYTES_MIN: usize = 128 << 10;
+/// Longer writes are large.
+const SMALL_BYTES: usize = 64 << 10;
+/// A large write takes as many of these parts as it has of the pool's bytes, but at most one for each KiB.
+const PARTS: usize = 1 << 10;
+/// A multi also counts by its operations. Those of a whole pool keep the leader's engine and every member's
+/// locks busy for tens of milliseconds, however fast the network is.
+const OPERATIONS_PER_PART: usize = 40;
 /// A connection with fewer outstanding bytes never waits for the others.
 const CONNECTION_BYTES_MIN: usize = 16 << 10;
 /// How long the outstanding writes should take at most.
@@ -24,30 +39,35 @@ const DISK_TIMES: u32 = 4;
 const SAMPLE_TIME: Duration = Duration::from_millis(200);
 
 /// The limit on the bytes of this member's outstanding writes.
-pub struct WriteWindow {
+pub struct WritePool {
     /// The two sums wrap around.
     submitted_bytes: AtomicUsize,
     finished_bytes: AtomicUsize,
-    bytes_max: AtomicUsize,
+    bytes_max: Arc<AtomicUsize>,
     sample: Mutex<Sample>,
+    parts: Arc<Semaphore>,
+    /// The one place in the queue for `parts` of all connections without a namespace.
+    turn: Arc<Semaphore>,
 }
 
 /// The current measurement of the rate.
 struct Sample {
     began: Instant,
-    /// [`WriteWindow::finished_bytes`] then.
+    /// [`WritePool::finished_bytes`] then.
     finished_bytes: usize,
     /// The longest recent write to the disk. It decays with each sample.
     disk_time: Duration,
 }
 
-impl Default for WriteWindow {
-    /// Without a limit, until [`WriteWindow::adjust`] is called.
+impl Default for WritePool {
+    /// Without a limit, until [`WritePool::adjust`] is called.
     fn default() -> Self {
-        WriteWindow {
+        WritePool {
             submitted_bytes: AtomicUsize::new(0),
             finished_bytes: AtomicUsize::new(0),
-            bytes_max: AtomicUsize::new(usize::MAX),
+            bytes_max: Arc::new(AtomicUsize::new(usize::MAX)),
+            parts: Arc::new(Semaphore::new(PARTS)),
+            turn: Arc::new(Semaphore::new(1)),
             sample: Mutex::new(Sample {
                 began: Instant::now(),
                 finished_bytes: 0,
@@ -57,7 +77,7 @@ impl Default for WriteWindow {
     }
 }
 
-impl WriteWindow {
+impl WritePool {
     /// Sets the limit to what was completed lately. A member of an ensemble calls it several times a second.
     /// `disk_wait` is the age of its log's oldest unfinished write.
     pub fn adjust(&self, now: Instant, disk_wait: Duration) {
@@ -101,6 +121,41 @@ impl WriteWindow {
         let finished = self.finished_bytes.load(Relaxed);
         self.submitted_bytes.load(Relaxed).wrapping_sub(finished) >= self.bytes_max.load(Relaxed)
     }
+
+    /// Returns a large write's parts, and `None` for a small one. If too few are free, the connection joins
+    /// the queue for them.
+    #[inline]
+    pub(super) fn take_parts(
+        &self,
+        write: ClientRequest<'_>,
+        connection: &Connection,
+        state: &ConnState,
+        waiting: &mut WaitState,
+    ) -> Result<Option<OwnedSemaphorePermit>, Wait> {
+        let bytes = REQUEST_HEADER + write.body.len();
+        if bytes <= SMALL_BYTES {
+            return Ok(None);
+        }
+        if waiting.large_write.is_requested() {
+            return Err(Wait::Semaphore);
+        }
+
+        let operations = paths_in_request(write.op, write.body).count();
+        let bytes_max = Arc::clone(&self.bytes_max);
+        let count = move || count_parts(bytes, operations, bytes_max.load(Relaxed));
+        Arc::clone(&self.parts).try_acquire_many_owned(count()).map(Some).map_err(|_| {
+            let turn = state.share().map_or(&self.turn, |share| &share.namespace.large_write);
+            waiting.large_write.request(&self.parts, count, Some(turn), connection);
+            Wait::Semaphore
+        })
+    }
+}
+
+fn count_parts(bytes: usize, operations: usize, pool_bytes: usize) -> u32 {
+    // A standalone server has no links to keep busy.
+    let part_bytes = if pool_bytes == usize::MAX { 0 } else { pool_bytes / PARTS };
+    let count = (bytes / part_bytes.max(1 << 10)).max(operations / OPERATIONS_PER_PART);
+    count.clamp(1, PARTS) as u32
 }
 
 #[cfg(test)]
@@ -115,7 +170,7 @@ mod tests {
 
     #[test]
     fn the_window_follows_what_the_ensemble_completes_and_spares_small_queues() {
-        let (window, start) = (WriteWindow::default(), Instant::now());
+        let (window, start) = (WritePool::default(), Instant::now());
         let (small, large) = (queue_of(CONNECTION_BYTES_MIN - 1), queue_of(CONNECTION_BYTES_MIN));
         window.add_submitted(1 << 20);
         assert!(!window.is_full_for(&large), "a standalone server has no window");
@@ -133,9 +188,16 @@ mod tests {
     }
 
     #[test]
+    fn more_large_writes_fit_into_a_larger_pool_but_not_more_operations() {
+        let fitting = |bytes, operations, pool| PARTS as u32 / count_parts(bytes, operations, pool);
+        assert_eq!([BYTES_MIN, 6 << 20].map(|pool| fitting(600_000, 1, pool)), [1, 10]);
+        assert_eq!([BYTES_MIN, 6 << 20].map(|pool| fitting(600_000, 20_000, pool)), [1, 2]);
+    }
+
+    #[test]
     fn the_window_grows_while_only_the_disk_is_slow() {
         const SAMPLES_PER_FSYNC: u32 = 5;
-        let (window, start) = (WriteWindow::default(), Instant::now());
+        let (window, start) = (WritePool::default(), Instant::now());
         let mut admitted = 0;
         for sample in 1..=10 * SAMPLES_PER_FSYNC {
             // The writes wait for two fsyncs.
