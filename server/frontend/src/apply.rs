@@ -2,7 +2,9 @@
 
 use crate::admission::{EventWork, FinishedWrites, Work};
 use crate::audit::Author;
-use crate::connection::{Barrier, CloseReason, ConnState, Connection, EventPath, Phase, Queued, StateGuard};
+use crate::connection::{
+    Barrier, CloseReason, ConnState, Connection, EventPath, Phase, Queued, StateGuard,
+};
 use crate::connections::Registry;
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;

@@ -56,6 +56,6 @@ pub trait Consensus: Send + Sync {
     );
 
     /// Reports a session to the leader at once, because its connection waits for a lease. The
-    /// answer arrives by `Connections::grant_leases`. Never called before `Frontend::answer_until`.
+    /// answer arrives by `Connections::grant_leases`. Never called before `Frontend::open_sessions_until`.
     fn request_lease(&self, activity: Activity);
 }

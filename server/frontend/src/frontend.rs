@@ -22,7 +22,7 @@ use zk_config::ClientConfig;
 use zk_protocol::ids::WallMs;
 use zk_tree::Database;
 
-/// A hundred years: the answer deadline while no other member can expire this server's sessions.
+/// A hundred years: a deadline while no other member can expire this server's sessions.
 const NO_LIMIT_MS: u64 = 100 * 365 * 86_400_000;
 
 /// Where a [`Frontend`] sends writes and records.
@@ -72,8 +72,36 @@ pub struct Frontend {
     started: Instant,
     /// [`Serving::code`]; 0 while not serving.
     serving: AtomicU8,
-    /// [`Frontend::answer_until`], in milliseconds since `started`.
-    answer_deadline_ms: AtomicU64,
+    /// [`Frontend::open_sessions_until`].
+    contact_end: Deadline,
+    /// [`Frontend::answer_until`].
+    pub(crate) lease_end: Deadline,
+}
+
+/// A time that threads share, in whole milliseconds.
+pub(crate) struct Deadline {
+    started: Instant,
+    ms: AtomicU64,
+}
+
+impl Deadline {
+    fn without_limit() -> Self {
+        Deadline { started: Instant::now(), ms: AtomicU64::new(NO_LIMIT_MS) }
+    }
+
+    fn set(&self, until: Instant) {
+        let ms = until.saturating_duration_since(self.started).as_millis();
+        let ms = u64::try_from(ms).unwrap_or(NO_LIMIT_MS);
+        // Every thread reads it for each request.
+        if self.ms.load(Ordering::Relaxed) != ms {
+            self.ms.store(ms, Ordering::Release);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn get(&self) -> Instant {
+        self.started + Duration::from_millis(self.ms.load(Ordering::Acquire))
+    }
 }
 
 impl Frontend {
@@ -99,7 +127,8 @@ impl Frontend {
             consensus: backends.consensus,
             started: Instant::now(),
             serving: AtomicU8::new(0),
-            answer_deadline_ms: AtomicU64::new(NO_LIMIT_MS),
+            contact_end: Deadline::without_limit(),
+            lease_end: Deadline::without_limit(),
             client_config: RwLock::new(Arc::new(config.client.clone())),
             config,
         })
@@ -130,17 +159,17 @@ impl Frontend {
         Serving::from_code(self.serving.load(Ordering::Acquire))
     }
 
-    /// How new clients are served. `None` while this member does not serve, or its lease has ended.
+    /// How new clients are served. `None` while this member does not serve, or has lost contact.
     #[must_use]
-    pub fn serving_with_lease(&self) -> Option<Serving> {
+    pub fn serving_with_contact(&self) -> Option<Serving> {
         let serving = self.serving()?;
-        if Instant::now() < self.answer_deadline() { Some(serving) } else { None }
+        if Instant::now() < self.contact_end.get() { Some(serving) } else { None }
     }
 
-    /// Starts serving clients. A member must have set the end of its lease, except for read-only mode.
+    /// Starts serving clients. A member must have set the end of its contact, except for read-only mode.
     pub fn start_serving(&self, serving: Serving) {
         if serving == Serving::ReadOnly {
-            self.answer_deadline_ms.store(NO_LIMIT_MS, Ordering::Release);
+            self.contact_end.ms.store(NO_LIMIT_MS, Ordering::Release);
         }
         {
             let db = self.replica.read();
@@ -177,23 +206,20 @@ impl Frontend {
         self.replica.clear_watches(&self.client_config.read());
     }
 
-    /// Sets the end of this member's lease. Afterwards it opens no sessions, so that new clients go to a
-    /// member with contact to the ensemble. From the first call on, each connection needs a lease too.
-    pub fn answer_until(&self, until: Instant) {
-        let until_ms = until.saturating_duration_since(self.started).as_millis();
-        let until_ms = u64::try_from(until_ms).unwrap_or(NO_LIMIT_MS);
-        self.answer_deadline_ms.store(until_ms, Ordering::Release);
+    /// Afterwards this member opens no sessions, so that new clients go to one with contact to the ensemble.
+    /// From the first call on, each connection needs a lease.
+    pub fn open_sessions_until(&self, until: Instant) {
+        self.contact_end.set(until);
     }
 
-    /// The time that [`Frontend::answer_until`] has set.
-    fn answer_deadline(&self) -> Instant {
-        let until_ms = self.answer_deadline_ms.load(Ordering::Acquire);
-        self.started + Duration::from_millis(until_ms)
+    /// Sets the end of this member's own lease. Afterwards no connection can use its session's.
+    pub fn answer_until(&self, until: Instant) {
+        self.lease_end.set(until);
     }
 
     /// Whether other members can expire this server's sessions.
     pub(crate) fn needs_leases(&self) -> bool {
-        self.answer_deadline_ms.load(Ordering::Acquire) != NO_LIMIT_MS
+        self.contact_end.ms.load(Ordering::Acquire) != NO_LIMIT_MS
     }
 
     /// Passes the requests to the ensemble, if there are any.

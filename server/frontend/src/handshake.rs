@@ -3,7 +3,9 @@
 
 use crate::admission::Stage;
 use crate::audit::{Event, Login, Outcome};
-use crate::connection::{Barrier, ClientPort, CloseReason, ConnState, Connection, Phase, Queued, Standing};
+use crate::connection::{
+    Barrier, ClientPort, CloseReason, ConnState, Connection, Phase, Queued, Standing,
+};
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
 use crate::login::is_authenticated;
@@ -100,7 +102,7 @@ impl Frontend {
             // Waiting does not help an invalid request.
             return true;
         };
-        self.serving_with_lease().is_some() && request.last_zxid_seen <= self.replica.applied()
+        self.serving_with_contact().is_some() && request.last_zxid_seen <= self.replica.applied()
     }
 
     /// Processes the connection's first packet. Call it again whenever the phase is
@@ -119,7 +121,7 @@ impl Frontend {
     /// once the ensemble has answered; on a read-only server, at once.
     fn process_connect_request(&self, connection: &Arc<Connection>, request: &ConnectRequest) {
         // A client relies on its session after a connect response, as after any other reply.
-        let Some(serving) = self.serving_with_lease() else {
+        let Some(serving) = self.serving_with_contact() else {
             METRICS.cnxn_closed_without_zk_server_running.add(1);
             connection.close(CloseReason::NotServing);
             return;

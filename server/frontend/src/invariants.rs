@@ -15,7 +15,7 @@ pub struct ExpectedConnections {
     pub allows_open: bool,
     /// Whether the ensemble knows every session. It does not know local or read-only ones.
     pub are_sessions_global: bool,
-    /// No connection's lease may last longer. `None` for a standalone server.
+    /// No connection's lease may last longer, without a third of its timeout. `None` for a standalone server.
     pub lease_end_max: Option<Instant>,
 }
 
@@ -51,6 +51,7 @@ fn assert_open_connection(state: &ConnState, database: &Database, expected: Expe
     match (state.session.lease, expected.lease_end_max) {
         (Lease::Unlimited, Some(_)) => panic!("session {session} is answered without a lease"),
         (Lease::Until(end), Some(end_max)) => {
+            let end_max = end_max + state.session.timeout() / 3;
             assert!(
                 end <= end_max,
                 "the lease of session {session} is {:?} too long",

@@ -2,9 +2,8 @@
 //!
 //! After an answer, a client relies on its session for another timeout. So a member of an ensemble
 //! accepts a request only while the leader knows that it may. The engine reports active sessions,
-//! and passes each answer of the leader to [`Connections::grant_leases`]. The requests of a session
-//! that was silent for longer than its lease wait for the leader and its quorum. An ended lease closes no
-//! connection.
+//! and passes each answer of the leader to [`Connections::grant_leases`]. Requests wait if the
+//! session's lease has ended, or the member's own ([`Frontend::answer_until`]). That closes no connection.
 
 use crate::connection::{ConnState, Connection, Lease, Wait};
 use crate::connections::Connections;
@@ -27,7 +26,7 @@ impl Frontend {
     ) -> Result<(), Wait> {
         match state.session.lease {
             Lease::Unlimited => return Ok(()),
-            Lease::Until(end) if read_at < end => return Ok(()),
+            Lease::Until(end) if read_at < end.min(self.lease_end.get()) => return Ok(()),
             Lease::Until(_) => {
                 connection.mark_active(read_at);
                 self.request_lease(connection, state);
@@ -35,6 +34,20 @@ impl Frontend {
             Lease::Requested | Lease::Revoked => {}
         }
         Err(Wait::Lease)
+    }
+
+    /// Lets the leases of all connections end with the member's present one, and reports them again. The next
+    /// leader renews the member's lease, although it may not know theirs.
+    pub fn end_leases_with_own(&self) {
+        for connection in self.connections.all() {
+            let mut state = connection.lock();
+            if state.is_open()
+                && let Lease::Until(end) = &mut state.session.lease
+            {
+                *end = self.lease_end.get().min(*end);
+                connection.report_again();
+            }
+        }
     }
 
     /// Asks the leader for a lease. The connection's requests wait until it is granted.
@@ -104,6 +117,31 @@ mod tests {
             Vec::from_iter(reported.iter().map(|activity| activity.session)),
             [SessionId(1)]
         );
+    }
+
+    #[test]
+    fn a_sessions_lease_holds_only_within_that_of_its_member_under_the_same_leader() {
+        let (frontend, late) =
+            (new_frontend(FrontendConfig::default()), Instant::now() + Duration::from_secs(600));
+        let ping = [8, -2, OpCode::PING.0].map(i32::to_be_bytes);
+        for (has_new_leader, is_renewed, wait) in [
+            (false, false, Some(Wait::Lease)),
+            (false, true, None),
+            (true, true, Some(Wait::Lease)),
+        ] {
+            let connection = open_connection(&frontend, SessionId(1));
+            connection.lock().session.lease = Lease::Until(late);
+            frontend.answer_until(Instant::now());
+            if has_new_leader {
+                frontend.end_leases_with_own();
+            }
+            if is_renewed {
+                frontend.answer_until(late);
+            }
+            let served =
+                frontend.serve(&connection, ping.as_flattened(), &mut WaitState::default());
+            assert_eq!(served.wait, wait);
+        }
     }
 
     #[test]

@@ -124,7 +124,7 @@ pub(super) fn run_command(
         }
         "leader" => leader(context),
         "is_read_only" => {
-            let serving = context.frontend.serving_with_lease().ok_or(PageError::NotServing)?;
+            let serving = context.frontend.serving_with_contact().ok_or(PageError::NotServing)?;
             Ok(fields(json!({"read_only": serving == Serving::ReadOnly})))
         }
         "last_snapshot" => last_snapshot(context),
@@ -156,7 +156,7 @@ pub(super) fn run_command(
         "set_trace_mask" => set_trace_mask(context, trace_mask),
         // Unlike the four-letter word, it needs a member that serves. Source: `Commands.java` runCommand.
         "ruok" => {
-            context.frontend.serving_with_lease().map(|_| Map::new()).ok_or(PageError::NotServing)
+            context.frontend.serving_with_contact().map(|_| Map::new()).ok_or(PageError::NotServing)
         }
         _ => Err(PageError::Unknown(name.to_owned())),
     }

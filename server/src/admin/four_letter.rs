@@ -100,7 +100,7 @@ pub fn execute(context: &AdminContext, word: &str, argument: &[u8]) -> String {
     if matches!(word, "gtmk" | "stmk") {
         return context.trace_mask.lock().to_string();
     }
-    let Some(serving) = context.frontend.serving_with_lease() else {
+    let Some(serving) = context.frontend.serving_with_contact() else {
         return match word {
             "ruok" => "imok".to_owned(),
             "isro" => "null".to_owned(),

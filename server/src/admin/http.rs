@@ -132,7 +132,7 @@ async fn live(State(context): State<Arc<AdminContext>>) -> Response {
 /// before a stop.
 async fn ready(State(context): State<Arc<AdminContext>>) -> Response {
     let is_stopping = context.stop_expected_until.lock().is_some_and(|end| Instant::now() < end);
-    match context.frontend.serving_with_lease() {
+    match context.frontend.serving_with_contact() {
         Some(_) if is_stopping => {
             let text = "about to stop: `zabra leave` was run for this member\n";
             (StatusCode::SERVICE_UNAVAILABLE, text).into_response()

@@ -14,7 +14,7 @@ use zk_tree::sessions::{KeyingMode, SessionPasswords};
 pub(super) fn member_report(context: &AdminContext, certificates: &Certificates) -> MemberReport {
     let frontend = &context.frontend;
     let Certificates { clients, members } = certificates;
-    let serving = frontend.serving_with_lease();
+    let serving = frontend.serving_with_contact();
     let connections = frontend.connections.count();
     let (last_zxid, passwords) = {
         let database = frontend.replica.read();

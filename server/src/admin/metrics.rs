@@ -189,7 +189,7 @@ fn add_unsent_replies(report: &mut Report, frontend: &Frontend) {
 /// Adds this member's state, disks and memory. A member of an ensemble also reports its epoch and its
 /// learners, and a leader its followers and proposals.
 fn add_ensemble(report: &mut Report, context: &AdminContext) {
-    let serving = context.frontend.serving_with_lease();
+    let serving = context.frontend.serving_with_contact();
     report.set(&METRICS.serving, u8::from(serving.is_some()));
     let state = serving.map_or("not-serving", Serving::as_str);
     report.set_labelled(&METRICS.member_state, state, 1);

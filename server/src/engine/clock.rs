@@ -16,7 +16,15 @@ impl Clock {
 
     /// The time of [`Clock::now`] in the type that sessions use.
     pub(super) fn now_ms(self) -> i64 {
-        i64::try_from(self.now().0).unwrap_or(i64::MAX)
+        self.ms_at(Instant::now())
+    }
+
+    pub(super) fn ms_at(self, at: Instant) -> i64 {
+        i64::try_from(at.saturating_duration_since(self.started).as_millis()).unwrap_or(i64::MAX)
+    }
+
+    pub(super) fn instant_at_ms(self, ms: i64) -> Instant {
+        self.instant_at(ms.max(0).unsigned_abs())
     }
 
     pub(super) fn instant_at(self, ms: u64) -> Instant {

@@ -15,6 +15,7 @@ use super::run_loop::Engine;
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::info;
 use zk_config::ServerConfig;
+use zk_leases::Leases;
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::Role;
@@ -124,7 +125,7 @@ impl Engine {
             self.request_snapshot_if_wanted(link)?;
         }
         self.step(info)?;
-        self.sessions.send_lease_table(&self.mode);
+        self.sessions.step(&self.mode, Leases::send_table);
         Ok(())
     }
 

@@ -97,12 +97,7 @@ impl Engine {
         }
 
         info!(connections, "keeping the clients' connections until there is a leader");
-        Some(Hold {
-            lost,
-            since: self.sessions.last_contact(),
-            applied,
-            deferred_bytes: 0,
-        })
+        Some(Hold { lost, since: self.sessions.last_contact(), applied, deferred_bytes: 0 })
     }
 
     /// Closes the held connections if the hold can't continue. Runs after each batch of events, and

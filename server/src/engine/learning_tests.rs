@@ -276,7 +276,7 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
                 grants: Vec::new(),
                 is_member_missing: false,
             };
-            let grants = vec![Grant { length_ms: i64::MAX, refused: Vec::new() }];
+            let grants = vec![Grant { length_ms: i64::MAX, spans_ping: true, refused: Vec::new() }];
             let answer = LeaderHeartbeat { ping: None, grants, ..heartbeat.clone() };
             for heartbeat in [heartbeat, answer] {
                 leader.write_all(&FromLeader::Heartbeat(Box::new(heartbeat)).into_vec()).unwrap();

@@ -308,7 +308,7 @@ impl Engine {
         // A new ensemble's first transaction has its key, so that no session comes before it.
         self.update_password_mode()?;
         // Last, because clients and observers may connect from here on.
-        self.publish_lease();
+        self.publish_contact();
         if let (Serving::Follower, Some(peers)) = (role, self.mode.peers()) {
             peers.start_observer_master();
         }
@@ -322,7 +322,7 @@ impl Engine {
             self.sessions.start_term(&self.mode);
             self.sessions.load_password_mode();
         }
-        self.sessions.report_held();
+        self.sessions.leases.report_held(self.frontend.connections.open_sessions());
         // This depends on the mode of the passwords.
         self.update_dialects();
         self.update_write_refusal();

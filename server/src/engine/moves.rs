@@ -16,10 +16,10 @@ use super::EngineError;
 use super::run_loop::Engine;
 use super::sessions::RevalidationOrigin;
 use super::syncs::SyncOrigin;
+use zk_leases::FormerConnection;
 use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{ServerId, SessionId, Zxid};
 use zk_protocol::txn::{Resumption, TxnEntry};
-use zk_tree::sessions::FormerConnection;
 use zk_zab::LearnerConn;
 use zk_zab::wire::{FromLeader, FromLearner};
 
@@ -91,7 +91,7 @@ impl Engine {
         let last_zxid = next_zxid.map_or(Zxid::ZERO, |next| Zxid(next.0 - 1));
         let former = self.sessions.move_to(session, timeout_ms, self.me, last_zxid);
         if former.is_some_and(|former| former.last_zxid <= self.frontend.replica.applied()) {
-            self.sessions.complete_move(session, last_zxid);
+            self.sessions.leases.tracker.complete_move(session, last_zxid);
             self.sessions.answer_revalidation(&self.mode, origin, session, Resumption::Unmarked);
             return Ok(());
         }
@@ -158,7 +158,7 @@ impl Engine {
             let answer = match former {
                 _ if !zab.is_confirmed(round) => return true,
                 Former::Closed => {
-                    self.sessions.complete_move(session, marker);
+                    self.sessions.leases.tracker.complete_move(session, marker);
                     Resumption::Fenced(marker)
                 }
                 Former::Closing(conn) if zab.hears_learner(conn) => return true,

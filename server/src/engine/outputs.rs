@@ -39,11 +39,12 @@ impl Engine {
             Output::Deliver(batch) => self.deliver(batch),
             Output::SyncsComplete { count } => self.complete_syncs(count)?,
             Output::ToLearner { conn, message: LeaderMessage::Ping { round, wants_report } } => {
-                self.sessions.send_ping(&self.mode, conn, Ping { round, wants_report });
+                let ping = Ping { round, wants_report };
+                self.sessions.step(&self.mode, |leases, cx| leases.send_ping(cx, conn, ping));
             }
             Output::ToLearner { conn, message } => {
                 if matches!(message, LeaderMessage::UpToDate) {
-                    self.sessions.send_first_ping(&self.mode, conn);
+                    self.sessions.step(&self.mode, |leases, cx| leases.send_first_ping(cx, conn));
                 }
                 self.mode.send_to_learner(conn, FromLeader::Zab(message));
             }
@@ -171,7 +172,7 @@ impl Engine {
     pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
         self.measurements.remove_learner(conn);
         self.shortages.remove_learner(conn);
-        self.sessions.remove_learner(conn);
+        self.sessions.leases.remove_learner(conn);
     }
 
     /// Takes no part in the election until the disk has finished its writes. A member whose disk
@@ -185,12 +186,12 @@ impl Engine {
         Ok(self.disk.report_when_durable()?)
     }
 
-    /// Passes this member's lease to the frontend, and lets that open sessions if it may.
-    pub(super) fn publish_lease(&mut self) {
+    /// Passes this member's contact to the frontend, and lets that open sessions if it may.
+    pub(super) fn publish_contact(&mut self) {
         if !self.state.is_synchronised() {
             return;
         }
-        self.sessions.publish_lease(&self.mode);
+        self.sessions.publish_contact(&self.mode);
         if !matches!(self.state, State::Serving(_)) {
             return;
         }
@@ -209,10 +210,10 @@ impl Engine {
         }
     }
 
-    /// Whether a synchronised server has a lease, and recent data.
+    /// Whether a synchronised server has contact, and recent data.
     pub(super) fn may_open_sessions(&self) -> bool {
-        let has_lease = self.mode.member().is_none() || !self.sessions.is_lease_expired();
-        has_lease && !self.sessions.is_behind()
+        let has_contact = self.mode.member().is_none() || !self.sessions.has_lost_contact();
+        has_contact && !self.sessions.is_behind()
     }
 
     /// After an accepted loss, the data may lack the transaction of the active configuration. A snapshot

@@ -20,19 +20,18 @@ use std::sync::{Arc, OnceLock, Weak, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::Semaphore;
 use zk_admin_api::member::MemberState;
 use zk_config::ServerConfig;
 use zk_frontend::testing::{Client, create, sync};
-use zk_frontend::{CloseReason, Frontend, WriteRequest};
+use zk_frontend::{CloseReason, Frontend};
 use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::dialect::{Capability, Dialect};
-use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
+use zk_protocol::ids::{Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
 use zk_protocol::server_list::HostPort;
 use zk_protocol::server_list::Role;
-use zk_protocol::txn::{Resumption, Request, Txn, TxnEntry, TxnHeader};
+use zk_protocol::txn::{Resumption, Txn, TxnEntry, TxnHeader};
 use zk_storage::{Directories, SnapshotDir, SnapshotOptions, StorageError};
 use zk_tree::prepare::ENDING_TIMEOUT_MS;
 use zk_zab::wire::{
@@ -198,7 +197,7 @@ impl TestMember {
         leader.send_heartbeat(Some(Ping { round: 1, wants_report: true }), Zxid::ZERO, Vec::new());
         leader.send(FromLeader::Zab(LeaderMessage::UpToDate));
         leader.grant_lease(lease_ms);
-        member.wait_for("the frontend", |frontend| frontend.serving_with_lease().is_some());
+        member.wait_for("the frontend", |frontend| frontend.serving_with_contact().is_some());
 
         let client = Client::connect(&member.frontend, SESSION);
         leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
@@ -304,7 +303,11 @@ impl Leader {
             FromLearner::Heartbeat(heartbeat) => heartbeat.report.as_ref().map(drop),
             _ => None,
         });
-        self.send_heartbeat(None, Zxid::ZERO, vec![Grant { length_ms, refused: Vec::new() }]);
+        self.send_heartbeat(
+            None,
+            Zxid::ZERO,
+            vec![Grant { length_ms, spans_ping: true, refused: Vec::new() }],
+        );
     }
 
     fn send_heartbeat(&self, ping: Option<Ping>, committed: Zxid, grants: Vec<Grant>) {
@@ -734,7 +737,10 @@ async fn a_connection_that_opens_before_its_marker_is_closed_only_by_a_later_one
     });
     let client = Client::connect(&follower.frontend, SESSION);
     leader.receive(|message| matches!(message, FromLearner::Revalidate { .. }).then_some(()));
-    leader.send(FromLeader::Revalidated { session: SESSION, answer: Resumption::Fenced(own.header.zxid) });
+    leader.send(FromLeader::Revalidated {
+        session: SESSION,
+        answer: Resumption::Fenced(own.header.zxid),
+    });
     client.await_replies(1);
 
     leader.commit(&own);
@@ -934,12 +940,12 @@ async fn a_leader_that_no_quorum_confirms_refuses_new_clients_and_keeps_the_othe
     let client = leader.client(&learners);
 
     learners.iter().for_each(|learner| learner.is_lagging.store(true, Ordering::SeqCst));
-    leader.wait_for("the end of the lease", |frontend| frontend.serving_with_lease().is_none());
+    leader.wait_for("the end of the lease", |frontend| frontend.serving_with_contact().is_none());
     let refused = Client::connect(&leader.frontend, SessionId(0));
     assert_eq!(refused.closed(), Some(CloseReason::NotServing));
 
     learners[0].is_lagging.store(false, Ordering::SeqCst);
-    leader.wait_for("the lease", |frontend| frontend.serving_with_lease().is_some());
+    leader.wait_for("the lease", |frontend| frontend.serving_with_contact().is_some());
     client.send(&[sync(1)]);
     assert_eq!(client.await_replies(1), [(1, ErrorCode::OK)]);
 }
@@ -974,7 +980,7 @@ async fn a_follower_without_grants_for_sync_limit_refuses_new_clients_and_keeps_
     // These heartbeats keep the member a follower.
     follower.wait_for("the end of the lease", |frontend| {
         leader.send_heartbeat(None, Zxid::ZERO, Vec::new());
-        frontend.serving_with_lease().is_none()
+        frontend.serving_with_contact().is_none()
     });
     assert!(follower.frontend.serving().is_some());
     let refused = Client::connect(&follower.frontend, SessionId(0));
@@ -982,7 +988,7 @@ async fn a_follower_without_grants_for_sync_limit_refuses_new_clients_and_keeps_
 
     leader.send_heartbeat(Some(Ping { round: 2, wants_report: true }), Zxid::ZERO, Vec::new());
     leader.grant_lease(LONG_LEASE_MS);
-    follower.wait_for("the lease", |frontend| frontend.serving_with_lease().is_some());
+    follower.wait_for("the lease", |frontend| frontend.serving_with_contact().is_some());
     assert_eq!(client.closed(), None);
 }
 

@@ -27,6 +27,7 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 use zk_config::ServerConfig;
 use zk_frontend::Frontend;
+use zk_leases::Leases;
 use zk_metrics::METRICS;
 use zk_protocol::dialect::Capability;
 use zk_protocol::ids::ServerId;
@@ -139,7 +140,7 @@ impl Engine {
     pub(super) fn run_batch(&mut self) -> Result<(), EngineError> {
         let wait = self.next_deadline().saturating_duration_since(Instant::now());
         let mut first = self.events.wait(wait.min(HEARTBEAT));
-        self.step_down_if_lease_expired()?;
+        self.step_down_without_contact()?;
         if self.config_changes.has_changed().unwrap_or(false) {
             self.apply_live_settings();
         }
@@ -194,7 +195,7 @@ impl Engine {
         }
         self.update_observation()?;
         self.update_sendable_end();
-        self.publish_lease();
+        self.publish_contact();
         if self.state.is_synchronised() {
             self.disk.start_snapshot_if_due(|| self.frontend.replica.read().freeze())?;
         }
@@ -213,10 +214,10 @@ impl Engine {
         if self.tracks_sessions() {
             self.sessions.report_to_self_if_due(&self.mode);
         }
-        if self.sessions.needs_round(&self.mode) {
+        if self.mode.zab().is_some_and(|zab| self.sessions.leases.needs_round(zab)) {
             self.step(Input::Confirm)?;
         }
-        self.sessions.grant_confirmed(&self.mode);
+        self.sessions.step(&self.mode, Leases::grant_confirmed);
         Ok(())
     }
 
@@ -360,7 +361,7 @@ impl Engine {
                     }
                 }
                 if self.serves_under_apache() {
-                    self.sessions.renew_lease_without_grant();
+                    self.sessions.renew_without_grant(&self.mode);
                 }
                 Ok(())
             }
@@ -540,10 +541,10 @@ impl Engine {
             && !self.mode.leader_link_has(Capability::Heartbeats)
     }
 
-    /// Under Apache's leader, every message renews the lease. Call this before processing events:
-    /// messages that arrived during a pause of this process must not renew an expired one.
-    fn step_down_if_lease_expired(&mut self) -> Result<(), EngineError> {
-        if self.serves_under_apache() && self.sessions.is_lease_expired() {
+    /// Under Apache's leader, every message is a contact. Call this before processing events:
+    /// messages that arrived during a pause of this process must not renew a lost one.
+    fn step_down_without_contact(&mut self) -> Result<(), EngineError> {
+        if self.serves_under_apache() && self.sessions.has_lost_contact() {
             let reason = "the leader was silent for syncLimit: check the network, and whether this member was paused";
             return self.step(Input::StepDown { reason });
         }

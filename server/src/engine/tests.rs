@@ -216,7 +216,7 @@ async fn activity_is_collected_every_half_tick_even_if_sessions_expire_more_ofte
     let engine = &mut server.engine;
     open_connection(&engine.frontend, SessionId(1));
     engine.sessions.set_next_activity_report(Instant::now() + PATIENCE);
-    engine.sessions.tracker_mut().add(SessionId(2), 0, -1_000);
+    engine.sessions.leases.tracker.add(SessionId(2), 0, -1_000);
     engine.sessions.report_to_self_if_due(&engine.mode);
     engine.expire_sessions().unwrap();
     assert_eq!(uncommitted(engine), 1, "the second session is closed");
@@ -309,9 +309,9 @@ async fn the_next_leader_refuses_and_closes_a_session_whose_nodes_are_partly_del
     server.engine.end_role().unwrap();
     server.engine.start_serving().unwrap();
     let now_ms = server.engine.clock.now_ms();
-    let tracker = server.engine.sessions.tracker_mut();
+    let tracker = &mut server.engine.sessions.leases.tracker;
     assert!(!tracker.touch(SessionId(1), 60_000, now_ms));
-    while !server.engine.sessions.tracker_mut().is_empty() {
+    while !server.engine.sessions.leases.tracker.is_empty() {
         server.run_once();
     }
     assert_eq!(ephemeral_count(&server), 0);

@@ -177,15 +177,23 @@ impl Engine {
                     {
                         self.update_write_refusal();
                     }
-                    self.sessions.apply_report(&self.mode, conn, owner, report);
+                    self.sessions.step(&self.mode, |leases, cx| {
+                        leases.apply_report(cx, conn, owner, report)
+                    });
                 }
             }
             FromLearner::Ping { round, sessions } => {
-                self.sessions.apply_apache_report(conn, round, &sessions);
+                self.sessions.leases.apply_apache_report(
+                    self.clock.now_ms(),
+                    conn,
+                    round,
+                    &sessions,
+                );
                 self.step(Input::PingAnswered { conn, round })?;
             }
             FromLearner::LeaseTable(table) => {
-                self.sessions.receive_lease_table(&self.mode, owner, *table)
+                self.sessions
+                    .step(&self.mode, |leases, cx| leases.receive_table(cx, owner, *table));
             }
             FromLearner::SessionMoved { marker } => self.record_closed_connection(conn, marker),
             FromLearner::Digest { zxid, digest } => {

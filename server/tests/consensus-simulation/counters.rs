@@ -38,6 +38,7 @@ counters! {
     received_batches: "batches of several proposals received",
     acknowledged: "transactions acknowledged",
     elections: "elections",
+    answered_packets: "packets answered under a lease",
     snapshots: "snapshots sent",
     log_transfers: "parts of logs sent",
     truncations: "truncations",

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_protocol::server_list::Role;
+use zk_zab::wire::Ping;
 use zk_zab::{Entry, Input, LeaderMessage, LearnerConn, Output, SyncSettings, Zab, ZabSettings};
 
 /// A search of a hung disk ends after this time, or after half of initLimit.
@@ -93,6 +94,9 @@ impl Simulation {
         let mut outputs = Vec::new();
         let zab = Zab::new(settings, durable, member.clock.at(self.now), &mut outputs);
         member.zab = Some(zab);
+        if self.has_sessions() {
+            self.start_frontend(id);
+        }
         self.check_config_matches_history(id);
         self.execute(id, outputs);
     }
@@ -135,7 +139,7 @@ impl Simulation {
         }
         trace!(self, "{id} crashes (silently: {is_silent})");
         let member = &mut self.members[id];
-        member.zab = None;
+        (member.zab, member.frontend) = (None, None);
         member.incarnation += 1;
         member.paused_until = 0;
         let tears = self.random.chance(self.params.torn_writes);
@@ -243,6 +247,7 @@ impl Simulation {
                 self.counters.handovers += u64::from(reason.contains("handing over"));
                 member.reconfigured = reason.contains("configuration");
                 member.end_role();
+                self.end_leases(id);
                 self.checker.spec.end_role(id);
                 self.close_all(id, false);
                 self.check_config_matches_history(id);
@@ -254,19 +259,13 @@ impl Simulation {
                 self.check_ack(id, &message);
                 self.send_to_leader(id, Packet::FromLearner(message));
             }
+            Output::AnswerPing { round, wants_report } if member.frontend.is_some() => {
+                self.answer_ping(id, round, wants_report);
+            }
             Output::AnswerPing { round, .. } => {
                 self.send_to_leader(id, Packet::PingAnswer { round })
             }
-            // Each proposal is a packet of its own. The learner may group them differently.
-            Output::ToLearner { conn, message: LeaderMessage::Proposals(batch) } => {
-                for entry in batch.entries() {
-                    let message = LeaderMessage::Proposals(entry.into());
-                    self.send(conn, End::Learner, Packet::FromLeader(message));
-                }
-            }
-            Output::ToLearner { conn, message } => {
-                self.send(conn, End::Learner, Packet::FromLeader(message));
-            }
+            Output::ToLearner { conn, message } => self.send_to_learner(id, conn, message),
             Output::SnapshotToLearner { conn, zxid } => {
                 assert_eq!(member.last_applied, zxid, "member {id}: snapshot's zxid");
                 let tree = Rc::new(member.tree.clone());
@@ -337,6 +336,27 @@ impl Simulation {
         let at = self.now + self.delay();
         let deadline = self.now + self.params.connect_ms;
         self.schedule(at, id, move |sim| sim.connect(id, attempt, leader, deadline));
+    }
+
+    fn send_to_learner(&mut self, id: usize, conn: LearnerConn, message: LeaderMessage) {
+        if message == LeaderMessage::UpToDate {
+            self.step_leases(id, |leases, cx| leases.send_first_ping(cx, conn));
+        }
+        match message {
+            // Each proposal is a packet of its own. The learner may group them differently.
+            LeaderMessage::Proposals(batch) => {
+                for entry in batch.entries() {
+                    let message = LeaderMessage::Proposals(entry.into());
+                    self.send(conn, End::Learner, Packet::FromLeader(message));
+                }
+            }
+            LeaderMessage::Ping { round, wants_report } if self.has_sessions() => {
+                self.step_leases(id, |leases, cx| {
+                    leases.send_ping(cx, conn, Ping { round, wants_report })
+                });
+            }
+            message => self.send(conn, End::Learner, Packet::FromLeader(message)),
+        }
     }
 
     fn send_to_leader(&mut self, id: usize, packet: Packet) {
@@ -424,6 +444,7 @@ impl Simulation {
         }
         if is_own {
             self.checker.acknowledge(zxid);
+            self.end_session(zxid);
         }
     }
 
@@ -440,6 +461,9 @@ impl Simulation {
             self.checker.establish_epoch(id, epoch, &member.tree);
             let config = self.config_on_disk(id);
             self.check_epoch_quorum(id, epoch, &config);
+            if self.has_sessions() {
+                self.start_term(id);
+            }
         }
         let tree = &self.members[id].tree;
         self.checker.start_broadcast(id, leader, epoch, tree);

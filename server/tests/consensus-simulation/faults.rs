@@ -105,6 +105,9 @@ pub(crate) fn run(seed: u64, trace: bool) -> (Result<Totals, String>, Vec<String
         totals: Totals::default(),
     };
     run.sim.trace = trace.then(Vec::new);
+    if seed % 5 == 4 {
+        run.add_sessions();
+    }
     let outcome = catch_unwind(AssertUnwindSafe(|| run.run()));
     let sim = run.sim;
     let trace = sim.trace.unwrap_or_default();
@@ -116,6 +119,7 @@ pub(crate) fn run(seed: u64, trace: bool) -> (Result<Totals, String>, Vec<String
     let mut totals = run.totals;
     totals.counters = sim.counters;
     totals.counters.seeds = 1;
+    totals.counters.answered_packets = sim.sessions.answers;
     totals.counters.acknowledged = sim.checker.acknowledged.len() as u64;
     totals.counters.evaluations = sim.checker.spec.evaluations;
     totals.counters.weighted_ensembles = u64::from(!sim.params.groups.is_empty());
@@ -124,6 +128,33 @@ pub(crate) fn run(seed: u64, trace: bool) -> (Result<Totals, String>, Vec<String
 }
 
 impl Run {
+    fn add_sessions(&mut self) {
+        // Leases rely on clocks that differ by at most 1 %.
+        let weights = self.weights.iter_mut().zip(FAULTS);
+        weights.filter(|(_, kind)| *kind == "clock jump").for_each(|(weight, _)| *weight = 0);
+
+        let Simulation { sessions, random, members, params, .. } = &mut self.sim;
+        for _ in 0..6 {
+            let timeout_ms = params.tick_ms * random.between(2, 20);
+            let interval_ms = timeout_ms * random.pick(&[1, 10, 33, 33, 90]) / 100;
+            sessions.add_client(random.below(members.len()), timeout_ms, interval_ms);
+        }
+        if random.chance(30) {
+            sessions.old_members = (0..members.len()).filter(|_| random.chance(50)).collect();
+        }
+        self.sim.run_clients();
+    }
+
+    /// The sessions of dead clients end under a leader that stays.
+    fn end_sessions(&mut self) {
+        let sim = &mut self.sim;
+        sim.sessions.clients.iter_mut().for_each(|client| client.is_dead = true);
+        let have_ended =
+            |sim: &Simulation| sim.sessions.clients.iter().all(|one| one.ended_at.is_some());
+        let has_ended = sim.wait_for(3 * (20 * sim.params.tick_ms + 4_000), have_ended);
+        assert!(has_ended, "a dead client's session stays: {}", sim.describe());
+    }
+
     fn run(&mut self) {
         let sim = &mut self.sim;
         trace!(sim, "{:?}", sim.params);
@@ -133,7 +164,7 @@ impl Run {
             sim.members[0].disk = Disk::empty(false);
         }
         sim.start_all();
-        let end = sim.random.between(8, 25) * tick_ms;
+        let end = sim.random.between(8, 25) * tick_ms * if sim.has_sessions() { 3 } else { 1 };
         let write_interval_ms = sim.random.between(5, 80);
         let fault_interval_ms = sim.random.between(1, 10) * tick_ms;
         let mut next_fault = 2 * tick_ms;
@@ -228,6 +259,7 @@ impl Run {
             );
         }
         sim.checker.evaluate();
+        self.end_sessions();
     }
 }
 

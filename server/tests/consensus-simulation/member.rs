@@ -1,6 +1,7 @@
 //! One member: its process, clock and disk.
 
 use super::disk::{Disk, Tree};
+use super::sessions::Frontend;
 use std::rc::Rc;
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_zab::{LearnerConn, NowMs, Output, Zab};
@@ -43,6 +44,8 @@ impl Clock {
 pub(crate) struct Member {
     /// The running process.
     pub(crate) zab: Option<Zab>,
+    /// Only in a simulation with sessions.
+    pub(crate) frontend: Option<Frontend>,
     /// Incremented by every start and crash: events of an earlier incarnation are ignored.
     pub(crate) incarnation: u64,
     pub(crate) disk: Disk,

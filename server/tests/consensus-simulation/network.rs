@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
 use zk_protocol::ids::Zxid;
+use zk_zab::wire::{FromLearner, LeaderHeartbeat};
 use zk_zab::{Batch, Config, Entry, LeaderMessage, LearnerConn, LearnerMessage, Notification};
 
 /// A message on a learner's connection.
@@ -17,6 +18,8 @@ pub(crate) enum Packet {
     PingAnswer {
         round: i64,
     },
+    Heartbeat(Box<LeaderHeartbeat>),
+    ForLeases(FromLearner),
     /// The other end has closed the connection.
     Fin,
 }

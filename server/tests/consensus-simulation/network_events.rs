@@ -3,17 +3,19 @@
 use super::disk::Tree;
 use super::network::{End, Network, Packet};
 use super::simulation::{Simulation, server_id};
+use zk_leases::Leases;
 use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Role;
 use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, ZabState};
 
-/// Whether each end takes the other for an Apache server: every proposal has its ACK and COMMIT.
-pub(crate) fn is_like_apache(conn: LearnerConn) -> bool {
-    conn.0.is_multiple_of(3)
-}
-
 impl Simulation {
+    /// Whether each end takes the other for an Apache server: every proposal has its ACK and COMMIT. Such a
+    /// member would promise less for sessions.
+    pub(crate) fn is_like_apache(&self, conn: LearnerConn) -> bool {
+        conn.0.is_multiple_of(3) && !self.has_sessions()
+    }
+
     /// Sends an election notification. It replaces an earlier one that has not arrived.
     pub(crate) fn send_notification(&mut self, from: usize, to: usize, notification: Notification) {
         let replaced = self.network.notifications.insert((from, to), notification);
@@ -61,7 +63,7 @@ impl Simulation {
         if let Packet::FromLearner(LearnerMessage::Info { dialect, .. })
         | Packet::FromLeader(LeaderMessage::Info { dialect, .. }) = &mut packet
         {
-            *dialect = if is_like_apache(conn) { Dialect::Apache35 } else { Dialect::OWN };
+            *dialect = if self.is_like_apache(conn) { Dialect::Apache35 } else { Dialect::OWN };
         }
         let mut at = self.now + ms + self.delay();
         if let Packet::Snapshot(_, tree, _) = &packet {
@@ -152,8 +154,14 @@ impl Simulation {
                 if let LeaderMessage::Proposals(batch) = &message {
                     self.counters.received_batches += u64::from(batch.count() > 1);
                 }
+                let names_dialect = matches!(message, LeaderMessage::Info { .. });
                 self.receive_from_leader(receiver, Input::FromLeader { message }, is_tampered);
+                if names_dialect {
+                    self.step_leases(receiver, Leases::send_table);
+                }
             }
+            Packet::Heartbeat(heartbeat) => self.receive_heartbeat(receiver, *heartbeat),
+            Packet::ForLeases(message) => self.receive_from_learner(receiver, conn, message),
             Packet::Snapshot(zxid, tree, config) => {
                 self.members[receiver].received_tree = Some(tree);
                 self.receive_from_leader(receiver, Input::Snapshot { zxid, config }, is_tampered);
@@ -256,7 +264,7 @@ impl Simulation {
             return;
         };
         let leader = connection[End::Leader].member;
-        if is_like_apache(conn) || !connection[End::Leader].is_open {
+        if self.is_like_apache(conn) || !connection[End::Leader].is_open {
             return;
         }
         if was_dead {

@@ -3,7 +3,6 @@
 use super::disk::Txn;
 use super::ensemble::{CODEC, Ensemble};
 use super::member::Member;
-use super::network_events::is_like_apache;
 use super::simulation::{Simulation, member_of, server_id, trace};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,7 +68,7 @@ impl Simulation {
         let proposed = if *serving { None } else { disk.proposed_configs.last() };
         // Until it serves, an Apache leader's tree may have an older configuration, or that of the
         // ensemble from which its data was copied.
-        let is_unreliable = is_like_apache(conn) && !serving;
+        let is_unreliable = self.is_like_apache(conn) && !serving;
         match self.now % 8 {
             // A client has overwritten the node.
             0 => None,

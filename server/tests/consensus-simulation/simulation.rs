@@ -8,6 +8,7 @@ use super::network::{Network, batch_of};
 use super::protocol_checks::has_sync;
 use super::queue::EventQueue;
 use super::random::Random;
+use super::sessions::Sessions;
 use std::collections::BTreeSet;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
@@ -89,6 +90,7 @@ pub(crate) struct Simulation {
     pub(crate) now: u64,
     pub(crate) members: Vec<Member>,
     pub(crate) network: Network,
+    pub(crate) sessions: Sessions,
     /// Members whose disks complete no fsync and no search of the log.
     pub(crate) stuck_disks: BTreeSet<usize>,
     pub(crate) checker: Checker,
@@ -135,6 +137,7 @@ impl Simulation {
             checker: Checker::new(members.len()),
             members,
             network: Network::default(),
+            sessions: Sessions::default(),
             stuck_disks: BTreeSet::new(),
             counters: Counters::default(),
             led_since: 0,

@@ -16,8 +16,8 @@ use zk_protocol::client::OpCode;
 use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::jute::Record as _;
-use zk_tree::Limit;
 use zk_protocol::txn::Resumption;
+use zk_tree::Limit;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const SOCKET_BYTES: usize = 1_000;

@@ -8,10 +8,10 @@ use std::io;
 use std::sync::{Arc, Weak};
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
+use zk_protocol::txn::Resumption;
 use zk_protocol::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
 use zk_tree::sessions::apache_password;
 use zk_tree::{DIGEST_VERSION, Database, open_unsafe};
-use zk_protocol::txn::Resumption;
 
 struct TestMember {
     frontend: Arc<Frontend>,

@@ -3,7 +3,7 @@
 //! Twenty thousand sessions may expire at once. Closing one is a transaction that deletes the
 //! session's nodes. So only a few are in flight at a time, and other requests are processed between
 //! them. A change of leader loses none: the next leader finds the session in its tree, and expires
-//! it by the same rule (`sessions::SessionTracker`).
+//! it by the same rule (`zk_leases::SessionTracker`).
 //!
 //! # Sessions with very many nodes
 //!
@@ -123,7 +123,8 @@ impl Sessions {
             return Instant::now();
         }
         let next_check =
-            self.tracker.next_check_ms().and_then(|at_ms| self.clock.instant_at(at_ms));
+            self.leases.tracker.next_check_ms().and_then(|at_ms| self.leases.clock.reaches(at_ms));
+        let next_check = next_check.map(|at_ms| self.clock.instant_at_ms(at_ms));
         let others = [
             tracks_sessions.then_some(self.next_own_report),
             if closes_sessions { next_check } else { None },
@@ -132,12 +133,9 @@ impl Sessions {
     }
 
     /// Does the sessions' periodic work, and returns whether half a tick has passed since it last
-    /// returned true. Expired local sessions end at that interval. Each call keeps the session
-    /// clock running, except on a serving leader, where only a quorum's answers do that.
+    /// returned true. Expired local sessions end at that interval.
     pub(crate) fn pass_time(&mut self, is_synchronised: bool) -> bool {
-        if self.term.is_none() {
-            self.clock.run_on();
-        }
+        self.leases.pass_time(self.clock.now_ms());
         let now = Instant::now();
         if now < self.next_half_tick {
             return false;
@@ -171,10 +169,10 @@ impl Sessions {
 
     /// Queues the sessions that have expired.
     pub(crate) fn queue_expired(&mut self) {
-        let now_ms = self.clock.now_ms();
-        let next_check_ms = self.tracker.next_check_ms();
+        let now_ms = self.now_ms();
+        let next_check_ms = self.leases.tracker.next_check_ms();
         if next_check_ms.is_some_and(|at_ms| at_ms <= now_ms) {
-            let expired = self.tracker.expired(now_ms);
+            let expired = self.leases.tracker.expired(now_ms);
             if !expired.is_empty() {
                 METRICS.stale_sessions_expired.add(expired.len());
                 info!(sessions = expired.len(), "sessions have expired");
@@ -185,7 +183,7 @@ impl Sessions {
 
     /// Queues a closeSession. From now on, the session's other requests are refused.
     pub(crate) fn queue_close(&mut self, request: Request, owner: ServerId) {
-        self.tracker.set_closing(request.session);
+        self.leases.tracker.set_closing(request.session);
         self.close_queue.requested.push_back((request, owner));
     }
 
@@ -203,8 +201,9 @@ impl Sessions {
             match self.close_queue.take_next()? {
                 PendingClose::Requested(request, owner) => return Some((request, owner)),
                 PendingClose::Expired(session) => {
-                    if self.tracker.close_if_expired(session, self.clock.now_ms()) {
-                        let epoch = self.term.as_ref().map(|term| display(term.epoch));
+                    let now_ms = self.now_ms();
+                    if self.leases.tracker.close_if_expired(session, now_ms) {
+                        let epoch = self.leases.epoch().map(display);
                         debug!(%session, epoch, "session expired");
                         return Some((close_request(session), self.me));
                     }

@@ -16,10 +16,12 @@ impl Sessions {
         match message {
             FromLearner::Heartbeat(heartbeat) => {
                 if let Some(report) = heartbeat.report {
-                    self.relay_report(mode, conn, report);
+                    self.step(mode, |leases, cx| leases.relay_report(cx, conn, report));
                 }
             }
-            FromLearner::Ping { sessions, .. } => self.relay_apache_report(mode, conn, sessions),
+            FromLearner::Ping { sessions, .. } => {
+                self.step(mode, |leases, cx| leases.relay_apache_report(cx, conn, sessions));
+            }
             FromLearner::Revalidate { session, timeout_ms } => self.forward_revalidation(
                 mode,
                 RevalidationOrigin::Learner(conn),

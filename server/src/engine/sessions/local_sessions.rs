@@ -11,13 +11,13 @@ use std::collections::HashMap;
 use tracing::{debug, info};
 use zk_config::ServerConfig;
 use zk_frontend::{Activity, WriteRequest};
+use zk_leases::SessionTracker;
 use zk_protocol::client::borrowed::{Create, Operation};
 use zk_protocol::client::create::CreateMode;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{ConnId, ServerId, SessionId};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, Resumption, SessionCheck};
-use zk_tree::sessions::SessionTracker;
 
 /// This member's local sessions.
 pub(super) struct LocalSessions {
@@ -101,7 +101,7 @@ impl Sessions {
         let Some(local) = &mut self.local else {
             return LocalResult::Submit;
         };
-        let now_ms = self.clock.now_ms();
+        let now_ms = self.leases.clock.at(self.clock.now_ms());
         let Request { session, op, .. } = request.request;
         let WriteRequest { conn, number, .. } = *request;
         let body = &request.request.body;
@@ -146,9 +146,8 @@ impl Sessions {
 
     /// Renews a session, and returns true, if it is local.
     pub(crate) fn touch_local(&mut self, session: SessionId, timeout_ms: i32) -> bool {
-        self.local
-            .as_mut()
-            .is_some_and(|local| local.touch(session, timeout_ms, self.clock.now_ms()))
+        let now_ms = self.now_ms();
+        self.local.as_mut().is_some_and(|local| local.touch(session, timeout_ms, now_ms))
     }
 
     pub(crate) fn end_local_sessions(&mut self) {
@@ -173,7 +172,7 @@ impl Sessions {
 
     /// Returns the global ones of these sessions. Extends the local ones, which have this member's lease.
     pub(super) fn keep_global(&mut self, mut active: Vec<Activity>) -> Vec<Activity> {
-        let (now_ms, has_lease) = (self.clock.now_ms(), !self.is_lease_expired());
+        let (now_ms, has_lease) = (self.now_ms(), self.clock.now_ms() < self.leases.own_end_ms());
         let Some(local) = &mut self.local else {
             return active;
         };
@@ -182,7 +181,7 @@ impl Sessions {
             active.extract_if(.., |active| local.touch(active.session, active.timeout_ms, now_ms))
         {
             if has_lease {
-                connections.grant_leases([(activity.conn, self.lease.end())]);
+                connections.grant_leases([(activity.conn, self.contact.end())]);
             } else {
                 connections.report_again(activity.conn);
             }
@@ -195,7 +194,7 @@ impl Sessions {
         if self.local.is_none() {
             return;
         }
-        let now_ms = self.clock.now_ms();
+        let now_ms = self.now_ms();
         let active = self.take_active_sessions();
         let Some(local) = &mut self.local else {
             return;

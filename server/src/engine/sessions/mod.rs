@@ -4,18 +4,13 @@
 //! a transaction: it returns requests, which the engine proposes. Source: `Leader.java`
 //! revalidateSession, `FollowerZooKeeperServer.java`.
 
-mod clock;
 mod closes;
-mod grants;
-mod inherited;
+mod contact;
 mod learners;
-mod lease;
+mod leases;
 mod local_sessions;
 mod passwords;
-mod reports;
 mod revalidation;
-#[cfg(test)]
-mod tests;
 
 pub(super) use closes::IN_FLIGHT_MAX;
 pub(super) use local_sessions::LocalResult;
@@ -24,44 +19,39 @@ pub(super) use revalidation::{Revalidation, RevalidationOrigin};
 use super::clock::Clock;
 use super::consensus::Mode;
 use super::settings::keyed_passwords_delay_ms;
-use clock::SessionClock;
 use closes::CloseQueue;
-use grants::Term;
-use inherited::{Inheritance, Remembered};
-use lease::Lease;
+use contact::Contact;
 use local_sessions::LocalSessions;
 use passwords::PasswordMode;
-use reports::Reports;
 use std::collections::VecDeque;
+use std::hash::{BuildHasher as _, RandomState};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Instant;
 use zk_config::ServerConfig;
-use zk_frontend::Frontend;
+use zk_frontend::{Activity, Frontend};
+use zk_leases::{Leases, Settings};
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ServerId, SessionId, Xid, Zxid};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, SessionCheck, Txn, TxnEntry};
 use zk_tree::hash::HashMap;
-use zk_tree::sessions::SessionTracker;
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 use zk_zab::LearnerConn;
+use zk_zab::wire::ProcessId;
 
 /// The sessions that the engine knows, and pending requests that concern them.
 pub(super) struct Sessions {
     me: ServerId,
     frontend: Arc<Frontend>,
-    clock: SessionClock,
+    clock: Clock,
     tick_ms: i32,
-    /// Expires sessions. Used only by a leader and a standalone server.
-    tracker: SessionTracker,
+    /// [`Sessions::step`] carries out its outputs.
+    pub(super) leases: Leases,
+    /// Connections that wait for a lease, and are not reported yet.
+    waiting: Vec<Activity>,
+    contact: Contact,
     close_queue: CloseQueue,
-    lease: Lease,
-    reports: Reports,
-    /// Only a leader that serves has one.
-    term: Option<Term>,
-    inheritance: Inheritance,
-    /// `None` if this member may have confirmed leases that it does not remember.
-    remembered: Option<Remembered>,
     /// Sessions that only this member knows.
     local: Option<LocalSessions>,
     /// Revalidations that the leader has not answered yet, oldest first.
@@ -82,19 +72,18 @@ impl Sessions {
         frontend: Arc<Frontend>,
         clock: Clock,
     ) -> Self {
-        let tick_ms = config.tick_time_ms;
+        let (tick_ms, contact) = (config.tick_time_ms, Contact::new(config, clock.started));
+        let process = ProcessId(NonZeroU64::MIN | RandomState::new().hash_one(me.0));
+        let sync_limit_ms = clock.ms_at(clock.started + contact.sync_limit);
         Sessions {
             me,
             frontend,
-            clock: SessionClock::new(clock, tick_ms),
+            clock,
             tick_ms,
-            tracker: SessionTracker::new(tick_ms),
+            leases: Leases::new(Settings { me, process, tick_ms, sync_limit_ms }),
+            waiting: Vec::new(),
+            contact,
             close_queue: CloseQueue::default(),
-            lease: Lease::new(config, clock.started),
-            reports: Reports::default(),
-            term: None,
-            inheritance: Inheritance::default(),
-            remembered: None,
             local: LocalSessions::new(config),
             forwarded_revalidations: HashMap::default(),
             session_observers: HashMap::default(),
@@ -106,10 +95,20 @@ impl Sessions {
 
     /// Starts to track all sessions, as a leader or a standalone server.
     pub(super) fn start_term(&mut self, mode: &Mode) {
-        self.clock.run_on();
-        self.term = mode.zab().map(Term::new);
-        self.inherit_sessions(mode);
+        let database = self.frontend.replica.read();
+        let sessions = Vec::from_iter(database.sessions().iter().map(|(id, ms)| (*id, *ms)));
+        drop(database);
+        if mode.member().is_some() {
+            self.step(mode, |leases, cx| leases.start_term(cx, sessions.into_iter()));
+        } else {
+            self.leases.start_alone(self.clock.now_ms(), sessions.into_iter());
+        }
         self.next_own_report = Instant::now();
+    }
+
+    /// The time by which sessions expire.
+    fn now_ms(&self) -> i64 {
+        self.leases.clock.at(self.clock.now_ms())
     }
 
     /// Checks the session of a request that becomes the transaction `zxid`. Starts to track a new session.
@@ -123,7 +122,8 @@ impl Sessions {
             OpCode::CREATE_SESSION => {
                 // `Preparer` refuses a malformed timeout.
                 if let Ok(timeout_ms) = Reader::new(&request.body).int() {
-                    self.tracker.add(request.session, timeout_ms, self.clock.now_ms());
+                    let now_ms = self.now_ms();
+                    self.leases.tracker.add(request.session, timeout_ms, now_ms);
                     self.move_to(request.session, timeout_ms, owner, zxid);
                 }
                 SessionCheck::Ok
@@ -131,10 +131,10 @@ impl Sessions {
             // A closing session would fail the check. Containers are deleted by the server itself.
             OpCode::CLOSE_SESSION | OpCode::DELETE_CONTAINER => SessionCheck::Ok,
             _ => match &mut self.local {
-                Some(local) if !self.tracker.contains(request.session) => {
+                Some(local) if !self.leases.tracker.contains(request.session) => {
                     local.check(request.session, owner, self.me)
                 }
-                _ => self.tracker.check(request.session, owner, zxid),
+                _ => self.leases.tracker.check(request.session, owner, zxid),
             },
         }
     }
@@ -146,7 +146,7 @@ impl Sessions {
 
     /// Tracks the sessions that committed transactions create, and removes those that they close.
     pub(super) fn track_committed(&mut self, mode: &Mode, entries: &[TxnEntry]) {
-        let now_ms = self.clock.now_ms();
+        let now_ms = self.now_ms();
         let orders_transactions = mode.orders_transactions();
         for entry in entries {
             let session = entry.header.client_id;
@@ -154,7 +154,7 @@ impl Sessions {
             match &entry.txn {
                 Txn::CreateSession { timeout_ms } => {
                     if orders_transactions {
-                        self.tracker.add(session, *timeout_ms, now_ms);
+                        self.leases.tracker.add(session, *timeout_ms, now_ms);
                     }
                     if let Some(local) = &mut self.local {
                         local.remove(session);
@@ -168,10 +168,7 @@ impl Sessions {
                     if self.session_observers.remove(&session).is_some() {
                         self.session_observers.shrink_if_sparse();
                     }
-                    self.tracker.remove(session);
-                    if let Some(remembered) = &mut self.remembered {
-                        remembered.remove(session);
-                    }
+                    self.leases.remove(session);
                 }
                 _ => {}
             }
@@ -180,36 +177,42 @@ impl Sessions {
 
     /// When each session expires, on the engine's clock.
     pub(super) fn expiries(&self) -> Vec<(SessionId, i64)> {
-        self.tracker
+        self.leases
+            .tracker
             .expiries()
-            .map(|(session, at_ms)| (session, self.clock.to_engine_ms(at_ms)))
+            .map(|(session, at_ms)| (session, self.leases.clock.to_member_ms(at_ms)))
             .collect()
     }
 
     /// Discards the global sessions and pending requests, because this server's role has ended.
     pub(super) fn end_role(&mut self) {
-        self.end_term();
-        self.inheritance = Inheritance::default();
-        self.lease.end_role();
-        self.tracker = SessionTracker::new(self.tick_ms);
+        self.leases.end_role(self.clock.now_ms());
+        self.frontend.end_leases_with_own();
+        self.contact.end_role();
         self.forwarded_revalidations.clear();
         self.session_observers.clear();
-        self.reports = Reports::default();
+        self.waiting.clear();
         self.close_queue = CloseQueue::default();
     }
 
     /// See [`super::invariants`].
     pub(super) fn assert_invariants(&self, mode: &Mode, is_synchronised: bool) {
-        self.lease.assert_invariants();
-        self.reports.assert_invariants(mode);
+        self.contact.assert_invariants();
         let has_term = is_synchronised && mode.leads() && mode.member().is_some();
-        assert_eq!(self.term.is_some(), has_term, "only a leader that serves grants leases");
-        if let (Some(term), Some(zab)) = (&self.term, mode.zab()) {
-            term.assert_invariants(zab);
+        assert_eq!(
+            self.leases.epoch().is_some(),
+            has_term,
+            "only a leader that serves grants leases"
+        );
+        if let Some(zab) = mode.zab() {
+            self.leases.assert_invariants(zab, mode.is_learner());
         }
 
         if !(is_synchronised && mode.leads()) {
-            assert!(self.tracker.is_empty(), "sessions can expire here, but not on the leader");
+            assert!(
+                self.leases.tracker.is_empty(),
+                "sessions can expire here, but not on the leader"
+            );
         }
         if !mode.is_learner() {
             let is_done = self.forwarded_revalidations.is_empty();
@@ -220,10 +223,6 @@ impl Sessions {
 
 #[cfg(test)]
 impl Sessions {
-    pub(super) fn tracker_mut(&mut self) -> &mut SessionTracker {
-        &mut self.tracker
-    }
-
     pub(super) fn set_next_activity_report(&mut self, at: Instant) {
         (self.next_own_report, self.next_half_tick) = (at, at);
     }

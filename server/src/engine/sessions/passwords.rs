@@ -1,12 +1,12 @@
 //! The leader decides which passwords new sessions get. See [`SessionPasswords`].
 
 use super::Sessions;
-use super::lease::LEASE_MS_MAX;
 use crate::engine::consensus::Mode;
 use std::collections::BTreeSet;
 use std::mem;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
+use zk_leases::LEASE_MS_MAX;
 use zk_os::random_bytes;
 use zk_protocol::dialect::{Capability, Dialect};
 use zk_protocol::ids::{SessionId, WallMs, Zxid};
@@ -88,8 +88,8 @@ impl Sessions {
         let timeouts = database.sessions().iter().map(|(_, timeout_ms)| *timeout_ms);
         let longest_ms =
             timeouts.fold(self.frontend.client_config().max_session_timeout_ms, i32::max);
-        // See `inherit_sessions`. The second timeout covers clock drift and the delay of the expiry.
-        self.clock.now_ms() + LEASE_MS_MAX + 2 * i64::from(longest_ms)
+        // See `Leases::start_term`. The second timeout covers clock drift and the delay of the expiry.
+        self.now_ms() + LEASE_MS_MAX + 2 * i64::from(longest_ms)
     }
 
     /// Disconnects this member's clients once after each change of the key. A client gets its
@@ -109,7 +109,7 @@ impl Sessions {
 
     /// The passwords to propose for a change of the key. `None` if it can't be changed now.
     pub(crate) fn passwords_with_new_key(&self) -> Option<SessionPasswords> {
-        self.password_mode.proposed.with_new_key(new_key()?, self.tracker.sessions())
+        self.password_mode.proposed.with_new_key(new_key()?, self.leases.tracker.sessions())
     }
 
     /// Whether all clients have got a password from the new key.
@@ -120,9 +120,8 @@ impl Sessions {
             return false;
         }
         let all_reconnected_ms = self.all_reconnected_ms();
-        let unused_from =
-            self.password_mode.former_key_unused_from.get_or_insert(all_reconnected_ms);
-        self.clock.now_ms() >= *unused_from
+        self.now_ms()
+            >= *self.password_mode.former_key_unused_from.get_or_insert(all_reconnected_ms)
     }
 
     /// The dialect of a member that this leader knows nothing about. The mode leaves `Apache` only
@@ -188,10 +187,8 @@ impl Sessions {
             mode.next(members, unchanged_ms, delay_ms)
         };
 
-        let are_keys_unused = self
-            .password_mode
-            .keys_unused_from
-            .is_some_and(|from_ms| self.clock.now_ms() >= from_ms);
+        let are_keys_unused =
+            self.password_mode.keys_unused_from.is_some_and(|from_ms| self.now_ms() >= from_ms);
         if next == KeyingMode::Apache && proposed.has_keys() && are_keys_unused {
             info!("deleting the keys of session passwords: all clients have Apache's passwords");
             return Some(SessionPasswords::default());
@@ -202,7 +199,7 @@ impl Sessions {
 
         // In an older ensemble, another member may have local sessions with the first number.
         let first = (!is_new).then(|| SessionPasswords::mark_first(SessionId(0)));
-        let sessions = self.tracker.sessions().chain(first);
+        let sessions = self.leases.tracker.sessions().chain(first);
         let passwords = proposed.with_mode(next, new_key()?, sessions)?;
         match next {
             KeyingMode::Keyed => info!("new sessions get keyed passwords"),

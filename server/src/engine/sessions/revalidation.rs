@@ -4,10 +4,10 @@
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
+use zk_leases::FormerConnection;
 use zk_protocol::dialect::Capability;
-use zk_protocol::txn::Resumption;
 use zk_protocol::ids::{ConnId, ServerId, SessionId, Zxid};
-use zk_tree::sessions::FormerConnection;
+use zk_protocol::txn::Resumption;
 use zk_zab::LearnerConn;
 use zk_zab::wire::{FromLeader, FromLearner};
 
@@ -122,8 +122,7 @@ impl Sessions {
         }
     }
 
-    /// Renews a session, and moves it to `owner` with the transaction `zxid`. `None` if it is unknown or
-    /// closing. The followers learn of that with the next round of pings, which precedes the client's answer.
+    /// See [`zk_leases::Leases::move_to`].
     pub(crate) fn move_to(
         &mut self,
         session: SessionId,
@@ -131,18 +130,7 @@ impl Sessions {
         owner: ServerId,
         zxid: Zxid,
     ) -> Option<FormerConnection> {
-        let now_ms = self.clock.now_ms();
-        let former = self.tracker.move_to(session, owner, zxid)?;
-        self.tracker.touch(session, timeout_ms, now_ms);
-        if let Some(term) = &mut self.term {
-            term.renew(session, now_ms);
-        }
-        Some(former)
-    }
-
-    /// See [`zk_tree::sessions::SessionTracker::complete_move`].
-    pub(crate) fn complete_move(&mut self, session: SessionId, marker: Zxid) {
-        self.tracker.complete_move(session, marker);
+        self.leases.move_to(self.clock.now_ms(), (session, timeout_ms), owner, zxid)
     }
 
     /// Tells the client or learner that asked whether the session may be resumed.

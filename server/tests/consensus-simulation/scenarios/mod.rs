@@ -6,6 +6,7 @@ mod elections;
 mod histories;
 mod quorums;
 mod reconfigurations;
+mod sessions;
 
 use super::disk::{Disk, Txn};
 use super::simulation::{Params, Simulation};

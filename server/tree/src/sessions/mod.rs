@@ -1,16 +1,12 @@
-//! Sessions: their ids and passwords, when they expire, and what members report about them.
+//! Sessions: their ids and passwords.
 //!
 //! Source: `SessionTrackerImpl.java`.
 
-mod drift;
 mod passwords;
-mod tracker;
 
-pub use drift::{CLOCK_DRIFT_PERCENT_MAX, at_least_ms, at_most_ms};
 pub use passwords::{
     Key, KeyingMode, Password, PasswordSupport, SessionPasswords, apache_password,
 };
-pub use tracker::{Active, FormerConnection, Report, Reporter, SessionTracker};
 
 use zk_protocol::ephemeral::CONTAINER_OWNER;
 use zk_protocol::ids::{ServerId, SessionId};
@@ -26,4 +22,16 @@ pub fn first_session_id(server: ServerId, now_ms: i64) -> SessionId {
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_id_is_the_top_byte_of_its_session_ids() {
+        let first = first_session_id(ServerId(3), 1_700_000_000_123);
+        assert_eq!(first.0 >> 56, 3);
+        assert_eq!(first.0 & 0xffff, 0);
+        let later = first_session_id(ServerId(3), 1_700_000_000_124);
+        assert_eq!(later.0 - first.0, 1 << 16);
+        assert_eq!(first_session_id(ServerId(-128), 0).0, CONTAINER_OWNER.0 + 1);
+    }
+}

@@ -1178,7 +1178,9 @@ impl Member {
     fn elected_with_hung_disk(followers: &[ServerId], took_ms: u64) -> Self {
         let mut member = Member::elected();
         let conns = || (1..).map(LearnerConn).zip(followers);
-        conns().for_each(|(conn, id)| drop(member.receive_from(conn, info(*id, Role::Participant, 1))));
+        conns().for_each(|(conn, id)| {
+            drop(member.receive_from(conn, info(*id, Role::Participant, 1)))
+        });
         member.zab.set_waits_for_file(true);
         member.step(Input::Tick);
         member.now = member.now.plus(took_ms);

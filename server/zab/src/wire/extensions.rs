@@ -5,6 +5,7 @@
 
 use super::packet::{PacketType, QuorumPacket};
 use crate::consensus::LearnerConn;
+use std::num::NonZeroU64;
 use zk_protocol::dialect::Dialect;
 use zk_protocol::ids::{Epoch, SessionId, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Writer};
@@ -55,13 +56,23 @@ pub struct SessionLease {
     pub session: SessionId,
     /// Milliseconds from a time that the message names. Negative if the lease has ended by then.
     pub end_ms: i32,
+    /// The one member that may answer the session after a certain time, and that time. It counts as
+    /// `end_ms` does. That member has reported all its later answers, or will report them again.
+    pub holder: Option<(ProcessId, i32)>,
 }
+
+/// A random number that a member keeps from its start until it stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProcessId(pub NonZeroU64);
 
 /// The answer to a [`Report`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// For how long each reported session may be answered, from its last activity. May be negative.
+    /// For how long the member may answer, from its report, and each reported session from its last
+    /// activity. May be negative.
     pub length_ms: i64,
+    /// Each session's lease is longer by a third of its timeout.
+    pub spans_ping: bool,
     /// The reported sessions that get no lease.
     pub refused: Vec<SessionId>,
 }
@@ -92,6 +103,9 @@ pub struct Report {
     pub sessions: Vec<ActiveSession>,
     /// Once for each link: the sessions whose connections the member has kept from an earlier one.
     pub held: Vec<SessionId>,
+    /// The member that the report is from. It asks for leases that span a ping, and repeats each report
+    /// that gets no grant.
+    pub process: Option<ProcessId>,
 }
 
 /// A session in a [`Report`].
@@ -177,8 +191,30 @@ fn write_leases(leases: &[SessionLease], out: &mut Writer) {
 
 fn read_leases(input: &mut Reader<'_>) -> Result<Vec<SessionLease>, JuteError> {
     read_list(input, |input| {
-        Ok(SessionLease { session: SessionId(input.long()?), end_ms: input.int()? })
+        Ok(SessionLease { session: SessionId(input.long()?), end_ms: input.int()?, holder: None })
     })
+}
+
+fn write_process(process: Option<ProcessId>, out: &mut Writer) {
+    out.long(process.map_or(0, |process| process.0.get().cast_signed()));
+}
+
+fn read_process(input: &mut Reader<'_>) -> Result<Option<ProcessId>, JuteError> {
+    Ok(NonZeroU64::new(input.long()?.cast_unsigned()).map(ProcessId))
+}
+
+fn write_holders(leases: &[SessionLease], out: &mut Writer) {
+    for SessionLease { holder, .. } in leases {
+        write_process(holder.map(|(process, _)| process), out);
+        out.int(holder.map_or(0, |(_, from_ms)| from_ms));
+    }
+}
+
+fn read_holders(leases: &mut [SessionLease], input: &mut Reader<'_>) -> Result<(), JuteError> {
+    for lease in leases {
+        lease.holder = read_process(input)?.zip(Some(input.int()?));
+    }
+    Ok(())
 }
 
 impl LeaderHeartbeat {
@@ -197,6 +233,8 @@ impl LeaderHeartbeat {
             write_sessions(&grant.refused, out);
         });
         out.boolean(self.is_member_missing);
+        write_holders(leases, out);
+        self.grants.iter().for_each(|grant| out.boolean(grant.spans_ping));
     }
 
     pub(super) fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
@@ -205,12 +243,22 @@ impl LeaderHeartbeat {
         let (stamp, committed) = (input.long()?, Zxid(input.long()?));
         let voters = Dialect::read_announcement(input.buffer()?).unwrap_or(Dialect::Apache34);
 
-        let (are_all, leases) = (input.boolean()?, read_leases(input)?);
-        let leases = if are_all { Leases::All(leases) } else { Leases::Renewed(leases) };
-        let grants = read_list(input, |input| {
-            Ok(Grant { length_ms: input.long()?, refused: read_sessions(input)? })
+        let (are_all, mut leases) = (input.boolean()?, read_leases(input)?);
+        let mut grants = read_list(input, |input| {
+            Ok(Grant {
+                length_ms: input.long()?,
+                refused: read_sessions(input)?,
+                spans_ping: false,
+            })
         })?;
         let is_member_missing = input.boolean()?;
+        if !input.is_empty() {
+            read_holders(&mut leases, input)?;
+            for grant in &mut grants {
+                grant.spans_ping = input.boolean()?;
+            }
+        }
+        let leases = if are_all { Leases::All(leases) } else { Leases::Renewed(leases) };
         Ok(LeaderHeartbeat { ping, stamp, committed, voters, leases, grants, is_member_missing })
     }
 }
@@ -246,6 +294,7 @@ impl Report {
             out.int(active.silent_ms);
         });
         write_sessions(&self.held, out);
+        write_process(self.process, out);
     }
 
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
@@ -259,7 +308,9 @@ impl Report {
             let session = SessionId(input.long()?);
             Ok(ActiveSession { session, timeout_ms: input.int()?, silent_ms: input.int()? })
         })?;
-        Ok(Report { stamp, observer, is_urgent, resources, sessions, held: read_sessions(input)? })
+        let held = read_sessions(input)?;
+        let process = if input.is_empty() { None } else { read_process(input)? };
+        Ok(Report { stamp, observer, is_urgent, resources, sessions, held, process })
     }
 }
 
@@ -269,14 +320,19 @@ impl LeaseTable {
         out.long(self.round);
         out.long(self.config_version.0);
         write_leases(&self.leases, out);
+        write_holders(&self.leases, out);
     }
 
     pub(super) fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Ok(LeaseTable {
+        let mut table = LeaseTable {
             epoch: Epoch(input.long()?),
             round: input.long()?,
             config_version: Zxid(input.long()?),
             leases: read_leases(input)?,
-        })
+        };
+        if !input.is_empty() {
+            read_holders(&mut table.leases, input)?;
+        }
+        Ok(table)
     }
 }

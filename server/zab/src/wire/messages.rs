@@ -513,7 +513,7 @@ fn read_resumption(input: &mut Reader<'_>) -> Result<Resumption, JuteError> {
 mod tests {
     use super::*;
     use crate::consensus::LearnerConn;
-    use crate::wire::{Grant, Leases, Ping, Report, Resources, SessionLease};
+    use crate::wire::{Grant, Leases, Ping, ProcessId, Report, Resources, SessionLease};
     use zk_protocol::jute::Record;
 
     /// The packet as a later version may send it.
@@ -524,7 +524,9 @@ mod tests {
 
     const ACTIVE: ActiveSession =
         ActiveSession { session: SessionId(1), timeout_ms: 2, silent_ms: 3 };
-    const LEASE: SessionLease = SessionLease { session: SessionId(5), end_ms: -6 };
+    const PROCESS: ProcessId = ProcessId(std::num::NonZeroU64::new(11).unwrap());
+    const LEASE: SessionLease =
+        SessionLease { session: SessionId(5), end_ms: -6, holder: Some((PROCESS, -7)) };
 
     fn learner_heartbeat() -> FromLearner {
         let report = Report {
@@ -534,6 +536,7 @@ mod tests {
             resources: Resources { is_disk_low: true, capacity_bytes: None },
             sessions: vec![ACTIVE],
             held: vec![SessionId(4)],
+            process: Some(PROCESS),
         };
         FromLearner::Heartbeat(Box::new(LearnerHeartbeat {
             round: 8,
@@ -549,7 +552,7 @@ mod tests {
             committed: Zxid(6),
             voters: Dialect::Apache34,
             leases: Leases::Renewed(vec![LEASE]),
-            grants: vec![Grant { length_ms: 7, refused: vec![SessionId(4)] }],
+            grants: vec![Grant { length_ms: 7, refused: vec![SessionId(4)], spans_ping: true }],
             is_member_missing: true,
         }
     }
@@ -571,17 +574,18 @@ mod tests {
 
         let leases = [&int(1)[..], &long(5), &int(-6)].concat();
         let grants = [&int(1)[..], &long(7), &int(1), &long(4)].concat();
-        let expected =
-            [&long(8)[..], &[1], &long(9), &long(6), &int(0), &[0], &leases, &grants, &[1]];
+        let holders = [&long(11)[..], &int(-7)].concat();
+        let first = [&long(8)[..], &[1], &long(9), &long(6), &int(0), &[0], &leases, &grants, &[1]];
+        let expected = [&first.concat()[..], &holders, &[1]];
         let heartbeat = FromLeader::Heartbeat(Box::new(leader_heartbeat()));
         assert_eq!(of_leader(heartbeat), (100, expected.concat()));
 
         let sessions = [&int(1)[..], &long(1), &int(2), &int(3), &int(1), &long(4)].concat();
-        let report = [&long(9)[..], &long(7), &[0], &[1], &long(-1), &sessions].concat();
+        let report = [&long(9)[..], &long(7), &[0], &[1], &long(-1), &sessions, &long(11)].concat();
         let expected = [&long(8)[..], &long(6), &int(report.len() as i32), &report];
         assert_eq!(fields(learner_heartbeat().encode()), (100, expected.concat()));
 
-        let expected = [&long(2)[..], &long(8), &long(3), &leases];
+        let expected = [&long(2)[..], &long(8), &long(3), &leases, &holders];
         assert_eq!(fields(lease_table().encode()), (102, expected.concat()));
 
         let moved = FromLeader::SessionMoved { session: SessionId(5), marker: Zxid(6) };

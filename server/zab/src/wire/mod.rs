@@ -10,8 +10,8 @@ mod packet;
 mod proposals;
 
 pub use extensions::{
-    ActiveSession, Grant, LeaderHeartbeat, LearnerHeartbeat, LeaseTable, Leases, Ping, Report,
-    Resources, SessionLease,
+    ActiveSession, Grant, LeaderHeartbeat, LearnerHeartbeat, LeaseTable, Leases, Ping, ProcessId,
+    Report, Resources, SessionLease,
 };
 pub use hello::{Hello, HelloError};
 pub use messages::{FromLeader, FromLearner, PacketError};

@@ -82,7 +82,7 @@ pub(super) fn check_locks(
 ) -> Vec<String> {
     let terms = Terms::of(plan, ensemble, nemesis, &records.writes);
     let mut violations = Vec::new();
-    for Lock { session, process, renewed_at, resumed_at, refused_at } in &records.locks {
+    for Lock { session, process, renewed_at, resumed_at, refused_at, members } in &records.locks {
         let (id, timeout) = (session.id, Duration::from_millis(session.timeout_ms as u64));
         let expired_at = expired_at(expiries, id);
         if let Some(ended_at) = expired_at.iter().chain(refused_at).min()
@@ -96,6 +96,23 @@ pub(super) fn check_locks(
 
         let active_at = process.last_read_at().max(*resumed_at);
         let Some(due) = terms.after_time_with_quorum(active_at, promises::expiry(timeout)) else {
+            continue;
+        };
+        let used =
+            members.iter().filter(|(_, left_at)| *left_at > active_at.saturating_sub(timeout / 3));
+        let hits_member = |injection: &Injection| {
+            let address = ensemble.members[injection.member].address();
+            (injection.fault.is_of_network() || used.clone().any(|(member, _)| *member == address))
+                && injection.at < due
+                && injection.repaired_at > active_at
+        };
+        let has_moved = used.clone().count() > 1 && terms.has_election(active_at..due);
+        let limit = if has_moved || nemesis.injections.iter().any(hits_member) {
+            promises::expiry_without_member(timeout)
+        } else {
+            promises::expiry(timeout)
+        };
+        let Some(due) = terms.after_time_with_quorum(active_at, limit) else {
             continue;
         };
         if expired_at.is_none_or(|at| at > due) {

@@ -46,6 +46,15 @@ pub(super) struct Lock {
     pub(super) resumed_at: Duration,
     /// When a member answered that the session has expired.
     pub(super) refused_at: Option<Duration>,
+    /// Each member that the client has connected to or tried to, and until when it used that connection.
+    pub(super) members: Vec<(SocketAddr, Duration)>,
+}
+
+impl Lock {
+    fn move_to(&mut self, member: SocketAddr) {
+        self.members.last_mut().into_iter().for_each(|(_, left_at)| *left_at = now());
+        self.members.push((member, Duration::MAX));
+    }
 }
 
 /// What the clients have seen so far.
@@ -186,6 +195,7 @@ impl Clients {
             // The old connection stays open until there is a new one.
             while now() < end {
                 let (member, sent_at) = (random.pick(&self.members), now());
+                self.records.lock().locks[lock].move_to(member);
                 match Client::connect_timeout(member, &resume, timeout / 3) {
                     Ok(refused) if refused.session.id == 0 => {
                         return self.records.lock().locks[lock].refused_at = Some(now());
@@ -235,6 +245,7 @@ impl Clients {
             renewed_at,
             resumed_at: renewed_at,
             refused_at: None,
+            members: vec![(member, Duration::MAX)],
         });
         Ok(AcquiredLock { index: locks.len() - 1, connection: client, zxid: reply.zxid })
     }

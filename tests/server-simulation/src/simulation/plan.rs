@@ -10,7 +10,7 @@ use histories::workload;
 use simulated_linux::Hardware;
 use std::fmt;
 use std::time::Duration;
-use zk_tree::sessions::CLOCK_DRIFT_PERCENT_MAX;
+use zk_leases::CLOCK_DRIFT_PERCENT_MAX;
 
 /// Settings of zoo.cfg. A seed sets each with the given percentage, to one of the values.
 const SETTINGS: &[(&str, u8, &[&str])] = &[

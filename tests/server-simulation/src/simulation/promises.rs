@@ -14,6 +14,12 @@ pub(super) fn expiry(timeout: Duration) -> Duration {
     timeout + timeout / 100 + Duration::from_secs(4)
 }
 
+/// **A third of the timeout is added if the client's member fails too,** or if the client has just moved and
+/// the leader changes.
+pub(super) fn expiry_without_member(timeout: Duration) -> Duration {
+    expiry(timeout) + timeout / 3
+}
+
 /// **A connected majority serves within 5 s and a synchronisation.** A majority is connected if one of its
 /// members reaches the others in both directions, and none of them has a newer history. A simulated tree
 /// is synchronised within a second.

@@ -36,7 +36,7 @@ pub(super) enum Expected {
 type Scenario = (&'static str, &'static str, Expected, u64, fn(&[Member]));
 
 /// After 18 s, the shortest sessions of a cut-off member have expired.
-pub(super) const ALL: [Scenario; 30] = [
+pub(super) const ALL: [Scenario; 32] = [
     ("leader-stops", "-++", NewLeader(2_000), 8, |all| stop(all, 0)),
     ("leader-hands-over", "+++", NewLeader(2_000), 3, hand_over_slowly),
     ("leader-killed", "-++", NewLeader(2_000), 3, |all| all[0].process.kill()),
@@ -93,6 +93,14 @@ pub(super) const ALL: [Scenario; 30] = [
     ("last-follower-disk-stalls", "++-", SameLeader(4_100), 4, |all| {
         all[2].process.kill();
         stall(&all[1..2]);
+    }),
+    ("only-possible-leader-stalls", "++-", SameLeader(4_100), 4, |all| {
+        all[2].process.kill();
+        stall(&all[..1]);
+    }),
+    ("leader-stops-beside-a-slow-disk", "-++", NewLeader(7_000), 12, |all| {
+        all[2].host.change_disk(|disk| disk.delay = Duration::from_secs(1));
+        stop(all, 0);
     }),
     ("remaining-disks-stall", "++-", SameLeader(4_100), 4, |all| {
         all[2].process.kill();

@@ -62,6 +62,11 @@ impl Terms {
         Terms { terms, gap_max: plan.write_interval() }
     }
 
+    /// Whether a new leader has given its first reply in this time.
+    pub(super) fn has_election(&self, during: Range<Duration>) -> bool {
+        self.terms.iter().any(|term| term.replies.first().is_some_and(|at| during.contains(at)))
+    }
+
     /// When the ensemble has had a quorum for `length` since `start`, or since all timeouts last began
     /// again. `None` if the run ended before.
     pub(super) fn after_time_with_quorum(

@@ -2,7 +2,7 @@
 //! `ClientCnxn.java` SendThread.
 
 use harness::wire::{Encoder, code, op, xid};
-use harness::{Client, Connect};
+use harness::{Client, Connect, Reply};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,6 +13,9 @@ use std::time::{Duration, Instant};
 /// Between two attempts to connect. Java's client waits up to a second, which would hide the servers'
 /// differences.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A request that has not succeeded by then counts with this time.
+const REQUEST_PATIENCE: Duration = Duration::from_secs(60);
 
 /// What a client has seen.
 #[derive(Clone, Copy, Default)]
@@ -41,7 +44,9 @@ pub(super) struct RetryingClient {
     timeout: Duration,
     request: Connect,
     connection: Option<Client>,
-    /// It gives up its request once this is set.
+    last_sent: Instant,
+    last_heard: Instant,
+    /// It begins no more requests once this is set.
     must_stop: Arc<AtomicBool>,
     pub(super) seen: Seen,
 }
@@ -56,8 +61,18 @@ impl RetryingClient {
     ) -> Self {
         let request = Connect::new_session(timeout);
         let seen = Seen::default();
-        let mut client =
-            RetryingClient { members, member, timeout, request, connection: None, must_stop, seen };
+        let (connection, last_sent, last_heard) = (None, Instant::now(), Instant::now());
+        let mut client = RetryingClient {
+            members,
+            member,
+            timeout,
+            request,
+            connection,
+            last_sent,
+            last_heard,
+            must_stop,
+            seen,
+        };
         client.connect();
         client
     }
@@ -72,8 +87,9 @@ impl RetryingClient {
             Ok(client) => {
                 let last_zxid = self.request.last_zxid;
                 self.request = Connect { last_zxid, ..Connect::resume(&client.session) };
+                (self.last_sent, self.last_heard) = (Instant::now(), Instant::now());
                 let has_timeout =
-                    client.stream.set_read_timeout(Some(self.timeout * 2 / 3)).is_ok();
+                    client.stream.set_write_timeout(Some(self.timeout * 2 / 3)).is_ok();
                 self.connection = has_timeout.then_some(client);
             }
             Err(_) => self.move_on(),
@@ -87,21 +103,62 @@ impl RetryingClient {
         sleep(RECONNECT_PAUSE);
     }
 
+    /// The next reply before `until`. Pings after a third of the timeout without a request, and fails after
+    /// two thirds without a reply.
+    fn receive(&mut self, until: Instant) -> io::Result<Option<Reply>> {
+        let connection = self.connection.as_mut().ok_or(io::ErrorKind::NotConnected)?;
+        while Instant::now() < until {
+            let (ping_at, end) =
+                (self.last_sent + self.timeout / 3, self.last_heard + self.timeout * 2 / 3);
+            let wait = ping_at.min(end).min(until).saturating_duration_since(Instant::now());
+            connection.stream.set_read_timeout(Some(wait.max(Duration::from_millis(1))))?;
+            let peeked = connection.stream.peek(&mut [0]);
+            if !peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+                connection.stream.set_read_timeout(Some(self.timeout * 2 / 3))?;
+                let reply = connection.receive()?;
+                self.last_heard = Instant::now();
+                if reply.xid != xid::PING {
+                    self.request.last_zxid = self.request.last_zxid.max(reply.zxid);
+                    return Ok(Some(reply));
+                }
+            } else if Instant::now() >= end {
+                return Err(io::ErrorKind::TimedOut.into());
+            } else if Instant::now() >= ping_at {
+                connection.send_as(xid::PING, op::PING, &[])?;
+                self.last_sent = Instant::now();
+            }
+        }
+        Ok(None)
+    }
+
+    /// Stays connected for `length`, without a request.
+    fn rest(&mut self, length: Duration) {
+        let until = Instant::now() + length;
+        while Instant::now() < until {
+            if self.connection.is_none() {
+                self.connect();
+            } else if self.receive(until).is_err() {
+                self.seen.closed_connections += 1;
+                self.move_on();
+            }
+        }
+    }
+
     /// Sends `count` equal requests at once, and again those without a reply. Returns the last error code,
-    /// or `None` if the client has to stop before.
+    /// or `None` after [`REQUEST_PATIENCE`].
     pub(super) fn ask(&mut self, operation: i32, body: &[u8], mut count: usize) -> Option<i32> {
         let (started, mut error) = (Instant::now(), None);
-        while count > 0 && !self.must_stop.load(Relaxed) {
+        while count > 0 && started.elapsed() < REQUEST_PATIENCE {
             let Some(connection) = &mut self.connection else {
                 self.connect();
                 continue;
             };
             let are_sent = (0..count).all(|_| connection.send(operation, body).is_ok());
+            self.last_sent = Instant::now();
             while are_sent
                 && count > 0
-                && let Ok(reply) = connection.receive()
+                && let Ok(Some(reply)) = self.receive(started + REQUEST_PATIENCE)
             {
-                self.request.last_zxid = self.request.last_zxid.max(reply.zxid);
                 (count, error) = (count - 1, Some(reply.error));
             }
             if count > 0 {
@@ -130,7 +187,7 @@ impl RetryingClient {
         spawn(move || {
             while !self.must_stop.load(Relaxed) {
                 self.write(10, 1);
-                sleep(pause);
+                self.rest(pause);
             }
             self.seen
         })
@@ -150,7 +207,7 @@ impl RetryingClient {
                     self.move_on();
                 }
                 self.is_missing("/");
-                sleep(pause);
+                self.rest(pause);
             }
             self.seen
         })
@@ -160,24 +217,9 @@ impl RetryingClient {
     pub(super) fn stay_idle(mut self) -> JoinHandle<Seen> {
         spawn(move || {
             while !self.must_stop.load(Relaxed) {
-                let Some(connection) = &mut self.connection else {
-                    self.connect();
-                    continue;
-                };
-                if wait_and_ping(connection, self.timeout / 3).is_err() {
-                    self.seen.closed_connections += 1;
-                    self.move_on();
-                }
+                self.rest(RECONNECT_PAUSE);
             }
             self.seen
         })
     }
-}
-
-/// Pings after `interval`, and waits as long for the answer. Fails at once if the member closes the connection.
-fn wait_and_ping(connection: &mut Client, interval: Duration) -> io::Result<()> {
-    connection.stream.set_read_timeout(Some(interval))?;
-    let _timed_out_or_closed = connection.stream.peek(&mut [0]);
-    connection.send_as(xid::PING, op::PING, &[])?;
-    connection.receive().map(drop)
 }

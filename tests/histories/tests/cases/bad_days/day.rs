@@ -174,7 +174,7 @@ impl Day {
         }
     }
 
-    /// Waits for the lock, and stops the clients. A request that still waits counts with its time so far.
+    /// Waits for the lock, and for the requests that the clients have begun.
     pub(super) fn end(&mut self) -> Outcome<Observed> {
         let rival = self.rival.take().map(JoinHandle::join).transpose();
         let lock_free_after = rival.map_err(|_| "the lock's rival has panicked")?;

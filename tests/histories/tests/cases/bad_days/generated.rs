@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 /// From the start of the lasting conditions to the event and the burst.
 const BEFORE_EVENT: Duration = Duration::from_secs(4);
-/// A request that still waits then counts with its time so far.
-const AFTER_EVENT: Duration = Duration::from_secs(16);
+/// Until the clients begin no more requests.
+const AFTER_EVENT: Duration = Duration::from_secs(10);
 
 /// Times are in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq)]

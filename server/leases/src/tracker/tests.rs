@@ -1,6 +1,6 @@
 use super::*;
-use zk_protocol::ids::Zxid;
-use zk_protocol::txn::SessionCheck;
+use crate::drift::{CLOCK_DRIFT_PERCENT_MAX, at_most_ms};
+use std::num::NonZeroU64;
 
 /// Makes buckets of one millisecond.
 const TICK_MS: i32 = 8;
@@ -18,27 +18,21 @@ fn tracker() -> SessionTracker {
 
 /// A learner's answer to the ping that was sent at `ping_ms`.
 fn answer(learner: u64, ping_ms: i64) -> Report {
-    Report { from: Reporter::Learner(learner), until_ms: ping_ms, lease_end_ms: ping_ms + LEASE_MS }
+    Report {
+        from: Reporter::Link { conn: learner, observer: None },
+        until_ms: ping_ms,
+        lease_end_ms: ping_ms + LEASE_MS,
+    }
 }
 
-fn active(session: SessionId, timeout_ms: i32) -> Active {
-    Active { session, timeout_ms, silent_ms: 0 }
+fn active(session: SessionId, timeout_ms: i32) -> ActiveSession {
+    ActiveSession { session, timeout_ms, silent_ms: 0 }
 }
 
 #[track_caller]
 fn assert_expires_at(tracker: &mut SessionTracker, at_ms: i64) {
     assert_eq!(tracker.expired(at_ms - 1), []);
     assert_eq!(tracker.expired(at_ms), [SESSION]);
-}
-
-#[test]
-fn a_server_id_is_the_top_byte_of_its_session_ids() {
-    let first = first_session_id(ServerId(3), 1_700_000_000_123);
-    assert_eq!(first.0 >> 56, 3);
-    assert_eq!(first.0 & 0xffff, 0);
-    let later = first_session_id(ServerId(3), 1_700_000_000_124);
-    assert_eq!(later.0 - first.0, 1 << 16);
-    assert_eq!(first_session_id(ServerId(-128), 0).0, CONTAINER_OWNER.0 + 1);
 }
 
 #[test]
@@ -82,14 +76,14 @@ fn a_session_that_comes_back_before_its_end_is_proposed_lives_on() {
 fn a_session_expires_once_all_its_members_have_reported_its_timeout() {
     let mut tracker = tracker();
     for learner in 1..=3 {
-        tracker.report(answer(learner, 900), [active(SESSION, 4000)], 1000);
+        tracker.report(answer(learner, 900), &[active(SESSION, 4000)], 1000);
     }
     for learner in 1..=3 {
-        tracker.report(answer(learner, 999 + TIMEOUT_MS), [], 6000);
+        tracker.report(answer(learner, 999 + TIMEOUT_MS), &[], 6000);
     }
     for (learner, now_ms) in [(3, 7000), (2, 7001), (1, 7002)] {
         assert_eq!(tracker.expired(now_ms), []);
-        tracker.report(answer(learner, 1000 + TIMEOUT_MS), [], now_ms);
+        tracker.report(answer(learner, 1000 + TIMEOUT_MS), &[], now_ms);
     }
     assert_eq!(tracker.expired(7003), [SESSION]);
 }
@@ -98,9 +92,9 @@ fn a_session_expires_once_all_its_members_have_reported_its_timeout() {
 fn a_session_of_a_lost_member_expires_a_timeout_after_its_lease_however_late_the_report_was() {
     for arrived_ms in [1_001, 9_000, 14_000] {
         let mut tracker = tracker();
-        tracker.report(answer(1, 1000), [active(SESSION, 4000)], arrived_ms);
+        tracker.report(answer(1, 1000), &[active(SESSION, 4000)], arrived_ms);
         // The same member, on a new connection.
-        tracker.report(answer(2, 15_000), [], 15_000);
+        tracker.report(answer(2, 15_000), &[], 15_000);
         assert_expires_at(&mut tracker, 1000 + LEASE_MS + TIMEOUT_MS);
     }
 }
@@ -109,17 +103,17 @@ fn a_session_of_a_lost_member_expires_a_timeout_after_its_lease_however_late_the
 fn unknown_and_closing_sessions_get_no_lease() {
     let mut tracker = tracker();
     let touched = [active(SESSION, 4000), active(SessionId(2), 4000)];
-    assert_eq!(tracker.report(answer(1, 0), touched, 0), [SessionId(2)]);
+    assert_eq!(tracker.report(answer(1, 0), &touched, 0), [SessionId(2)]);
     tracker.set_closing(SESSION);
-    assert_eq!(tracker.report(answer(1, 0), touched, 0), [SESSION, SessionId(2)]);
+    assert_eq!(tracker.report(answer(1, 0), &touched, 0), [SESSION, SessionId(2)]);
 }
 
 #[test]
 fn only_a_revalidation_shortens_a_timeout() {
     let mut tracker = tracker();
     tracker.touch(SESSION, 30_000, 1000);
-    tracker.report(answer(1, 1000), [active(SESSION, 4000)], 1100);
-    tracker.report(answer(2, 1000), [active(SESSION, 30_000)], 1100);
+    tracker.report(answer(1, 1000), &[active(SESSION, 4000)], 1100);
+    tracker.report(answer(2, 1000), &[active(SESSION, 30_000)], 1100);
     assert_eq!(tracker.expired(20_000), []);
     assert_eq!(tracker.timeout_ms(SESSION), Some(30_000));
     tracker.touch(SESSION, 4000, 20_000);
@@ -129,11 +123,11 @@ fn only_a_revalidation_shortens_a_timeout() {
 #[test]
 fn a_lease_counts_from_the_last_packet_and_not_from_its_report() {
     let mut tracker = tracker();
-    let held = Active { silent_ms: 3000, ..active(SESSION, 4000) };
-    tracker.report(answer(1, 4000), [held], 4000);
-    assert_eq!(Vec::from_iter(tracker.lease_ends()), [(SESSION, 1000 + LEASE_MS)]);
+    let held = ActiveSession { silent_ms: 3000, ..active(SESSION, 4000) };
+    tracker.report(answer(1, 4000), &[held], 4000);
+    assert_eq!(tracker.summary(SESSION), Some(Summary { end_ms: 1000 + LEASE_MS, holder: None }));
 
-    tracker.report(answer(1, 1000 + TIMEOUT_MS), [], 1000 + TIMEOUT_MS);
+    tracker.report(answer(1, 1000 + TIMEOUT_MS), &[], 1000 + TIMEOUT_MS);
     assert_expires_at(&mut tracker, 1000 + TIMEOUT_MS);
 }
 
@@ -141,8 +135,9 @@ fn a_lease_counts_from_the_last_packet_and_not_from_its_report() {
 fn an_inherited_lease_can_turn_out_to_have_ended_earlier() {
     let mut tracker = SessionTracker::new(TICK_MS);
     tracker.inherit(SESSION, 4000, LEASE_MS);
-    tracker.shorten_inherited(SESSION, -1000);
-    assert_eq!(Vec::from_iter(tracker.lease_ends()), [(SESSION, -1000)]);
+    let last = Summary { end_ms: -1000, holder: None };
+    tracker.shorten_inherited(SESSION, last, 0);
+    assert_eq!(tracker.summary(SESSION), Some(last));
     assert_expires_at(&mut tracker, TIMEOUT_MS - 1000);
 }
 
@@ -186,12 +181,46 @@ fn a_revalidation_does_not_shorten_the_wait_for_the_previous_leader() {
 #[test]
 fn a_paused_members_report_counts_for_a_packet_that_it_answered_under_its_last_lease() {
     let mut tracker = tracker();
-    tracker.report(answer(1, 0), [active(SESSION, 4000)], 0);
+    tracker.report(answer(1, 0), &[active(SESSION, 4000)], 0);
 
     // It answered a packet at 9,000, and now answers the pings that have waited since.
     let now_ms = 9_000 + LEASE_MS + 2_000;
-    let late = Active { silent_ms: (now_ms - 9_000) as i32, ..active(SESSION, 30_000) };
-    tracker.report(answer(1, 9_100), [late], now_ms);
+    let late = ActiveSession { silent_ms: (now_ms - 9_000) as i32, ..active(SESSION, 30_000) };
+    tracker.report(answer(1, 9_100), &[late], now_ms);
     let due_ms = 9_000 + at_least_ms(30_000);
     assert_eq!(Vec::from_iter(tracker.expiries()), [(SESSION, due_ms)]);
+}
+
+const PROCESS: ProcessId = ProcessId(NonZeroU64::MIN);
+
+fn answer_of_process(ping_ms: i64) -> Report {
+    Report { from: Reporter::Process(PROCESS), ..answer(0, ping_ms) }
+}
+
+#[test]
+fn a_lease_that_spans_a_ping_ends_with_that_of_its_member() {
+    for (last_report_ms, end_ms) in [(0, LEASE_MS), (500, LEASE_MS + 500), (3000, LEASE_MS + 1333)]
+    {
+        let mut tracker = tracker();
+        tracker.report(answer_of_process(0), &[active(SESSION, 4000)], 0);
+        tracker.report(answer_of_process(last_report_ms), &[], last_report_ms);
+        assert_expires_at(&mut tracker, end_ms + TIMEOUT_MS);
+    }
+}
+
+#[test]
+fn the_holder_of_an_inherited_lease_can_report_that_it_was_not_used() {
+    for (has_reported, end_ms) in [(true, -1000), (false, 2000)] {
+        let mut tracker = SessionTracker::new(TICK_MS);
+        tracker.inherit(SESSION, 4000, LEASE_MS);
+        tracker.shorten_inherited(
+            SESSION,
+            Summary { end_ms: 2000, holder: Some((PROCESS, -1000)) },
+            0,
+        );
+        if has_reported {
+            tracker.report(answer_of_process(TIMEOUT_MS - 1000), &[], TIMEOUT_MS - 1000);
+        }
+        assert_expires_at(&mut tracker, end_ms + TIMEOUT_MS);
+    }
 }

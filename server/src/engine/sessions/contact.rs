@@ -1,21 +1,8 @@
-//! Leases: for how long a member may answer clients without contact to the ensemble.
+//! A member's contact with its leader, or a leader's with its quorum. Without it, the member opens no
+//! sessions, and is not ready.
 //!
-//! With each answer, a client relies on its session for another timeout. So the leader must know until when
-//! a member may answer, even one that is cut off or paused, and so must every later leader:
-//!
-//! 1. A member [reports](super::reports) its active sessions to the leader.
-//! 2. The leader tells its followers the new leases with the next round of pings. They
-//!    [remember](super::inherited) them.
-//! 3. Once a quorum has answered, the leader [grants](super::grants) them. The member counts each from the
-//!    session's last packet, so it does not matter how late a message is.
-//!
-//! `docs/inside/sessions.md` has the whole argument. `zk_tree::sessions::SessionTracker` says when a
-//! session expires.
-//!
-//! This file has the lease of the member itself. Without it, the member opens no sessions, and is not
-//! ready. No session's safety depends on it, so it lasts for `syncLimit`, as long as Apache's member serves
-//! without its leader. It counts from the last report that the leader has answered. Apache's leader answers
-//! no reports: under it, the lease counts from the last message.
+//! No session's safety depends on it, so it counts for `syncLimit`, as long as Apache's member serves without
+//! its leader. A contact is a report that the leader has answered, or any message of Apache's leader.
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
@@ -23,49 +10,36 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_config::ServerConfig;
+use zk_leases::LEASE_MS_MAX;
 use zk_protocol::ids::Zxid;
 
-/// No leader grants a longer lease, whatever its settings are. That is part of the protocol: a leader that
-/// knows nothing about its predecessors allows for this.
-pub(super) const LEASE_MS_MAX: i64 = 3_000;
+/// A contact can be a tick old when the next one is confirmed.
+const CONTACT_TICKS_MIN: i32 = 2;
 
-/// A lease can be a tick old when the next one arrives.
-const LEASE_TICKS_MIN: i32 = 2;
-
-/// The lease of this member. It outlasts a change of the leader.
-pub(super) struct Lease {
+/// It outlasts a change of the leader.
+pub(super) struct Contact {
     /// syncLimit.
-    sync_limit: Duration,
+    pub(super) sync_limit: Duration,
     started: Instant,
     /// Until then, this member has certainly had contact to its leader, or to a quorum.
     last_contact: Option<Instant>,
     /// What the leader had committed when its heartbeats arrived, if this learner still lacks it.
     missing: VecDeque<(Instant, Zxid)>,
-    /// The log says that the lease has ended.
+    /// The log says that the contact is lost.
     is_end_logged: bool,
 }
 
-impl Lease {
+impl Contact {
     pub(super) fn new(config: &ServerConfig, started: Instant) -> Self {
-        let ticks = config.quorum.sync_limit_ticks.max(LEASE_TICKS_MIN);
+        let ticks = config.quorum.sync_limit_ticks.max(CONTACT_TICKS_MIN);
         let tick = Duration::from_millis(config.tick_time_ms.unsigned_abs().into());
-        Lease {
+        Contact {
             sync_limit: tick * ticks.unsigned_abs(),
             started,
             last_contact: None,
             missing: VecDeque::new(),
             is_end_logged: false,
         }
-    }
-
-    /// The length of the leases that this member grants while it leads.
-    pub(super) fn granted_ms(&self) -> i64 {
-        i64::try_from(self.sync_limit.as_millis()).unwrap_or(i64::MAX).min(LEASE_MS_MAX)
-    }
-
-    /// The longest one that it accepts for a session. A follower passes on the leases of Apache's leader.
-    pub(super) fn length_max(&self) -> Duration {
-        self.sync_limit.max(Duration::from_millis(LEASE_MS_MAX.unsigned_abs()))
     }
 
     pub(super) fn extend(&mut self, contact: Instant) {
@@ -90,7 +64,6 @@ impl Lease {
         self.missing.clear();
     }
 
-    /// A lease counts from a contact in the past.
     pub(super) fn assert_invariants(&self) {
         assert!(self.last_contact <= Some(Instant::now()), "the last contact is in the future");
     }
@@ -98,33 +71,37 @@ impl Lease {
 
 impl Sessions {
     /// Call this after a message from Apache's leader.
-    pub(crate) fn renew_lease_without_grant(&mut self) {
-        self.lease.extend(Instant::now());
+    pub(crate) fn renew_without_grant(&mut self, mode: &Mode) {
+        self.contact.extend(Instant::now());
+        self.step(mode, |leases, cx| leases.renew_without_grant(cx.now_ms));
     }
 
     /// `syncLimit` as a time, but at least two ticks.
     pub(crate) fn sync_limit(&self) -> Duration {
-        self.lease.sync_limit
+        self.contact.sync_limit
     }
 
     /// Before the first contact, this is the start of the server.
     pub(crate) fn last_contact(&self) -> Instant {
-        self.lease.last_contact.unwrap_or(self.lease.started)
+        self.contact.last_contact.unwrap_or(self.contact.started)
     }
 
-    /// No connection has a lease that lasts longer.
+    /// No connection has a lease that lasts longer, without the time that spans a ping.
     pub(crate) fn lease_end_max(&self) -> Instant {
-        Instant::now() + self.lease.length_max()
+        Instant::now() + self.sync_limit().max(Duration::from_millis(LEASE_MS_MAX.unsigned_abs()))
     }
 
-    pub(crate) fn is_lease_expired(&self) -> bool {
-        self.lease.end() <= Instant::now()
+    pub(crate) fn has_lost_contact(&self) -> bool {
+        self.contact.end() <= Instant::now()
     }
 
     /// Whether this learner lacks a transaction that was committed `syncLimit` ago. Heartbeats overtake
     /// transactions, so its leases don't show that.
     pub(crate) fn is_behind(&self) -> bool {
-        self.lease.missing.front().is_some_and(|(since, _)| since.elapsed() > self.lease.sync_limit)
+        self.contact
+            .missing
+            .front()
+            .is_some_and(|(since, _)| since.elapsed() > self.contact.sync_limit)
     }
 
     /// For how long the ensemble may have committed transactions that this member lacks.
@@ -132,25 +109,25 @@ impl Sessions {
         if mode.member().is_none() {
             return 0;
         }
-        let complete_until = self.lease.missing.front().map(|(since, _)| *since);
+        let complete_until = self.contact.missing.front().map(|(since, _)| *since);
         let last = complete_until.into_iter().fold(self.last_contact(), Instant::min);
         i64::try_from(last.elapsed().as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// Lets the frontend open sessions until the end of the lease. Call it only while serving.
-    pub(crate) fn publish_lease(&mut self, mode: &Mode) {
+    /// Lets the frontend open sessions while the contact counts. Call it only while serving.
+    pub(crate) fn publish_contact(&mut self, mode: &Mode) {
         // No other server can expire the sessions of a standalone server.
         if mode.member().is_some() {
-            self.frontend.answer_until(self.lease.end());
-            self.log_lease_change();
+            self.frontend.open_sessions_until(self.contact.end());
+            self.log_contact_change();
         }
     }
 
     /// Logs when a member that keeps its role ceases or begins to answer clients.
-    fn log_lease_change(&mut self) {
+    fn log_contact_change(&mut self) {
         let has_role = self.frontend.serving().is_some();
-        let has_ended = has_role && self.is_lease_expired();
-        let had_ended = std::mem::replace(&mut self.lease.is_end_logged, has_ended);
+        let has_ended = has_role && self.has_lost_contact();
+        let had_ended = std::mem::replace(&mut self.contact.is_end_logged, has_ended);
         match (had_ended, has_ended) {
             (false, true) => warn!(
                 "contact with the leader or a quorum was not confirmed within syncLimit, so connected clients wait and new clients are refused: check the network, and the load of this member and the leader"

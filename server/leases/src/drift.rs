@@ -8,13 +8,11 @@ pub const CLOCK_DRIFT_PERCENT_MAX: i64 = 1;
 const ROUNDING_MS: i64 = 1;
 
 /// How long to wait until `ms` have passed on every other clock.
-#[must_use]
-pub fn at_least_ms(ms: i64) -> i64 {
+pub(crate) fn at_least_ms(ms: i64) -> i64 {
     ms.saturating_mul(100 + CLOCK_DRIFT_PERCENT_MAX).saturating_add(99) / 100 + ROUNDING_MS
 }
 
 /// A time span that ends before `ms` have passed on any other clock.
-#[must_use]
-pub fn at_most_ms(ms: i64) -> i64 {
+pub(crate) fn at_most_ms(ms: i64) -> i64 {
     ms.saturating_mul(100) / (100 + CLOCK_DRIFT_PERCENT_MAX) - ROUNDING_MS
 }

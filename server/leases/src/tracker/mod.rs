@@ -5,8 +5,8 @@
 //! A client relies on its session until its timeout `t` has passed since it sent the last packet
 //! that was answered. Members keep two promises (in `zk-frontend`):
 //!
-//! 1. A connection answers a packet only if it has read it before the end of a *lease*. It gets one
-//!    when the leader accepts a [`Report`] with its session. So the leader knows which members may
+//! 1. A connection answers a packet only if it has read it before the end of its session's *lease*, and of
+//!    its member's. Both begin when the leader accepts a [`Report`]. So the leader knows which members may
 //!    answer, and until when.
 //! 2. A connection does not answer a packet that arrives `t` or more after the one before it.
 //!
@@ -15,10 +15,10 @@
 //!
 //! - The member has reported everything that reached it before `r + t`. By the second promise, it
 //!   has answered no later packet, and will not.
-//! - `t` has passed since that lease ended.
+//! - `t` has passed since that lease ended, or the member's.
 //!
-//! The loss of a member is no event here: its reports stop, so the second condition decides. The same
-//! holds for the leases of earlier leaders, which a new one inherits ([`SessionTracker::inherit`]).
+//! The loss of a member is no event here: its reports stop, so the second condition decides. Both
+//! conditions also hold for the leases of earlier leaders ([`SessionTracker::inherit`]).
 //!
 //! **Never late.** A lease counts from the session's last packet, however late the report is. So a session
 //! expires at most `t`, a lease and a bucket after a member last read a packet. If its members report in
@@ -27,12 +27,13 @@
 //! Java rounds up to whole ticks instead, and does not wait for reports. Source:
 //! `SessionTrackerImpl.java`, `ExpiryQueue.java`.
 
-use super::at_least_ms;
-use crate::hash::HashMap;
-use crate::sparse_tables::ShrinkIfSparse as _;
+use crate::drift::at_least_ms;
 use std::collections::BTreeMap;
 use zk_protocol::ids::{ServerId, SessionId, Zxid};
 use zk_protocol::txn::SessionCheck;
+use zk_tree::hash::HashMap;
+use zk_tree::sparse_tables::ShrinkIfSparse as _;
+use zk_zab::wire::{ActiveSession, ProcessId};
 
 const BUCKETS_PER_TICK: i64 = 8;
 const BUCKET_MS_MAX: i64 = 250;
@@ -40,44 +41,40 @@ const BUCKET_MS_MAX: i64 = 250;
 /// For a session that is in no bucket.
 const NO_BUCKET: i64 = i64::MAX;
 
-/// The sender of reports. A member that reconnects is another one: it has forgotten the activity
-/// that it had not reported.
+/// For how long a reporter is remembered after its lease. Without that, its sessions may expire later.
+const REPORTER_MEMORY_MS: i64 = 600_000;
+
+/// Clients ping after a third of their timeout. Source: `ClientCnxn.java` SendThread.
+pub(crate) fn ping_interval_ms(timeout_ms: i32) -> i64 {
+    i64::from(timeout_ms.max(0)) / 3
+}
+
+/// The sender of reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reporter {
-    /// The member that has the tracker.
-    Own,
-    /// The learner with this number of its connection.
-    Learner(u64),
-    /// An observer that learns from a follower.
-    Relayed {
-        /// The number of the follower's connection to the leader.
-        follower: u64,
-        /// The number of the observer's connection to the follower.
-        observer: u64,
-    },
+pub(crate) enum Reporter {
+    /// A member that repeats what it has reported in vain, also to the next leader. Its sessions' leases
+    /// span a ping.
+    Process(ProcessId),
+    /// A member that does not: on its next connection, it is another reporter. A follower that relays
+    /// reports names the connection of its observer.
+    Link { conn: u64, observer: Option<u64> },
 }
 
 /// The times of a member's report of active sessions.
 #[derive(Clone, Copy, Debug)]
-pub struct Report {
-    /// The sender.
-    pub from: Reporter,
+pub(crate) struct Report {
+    pub(crate) from: Reporter,
     /// The sender has now reported everything that reached it before this time.
-    pub until_ms: i64,
-    /// Until this time, the sender may answer a session that it has just read from. For one that was
-    /// silent, the lease ends that much earlier.
-    pub lease_end_ms: i64,
+    pub(crate) until_ms: i64,
+    /// The end of the sender's own lease.
+    pub(crate) lease_end_ms: i64,
 }
 
-/// A session in a [`Report`].
-#[derive(Clone, Copy, Debug)]
-pub struct Active {
-    /// The session.
-    pub session: SessionId,
-    /// Its timeout at the sender.
-    pub timeout_ms: i32,
-    /// For how long the sender has read nothing from the client.
-    pub silent_ms: i32,
+/// What the next leader must know of a session. See [`zk_zab::wire::SessionLease`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Summary {
+    pub(crate) end_ms: i64,
+    pub(crate) holder: Option<(ProcessId, i64)>,
 }
 
 /// The connection that a session had before it was resumed.
@@ -100,8 +97,40 @@ struct Lease {
 
 impl Lease {
     /// Whether the client may still rely on an answer under this lease.
-    fn is_relied_on(&self, now_ms: i64) -> bool {
-        now_ms < timeout_end_ms(self.end_ms, self.timeout_ms)
+    fn is_relied_on(&self, reporters: &Reporters, now_ms: i64) -> bool {
+        now_ms < timeout_end_ms(reporters.end_of(self), self.timeout_ms)
+    }
+}
+
+/// What the members have reported about themselves.
+#[derive(Debug, Default)]
+struct Reporters {
+    /// The latest times of each.
+    reports: BTreeMap<Reporter, Report>,
+    /// No member's lease from an earlier leader lasts longer.
+    inherited_end_ms: i64,
+}
+
+impl Reporters {
+    fn record(&mut self, mut report: Report, now_ms: i64) {
+        report.until_ms = report.until_ms.min(now_ms);
+        if let Some(earlier) = self.reports.get(&report.from) {
+            report.until_ms = report.until_ms.max(earlier.until_ms);
+            report.lease_end_ms = report.lease_end_ms.max(earlier.lease_end_ms);
+        } else {
+            self.reports.retain(|_, other| other.lease_end_ms >= now_ms - REPORTER_MEMORY_MS);
+        }
+        self.reports.insert(report.from, report);
+    }
+
+    /// Until when a lease can be used, unless its holder renews its own.
+    fn end_of(&self, lease: &Lease) -> i64 {
+        let own_end_ms = self.reports.get(&lease.holder).map(|report| report.lease_end_ms);
+        lease.end_ms.min(own_end_ms.unwrap_or(i64::MAX).max(self.inherited_end_ms))
+    }
+
+    fn has_reported(&self, holder: Reporter, until_ms: i64) -> bool {
+        self.reports.get(&holder).is_some_and(|report| report.until_ms >= until_ms)
     }
 }
 
@@ -115,10 +144,10 @@ struct Tracked {
     timeout_ms: i32,
     /// `r + t`: the session does not expire earlier.
     expires_ms: i64,
-    /// No lease of an earlier leader lasts longer.
+    /// `r`. A connect response counts as an answer to a packet.
+    active_ms: i64,
+    /// No lease of an earlier leader lasts longer, except those in `leases`.
     inherited_end_ms: i64,
-    /// No lease of this leader lasts longer. A connect response counts as a lease that ends at once.
-    granted_end_ms: i64,
     /// The session's bucket, which is due at [`Tracked::due_ms`] or earlier.
     bucket_ms: i64,
     /// Its end is proposed or about to be: activity no longer extends it.
@@ -135,7 +164,7 @@ impl Tracked {
             timeout_ms,
             expires_ms: i64::MIN,
             inherited_end_ms: i64::MIN,
-            granted_end_ms: i64::MIN,
+            active_ms: i64::MIN,
             bucket_ms: NO_BUCKET,
             closing: false,
             owner: None,
@@ -149,33 +178,52 @@ impl Tracked {
         self.expires_ms.max(timeout_end_ms(self.inherited_end_ms, self.timeout_ms))
     }
 
-    /// Records a lease, or extends the holder's existing one. A new holder also clears out the
-    /// leases that no client can rely on any more.
-    fn grant(&mut self, new: Lease, now_ms: i64) {
-        self.granted_end_ms = self.granted_end_ms.max(new.end_ms);
+    fn note_activity(&mut self, at_ms: i64, timeout_ms: i32) {
+        self.active_ms = self.active_ms.max(at_ms);
+        self.expires_ms = self.expires_ms.max(timeout_end_ms(at_ms, timeout_ms));
+    }
+
+    /// Records a lease, or extends the holder's existing one. Returns until when it can be used. A new
+    /// holder also clears out the leases that no client can rely on any more.
+    fn grant(&mut self, new: Lease, reporters: &Reporters, now_ms: i64) -> i64 {
         if let Some(lease) = self.leases.iter_mut().find(|lease| lease.holder == new.holder) {
             lease.end_ms = lease.end_ms.max(new.end_ms);
             lease.timeout_ms = lease.timeout_ms.max(new.timeout_ms);
-            return;
+            return reporters.end_of(lease);
         }
-        self.leases.retain(|lease| lease.is_relied_on(now_ms));
+        let end_ms = reporters.end_of(&new);
+        self.leases.retain(|lease| lease.is_relied_on(reporters, now_ms));
         // Most sessions never move.
         self.leases.reserve_exact(1);
         self.leases.push(new);
+        end_ms
     }
 
     /// Whether the session's timeout has passed, and each holder of a lease has either reported all
     /// activity until then, or can't be relied on any more. See the rule in the module's
     /// documentation.
-    fn is_expired(&self, reports: &BTreeMap<Reporter, Report>, now_ms: i64) -> bool {
-        let has_reported = |holder| {
-            reports.get(holder).is_some_and(|report: &Report| report.until_ms >= self.expires_ms)
+    fn is_expired(&self, reporters: &Reporters, now_ms: i64) -> bool {
+        let is_settled = |lease: &Lease| {
+            reporters.has_reported(lease.holder, self.expires_ms)
+                || !lease.is_relied_on(reporters, now_ms)
         };
-        self.due_ms() <= now_ms
-            && self
-                .leases
-                .iter()
-                .all(|lease| has_reported(&lease.holder) || !lease.is_relied_on(now_ms))
+        self.due_ms() <= now_ms && self.leases.iter().all(is_settled)
+    }
+
+    /// Names only the holder of the longest lease. The others count as used until their ends.
+    fn summary(&self) -> Summary {
+        let longest = self.leases.iter().max_by_key(|lease| lease.end_ms);
+        let holder = longest.map(|lease| lease.holder);
+        let others = self.leases.iter().filter(|lease| Some(lease.holder) != holder);
+        let answered_ms = self.active_ms.max(self.inherited_end_ms);
+        let from_ms = others.map(|lease| lease.end_ms).fold(answered_ms, i64::max);
+        Summary {
+            end_ms: longest.map_or(from_ms, |lease| lease.end_ms.max(from_ms)),
+            holder: match holder {
+                Some(Reporter::Process(process)) => Some((process, from_ms)),
+                Some(Reporter::Link { .. }) | None => None,
+            },
+        }
     }
 }
 
@@ -188,8 +236,7 @@ pub struct SessionTracker {
     /// happens when its bucket is due, so that activity costs one lookup. An entry counts only if
     /// it is the session's `bucket_ms`.
     buckets: BTreeMap<i64, Vec<SessionId>>,
-    /// The most complete report of each sender.
-    reports: BTreeMap<Reporter, Report>,
+    reporters: Reporters,
 }
 
 impl SessionTracker {
@@ -200,7 +247,7 @@ impl SessionTracker {
             bucket_ms: (i64::from(tick_ms) / BUCKETS_PER_TICK).clamp(1, BUCKET_MS_MAX),
             sessions: HashMap::default(),
             buckets: BTreeMap::new(),
-            reports: BTreeMap::new(),
+            reporters: Reporters::default(),
         }
     }
 
@@ -226,11 +273,12 @@ impl SessionTracker {
         self.sessions.iter().map(|(session, known)| (*session, known.due_ms()))
     }
 
-    /// All sessions, each with the time until which any member may answer it.
-    pub fn lease_ends(&self) -> impl Iterator<Item = (SessionId, i64)> {
-        let sessions = self.sessions.iter();
-        sessions
-            .map(|(session, known)| (*session, known.granted_end_ms.max(known.inherited_end_ms)))
+    pub(crate) fn summaries(&self) -> impl Iterator<Item = (SessionId, Summary)> {
+        self.sessions.iter().map(|(session, known)| (*session, known.summary()))
+    }
+
+    pub(crate) fn summary(&self, session: SessionId) -> Option<Summary> {
+        self.sessions.get(&session).map(Tracked::summary)
     }
 
     /// Whether the session is known.
@@ -256,18 +304,27 @@ impl SessionTracker {
     }
 
     /// Adds a session that earlier leaders have let members answer until `lease_end_ms` at the latest.
-    pub fn inherit(&mut self, session: SessionId, timeout_ms: i32, lease_end_ms: i64) {
+    pub(crate) fn inherit(&mut self, session: SessionId, timeout_ms: i32, lease_end_ms: i64) {
         let tracked = Tracked { inherited_end_ms: lease_end_ms, ..Tracked::new(timeout_ms) };
         self.sessions.insert(session, tracked);
+        self.reporters.inherited_end_ms = lease_end_ms;
         self.schedule(session, i64::MIN);
     }
 
-    /// Corrects [`SessionTracker::inherit`], because the leases are known to have ended earlier.
-    pub fn shorten_inherited(&mut self, session: SessionId, lease_end_ms: i64) {
-        if let Some(known) = self.sessions.get_mut(&session) {
-            known.inherited_end_ms = known.inherited_end_ms.min(lease_end_ms);
-            self.schedule(session, i64::MIN);
+    /// Corrects [`SessionTracker::inherit`] by what the last leader knew.
+    pub(crate) fn shorten_inherited(&mut self, session: SessionId, last: Summary, now_ms: i64) {
+        let Some(known) = self.sessions.get_mut(&session) else {
+            return;
+        };
+        let end_ms = known.inherited_end_ms.min(last.end_ms);
+        known.inherited_end_ms = end_ms;
+        if let Some((process, from_ms)) = last.holder {
+            let (holder, timeout_ms) = (Reporter::Process(process), known.timeout_ms);
+            known.inherited_end_ms = end_ms.min(from_ms);
+            known.note_activity(known.inherited_end_ms, timeout_ms);
+            known.grant(Lease { holder, end_ms, timeout_ms }, &self.reporters, now_ms);
         }
+        self.schedule(session, i64::MIN);
     }
 
     /// Marks the session as active and sets its timeout. A shorter one holds at once, because the
@@ -281,7 +338,7 @@ impl SessionTracker {
         }
         known.timeout_ms = timeout_ms;
         known.expires_ms = timeout_end_ms(heard_ms, timeout_ms);
-        known.granted_end_ms = known.granted_end_ms.max(heard_ms);
+        known.active_ms = known.active_ms.max(heard_ms);
         for lease in &mut known.leases {
             lease.timeout_ms = lease.timeout_ms.min(timeout_ms);
         }
@@ -307,33 +364,33 @@ impl SessionTracker {
     /// Applies a member's report of active sessions, and records a lease for
     /// each. Returns those that get none, because they are unknown or closing. A report never makes
     /// a session expire earlier, since the session may have moved in the meantime.
-    pub fn report(
+    pub(crate) fn report(
         &mut self,
-        mut report: Report,
-        sessions: impl IntoIterator<Item = Active>,
+        report: Report,
+        sessions: &[ActiveSession],
         now_ms: i64,
     ) -> Vec<SessionId> {
-        let holder = report.from;
-        let mut refused = Vec::new();
-        for Active { session, timeout_ms, silent_ms } in sessions {
+        self.reporters.record(report, now_ms);
+        let (holder, mut refused) = (report.from, Vec::new());
+        for &ActiveSession { session, timeout_ms, silent_ms } in sessions {
             let Some(known) = self.sessions.get_mut(&session).filter(|known| !known.closing) else {
                 refused.push(session);
                 continue;
             };
-            let end_ms = report.lease_end_ms.saturating_sub(silent_ms.into());
-            known.grant(Lease { holder, end_ms, timeout_ms }, now_ms);
+            let silent_ms = i64::from(silent_ms.max(0));
+            let span_ms = match holder {
+                Reporter::Process(_) => ping_interval_ms(timeout_ms),
+                Reporter::Link { .. } => 0,
+            };
+            let end_ms = report.lease_end_ms.saturating_add(span_ms - silent_ms);
+            let end_ms = known.grant(Lease { holder, end_ms, timeout_ms }, &self.reporters, now_ms);
             // The report may be late. But nothing was answered after the last lease, which can be an
             // earlier one.
-            let active_ms = known.granted_end_ms.min(now_ms - i64::from(silent_ms));
-            known.expires_ms = known.expires_ms.max(timeout_end_ms(active_ms, timeout_ms));
+            known.note_activity(
+                (now_ms - silent_ms).min(end_ms.max(known.inherited_end_ms)),
+                timeout_ms,
+            );
         }
-        report.until_ms = report.until_ms.min(now_ms);
-        match self.reports.get(&holder) {
-            Some(earlier) => report.until_ms = report.until_ms.max(earlier.until_ms),
-            // Senders of ended connections must not accumulate.
-            None => self.reports.retain(|_, other| other.lease_end_ms >= now_ms),
-        }
-        self.reports.insert(holder, report);
         refused
     }
 
@@ -367,7 +424,7 @@ impl SessionTracker {
                     continue;
                 }
                 known.bucket_ms = NO_BUCKET;
-                if known.is_expired(&self.reports, now_ms) {
+                if known.is_expired(&self.reporters, now_ms) {
                     expired.push(session);
                 } else {
                     self.schedule(session, now_ms + 1);
@@ -383,7 +440,7 @@ impl SessionTracker {
     /// it was active since, or is unknown or already closing.
     pub fn close_if_expired(&mut self, session: SessionId, now_ms: i64) -> bool {
         match self.sessions.get_mut(&session) {
-            Some(known) if !known.closing && known.is_expired(&self.reports, now_ms) => {
+            Some(known) if !known.closing && known.is_expired(&self.reporters, now_ms) => {
                 known.closing = true;
                 true
             }
@@ -445,3 +502,6 @@ impl SessionTracker {
         SessionCheck::Ok
     }
 }
+
+#[cfg(test)]
+mod tests;
