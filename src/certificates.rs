@@ -458,6 +458,11 @@ mod tests {
     use super::*;
 
     #[test]
+    fn keys_have_the_curve_that_every_client_supports() {
+        assert_eq!(new_key().unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
+
+    #[test]
     fn a_certificate_from_the_year_9999_is_unusable_or_needs_renewal() {
         let facts = |not_before: &str| {
             let mut params = CertificateParams::default();

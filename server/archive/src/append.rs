@@ -39,15 +39,15 @@ pub(crate) struct Meeting {
 
 /// Finds the last object up to `committed` whose end is in the member's history.
 pub(crate) fn meet(objects: &Objects, local: &LocalLog, committed: Zxid) -> Result<Meeting> {
-    /// How many transactions before `committed` the listings begin. The first one usually has the
+    /// How many transactions before the last one each listing begins. The first one usually has the
     /// archive's end.
     const DISTANCES: [i64; 4] = [1 << 9, 1 << 14, 1 << 19, 1 << 24];
     let mut histories = objects.check_key_for_uploads()?;
     let (mut archived, mut head, mut checked_from) = (None, None, committed.next());
     let mut point = None;
-    let starts = DISTANCES.into_iter().map(|distance| local.count_back(committed, distance));
-    for first in starts.chain([Ok(Zxid::ZERO)]) {
-        let first = first?;
+    for distance in DISTANCES.map(Some).into_iter().chain([None]) {
+        let from = checked_from.min(committed);
+        let first = distance.map_or(Ok(Zxid::ZERO), |distance| local.count_back(from, distance))?;
         if first >= checked_from {
             continue;
         }

@@ -31,7 +31,7 @@ impl Archive {
         recently: WallMs,
     ) -> Result<Option<Expiry>> {
         let (survey, own) = (&self.survey, self.branch());
-        if survey.is_abandoned(own) || survey.fork().is_some() {
+        if survey.fork_beside(own).is_some() {
             return Ok(None);
         }
         let others = survey.branches.iter().filter(|other| other.tip != own.tip);

@@ -195,6 +195,11 @@ impl Survey {
         (self.current().len() != 1).then(|| self.fork_error())
     }
 
+    /// The same, unless the one branch that counts is `own`.
+    pub(crate) fn fork_beside(&self, own: &Branch) -> Option<ArchiveError> {
+        self.fork().or_else(|| self.is_abandoned(own).then(|| self.fork_error()))
+    }
+
     pub(crate) fn fork_error(&self) -> ArchiveError {
         let summaries = self.branches.iter().map(|branch| self.summarize(branch).to_string());
         ArchiveError::Forked { url: self.url(), branches: Vec::from_iter(summaries).join(", ") }

@@ -134,8 +134,7 @@ impl Upkeep<'_> {
         let named_backups =
             Vec::from_iter(archive.backups(damage)?.iter().map(|named| named.at.zxid));
         let (drill, drill_error) = survey.last_drills()?;
-        let is_abandoned = survey.is_abandoned(archive.branch());
-        let fork = survey.fork().or_else(|| is_abandoned.then(|| survey.fork_error()));
+        let fork = survey.fork_beside(archive.branch());
         let findings = Findings { fork, drill, drill_error, named_backups: named_backups.clone() };
 
         let earlier = self.archiver.status.lock().findings.replace(findings.clone());
