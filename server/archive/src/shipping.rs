@@ -157,7 +157,10 @@ impl Shipper<'_> {
     /// The current run, if the log still continues it. An election can leave a hole in the log.
     fn resume(&mut self, objects: &Objects, committed: Committed) -> Result<Option<Current>> {
         let serving_since = committed.serving_since;
-        self.snapshot.take_if(|snapshot| snapshot.serving_since != serving_since);
+        if self.snapshot.take_if(|snapshot| snapshot.serving_since != serving_since).is_some() {
+            // Its upload may have arrived, and this history may no longer contain it.
+            self.announced = None;
+        }
         let current =
             self.current.take().filter(|current| objects.has_key_of(current.appender.writer));
         let Some(mut current) = current else {

@@ -96,7 +96,8 @@ fn a_rebuild_gets_the_credentials_of_the_chosen_branch() {
     let [original, copy] = original_and_copy(&bucket, "archive.sealedFile=DIR/sealed\n");
     for (ensemble, name) in [(&copy, "copy"), (&original, "original")] {
         let records = bucket.count("records");
-        fs::write(ensemble.members[0].dir.join("sealed"), name).unwrap();
+        // As long as those of a hundred users.
+        fs::write(ensemble.members[0].dir.join("sealed"), "-".repeat(20_000) + name).unwrap();
         create_archived(&ensemble.members[0], &format!("/of-{name}"));
         create_archived(&ensemble.members[0], &format!("/of-{name}/next"));
         assert!(bucket.count("records") > records);
@@ -107,6 +108,7 @@ fn a_rebuild_gets_the_credentials_of_the_chosen_branch() {
     for id in bucket.branches() {
         assert!(survey.branch(&id).unwrap().restore_credentials(dir.path()).unwrap());
         let sealed = fs::read_to_string(dir.path().join("restored-credentials")).unwrap();
+        let sealed = &sealed[20_000..];
         assert!(
             bucket
                 .restored(&format!("--at latest --branch {id}"), 0)

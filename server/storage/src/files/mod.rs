@@ -157,16 +157,12 @@ pub(crate) fn exists(path: &Path) -> Result<bool, StorageError> {
     path.try_exists().map_err(StorageError::io("read", path))
 }
 
-/// The trimmed content of a small text file, with U+FFFD for each damaged character. `None` if there is no file.
+/// The trimmed content of a text file, with U+FFFD for each damaged character. `None` if there is no file.
 pub fn read_text(path: &Path) -> Result<Option<String>, StorageError> {
-    const TEXT_BYTES_MAX: u64 = 4096;
-    let file = match File::open(path) {
-        Ok(file) => file,
+    let bytes = match fs::read(path) {
+        Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(StorageError::io("read", path)(error)),
     };
-    let mut bytes = Vec::new();
-    io::Read::read_to_end(&mut io::Read::take(file, TEXT_BYTES_MAX), &mut bytes)
-        .map_err(StorageError::io("read", path))?;
     Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned()))
 }
