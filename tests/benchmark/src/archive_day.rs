@@ -8,6 +8,7 @@ use harness::wire::{Encoder, op};
 use harness::{Context, Memory, Outcome, Programs, S3, random};
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -87,9 +88,17 @@ fn metadata(rng: &mut fastrand::Rng) -> Vec<u8> {
 
 /// The size of the snapshots and the logs.
 fn stored_bytes(s3: &S3) -> Outcome<u64> {
-    let dirs = fs::read_dir(s3.objects(backup::PREFIX)).context("list the archive")?;
-    let files = dirs.flatten().filter_map(|dir| fs::read_dir(dir.path()).ok()).flatten().flatten();
-    Ok(files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum())
+    bytes_under(&s3.objects(backup::PREFIX)).context("list the archive")
+}
+
+fn bytes_under(dir: &Path) -> io::Result<u64> {
+    // An upload's temporary file may vanish meanwhile.
+    let entries = fs::read_dir(dir)?
+        .flatten()
+        .filter_map(|entry| Some((entry.path(), entry.metadata().ok()?)));
+    entries
+        .map(|(path, file)| if file.is_dir() { bytes_under(&path) } else { Ok(file.len()) })
+        .sum()
 }
 
 /// Relays connections to `server` until the program ends, and counts their HTTP requests.
