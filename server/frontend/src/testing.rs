@@ -56,6 +56,7 @@ pub fn open_connection(frontend: &Frontend, session: SessionId) -> Arc<Connectio
     let connection = frontend.accept((Ipv4Addr::LOCALHOST, 1).into(), ClientPort::Plain).unwrap();
     let mut state = connection.lock();
     (state.phase, state.session.id) = (Phase::Open, session);
+    state.session.timeout_ms = 30_000;
     drop(state);
     if session.0 != 0 {
         frontend.connections.lock().bind(session, &connection);

@@ -1,8 +1,8 @@
 //! The leader's side: it applies reports, sends heartbeats, and grants a lease once a quorum remembers it.
 
-use crate::inherited::relative_to;
 use crate::reports::{NO_STAMP, OwnReport};
-use crate::tracker::{FormerConnection, Report as Times, Reporter, SessionTracker, Summary};
+use crate::summary::{Summary, relative_to};
+use crate::tracker::{FormerConnection, Report as Times, Reporter, SessionTracker};
 use crate::{Activity, Context, LEASE_MS_MAX, Leases, Output};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;

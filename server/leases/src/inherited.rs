@@ -6,7 +6,8 @@
 //! just got the longest lease, and can use it for every session.
 
 use crate::grants::Term;
-use crate::tracker::{SessionTracker, Summary};
+use crate::summary::{Summary, relative_to, summary_from};
+use crate::tracker::SessionTracker;
 use crate::{Context, Leases, Output};
 use std::collections::BTreeMap;
 use zk_protocol::ids::{Epoch, ServerId, SessionId, Zxid};
@@ -14,7 +15,7 @@ use zk_protocol::server_list::Role;
 use zk_tree::hash::HashMap;
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 use zk_zab::Zab;
-use zk_zab::wire::{self, FromLearner, LeaderHeartbeat, LeaseTable, SessionLease};
+use zk_zab::wire::{self, FromLearner, LeaderHeartbeat, LeaseTable};
 
 /// What this voter remembers of its last leader, which may be itself. See [`LeaseTable`].
 pub(crate) struct Remembered {
@@ -51,28 +52,6 @@ impl Remembered {
         let Remembered { epoch, round, config_version, stamp, .. } = *self;
         LeaseTable { epoch, round, config_version, leases: relative_to(stamp, sessions) }
     }
-}
-
-/// The leases, with times that count from `stamp`.
-pub(crate) fn relative_to(
-    stamp: i64,
-    sessions: impl IntoIterator<Item = (SessionId, Summary)>,
-) -> Vec<SessionLease> {
-    let relative =
-        |ms: i64| ms.saturating_sub(stamp).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
-    let leases = sessions.into_iter().map(|(session, Summary { end_ms, holder })| SessionLease {
-        session,
-        end_ms: relative(end_ms),
-        holder: holder.map(|(process, from_ms)| (process, relative(from_ms))),
-    });
-    leases.collect()
-}
-
-/// The inverse of [`relative_to`].
-fn summary_from(stamp: i64, lease: &SessionLease) -> Summary {
-    let absolute = |ms: i32| stamp.saturating_add(ms.into());
-    let holder = lease.holder.map(|(process, from_ms)| (process, absolute(from_ms)));
-    Summary { end_ms: absolute(lease.end_ms), holder }
 }
 
 /// What an elected member knows about the leases of its predecessors.

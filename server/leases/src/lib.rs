@@ -7,7 +7,7 @@
 //! | module | step |
 //! | --- | --- |
 //! | `reports` | 1. A member reports its active sessions to the leader |
-//! | `inherited` | 2. The leader's next round of pings has the new leases. Its followers remember them for the next leader |
+//! | `summary`, `inherited` | 2. The leader's next round of pings has the new leases. Its followers remember them for the next leader |
 //! | `grants` | 3. Once a quorum has answered, the leader grants them, and renews the member's own lease |
 //! | `tracker`, `clock` | 4. A session expires when no client can rely on it any more |
 //!
@@ -23,6 +23,7 @@ mod drift;
 mod grants;
 mod inherited;
 mod reports;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod tracker;

@@ -131,7 +131,7 @@ mod tests {
         let connections = [(); 50].map(|()| open_connection(&frontend, SessionId(7)));
         let page = ["command", CONNECTIONS, "error"].map(|name| (name.to_owned(), Value::Null));
         let text = render_page(&frontend.connections, &Map::from_iter(page)).unwrap();
-        let first = r#"{"command":null,"connections":[{"avg_latency":0,"established":TIME,"interest_ops":1,"last_cxid":-1,"last_latency":0,"last_operation":"NA","last_response_time":0,"last_zxid":-1,"max_latency":0,"min_latency":0,"outstanding_requests":0,"packets_received":0,"packets_sent":0,"remote_socket_address":"127.0.0.1:1","session_id":7,"session_timeout":0},{"#;
+        let first = r#"{"command":null,"connections":[{"avg_latency":0,"established":TIME,"interest_ops":1,"last_cxid":-1,"last_latency":0,"last_operation":"NA","last_response_time":0,"last_zxid":-1,"max_latency":0,"min_latency":0,"outstanding_requests":0,"packets_received":0,"packets_sent":0,"remote_socket_address":"127.0.0.1:1","session_id":7,"session_timeout":30000},{"#;
         let established = values::epoch_ms(Some(connections[0].summary().established));
         let first = first.replace("TIME", &established.to_string());
         let text_of_page = String::from_utf8_lossy(&text).replace([' ', '\n'], "");

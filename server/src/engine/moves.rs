@@ -16,6 +16,7 @@ use super::EngineError;
 use super::run_loop::Engine;
 use super::sessions::RevalidationOrigin;
 use super::syncs::SyncOrigin;
+use std::collections::BTreeSet;
 use zk_leases::FormerConnection;
 use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{ServerId, SessionId, Zxid};
@@ -154,14 +155,19 @@ impl Engine {
         let (Some(service), Some(zab)) = (self.state.service_mut(), self.mode.zab()) else {
             return;
         };
+        // A learner gives each answer to its oldest attempt with that session.
+        let mut closing = BTreeSet::new();
         service.moves.retain(|&marker, &mut Move { origin, session, round, former }| {
             let answer = match former {
-                _ if !zab.is_confirmed(round) => return true,
+                _ if !zab.is_confirmed(round) || closing.contains(&session) => return true,
                 Former::Closed => {
                     self.sessions.leases.tracker.complete_move(session, marker);
                     Resumption::Fenced(marker)
                 }
-                Former::Closing(conn) if zab.hears_learner(conn) => return true,
+                Former::Closing(conn) if zab.hears_learner(conn) => {
+                    closing.insert(session);
+                    return true;
+                }
                 _ if origin.has(&self.mode, Capability::EarlyResumes) => Resumption::Behind(marker),
                 _ => return true,
             };

@@ -488,10 +488,12 @@ impl Learner {
                 FromLeader::Zab(LeaderMessage::Ping { .. }) | FromLeader::Heartbeat(_)
             )
         };
+        let deadline = Instant::now() + PATIENCE;
         loop {
             if let Some(message) = self.unread.borrow_mut().pop_front() {
                 return message;
             }
+            assert!(Instant::now() < deadline, "the leader sends only pings");
             match self.events.recv_timeout(PATIENCE).expect("a message from the leader") {
                 PeerEvent::FromLeader { messages, .. } => {
                     let mut unread = self.unread.borrow_mut();
@@ -706,11 +708,11 @@ async fn a_session_moves_without_a_commit_if_its_former_member_has_closed_its_co
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_moves_behind_its_marker_if_its_former_connection_may_still_write() {
-    let (leader, learners) = TestMember::leading().await;
+    let (leader, learners) = TestMember::leading_with(&[("observerMasterPort", "0")]).await;
     let client = leader.client(&learners);
     let (session, [one, two]) = (client.session(), &learners);
     client.send(&[create(1, "/in-flight")]);
-    one.next_proposal();
+    let (created, _) = one.next_proposal();
 
     // Nothing is committed, and the client tries a second member.
     let [first, second] = [one, two].map(|learner| {
@@ -718,6 +720,7 @@ async fn a_session_moves_behind_its_marker_if_its_former_connection_may_still_wr
         let answers = std::iter::repeat_with(|| learner.next()).find_map(|message| match message {
             FromLeader::Revalidated { answer: Resumption::Behind(marker), .. } => Some(marker),
             FromLeader::Zab(LeaderMessage::Proposals(_)) => None,
+            FromLeader::Zab(LeaderMessage::Commit { zxid }) if zxid < created => None,
             other => panic!("{other:?}"),
         });
         answers.unwrap()
@@ -726,6 +729,31 @@ async fn a_session_moves_behind_its_marker_if_its_former_connection_may_still_wr
     one.ack(second);
     leader.wait_for("the end of the former connection", |_| client.closed().is_some());
     assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
+}
+
+/// A learner gives each answer to its oldest attempt.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_moves_of_a_session_are_answered_in_their_order() {
+    let (leader, learners) = TestMember::leading_with(&[("observerMasterPort", "0")]).await;
+    let (session, [one, two]) = (leader.client(&learners).session(), &learners);
+    let revalidate = FromLearner::Revalidate { session, timeout_ms: 30_000 };
+    let next_answer = |learner: &Learner| loop {
+        if let FromLeader::Revalidated { answer, .. } = learner.next() {
+            break answer;
+        }
+    };
+    one.send(revalidate.clone());
+    next_answer(one);
+
+    // The former member is slow to close its connection.
+    let [marker, _] = [(); 2].map(|()| {
+        two.send(revalidate.clone());
+        one.next_marker()
+    });
+    thread::sleep(Duration::from_millis(300));
+    one.send(FromLearner::SessionMoved { marker });
+    assert_eq!(next_answer(two), Resumption::Fenced(marker));
+    assert_eq!(next_answer(two), Resumption::Behind(marker.next()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

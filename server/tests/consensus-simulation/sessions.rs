@@ -334,7 +334,6 @@ impl Simulation {
         let result = step(&mut frontend.leases, cx);
 
         for output in std::mem::take(&mut frontend.leases.outputs) {
-            trace!(self, "{id} -> {output:?}");
             self.execute_for_leases(id, output);
         }
         Some(result)

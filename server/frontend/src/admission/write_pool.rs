@@ -23,8 +23,12 @@ use zk_protocol::client::reply::REQUEST_HEADER;
 const BYTES_MIN: usize = 128 << 10;
 /// Longer writes are large.
 const SMALL_BYTES: usize = 64 << 10;
-/// A large write takes as many of these parts as it has of the pool's bytes, but at most one for each KiB.
+/// A large write takes as many of these parts as it has of the pool's bytes.
 const PARTS: usize = 1 << 10;
+/// The pool for large writes of an idle member, which knows nothing against its links.
+const LARGE_BYTES_MIN: usize = 8 << 20;
+/// That of a standalone server, which has no links to keep busy.
+const STANDALONE_BYTES: usize = 1 << 20;
 /// A multi also counts by its operations. Those of a whole pool keep the leader's engine and every member's
 /// locks busy for tens of milliseconds, however fast the network is.
 const OPERATIONS_PER_PART: usize = 40;
@@ -152,9 +156,9 @@ impl WritePool {
 }
 
 fn count_parts(bytes: usize, operations: usize, pool_bytes: usize) -> u32 {
-    // A standalone server has no links to keep busy.
-    let part_bytes = if pool_bytes == usize::MAX { 0 } else { pool_bytes / PARTS };
-    let count = (bytes / part_bytes.max(1 << 10)).max(operations / OPERATIONS_PER_PART);
+    let pool_bytes =
+        if pool_bytes == usize::MAX { STANDALONE_BYTES } else { pool_bytes.max(LARGE_BYTES_MIN) };
+    let count = (bytes / (pool_bytes / PARTS)).max(operations / OPERATIONS_PER_PART);
     count.clamp(1, PARTS) as u32
 }
 
@@ -190,8 +194,8 @@ mod tests {
     #[test]
     fn more_large_writes_fit_into_a_larger_pool_but_not_more_operations() {
         let fitting = |bytes, operations, pool| PARTS as u32 / count_parts(bytes, operations, pool);
-        assert_eq!([BYTES_MIN, 6 << 20].map(|pool| fitting(600_000, 1, pool)), [1, 10]);
-        assert_eq!([BYTES_MIN, 6 << 20].map(|pool| fitting(600_000, 20_000, pool)), [1, 2]);
+        assert_eq!([BYTES_MIN, 30 << 20].map(|pool| fitting(600_000, 1, pool)), [14, 53]);
+        assert_eq!([BYTES_MIN, 30 << 20].map(|pool| fitting(600_000, 20_000, pool)), [2, 2]);
     }
 
     #[test]

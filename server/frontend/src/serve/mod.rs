@@ -26,7 +26,7 @@ use bytes::Bytes;
 use parking_lot::RwLockReadGuard;
 use queries::estimate_cost;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
 use turn::Turn;
 use zk_protocol::client::record::paths_in_request;
@@ -45,9 +45,6 @@ const USUAL_IDENTITY_BYTES: usize = 1 << 10;
 /// The limit on a request's operations times the bytes of its identities. Each operation may compare them all
 /// with an ACL. With the usual identities, no request reaches it.
 const CHECKED_BYTES_MAX: usize = 64 << 20;
-
-/// Pings overtake a request that has waited so long.
-const SLOW_REQUEST: Duration = Duration::from_millis(500);
 
 /// Logins while the connection's lock is held once. The engine may wait for that lock.
 pub(crate) const LOGINS_AT_ONCE: usize = 8;
@@ -321,10 +318,11 @@ impl<'a> Dispatcher<'a> {
     }
 
     /// Clients accept a ping's reply out of order (`ClientCnxn.java` readResponse), so it need not wait for
-    /// an election or a slow write.
+    /// an election or a slow write. Old ones do not, so it overtakes only what might make a client give up.
     fn answers_ping_at_once(&self) -> bool {
         let Turn { frontend, state, now, .. } = &self.turn;
-        let is_slow = |first: &Queued| *now >= first.xid_op_and_arrival().2 + SLOW_REQUEST;
+        let is_slow =
+            |first: &Queued| *now >= first.xid_op_and_arrival().2 + state.session.timeout() / 6;
         state.queue.first().is_none_or(is_slow) || frontend.serving().is_none()
     }
 
@@ -367,7 +365,7 @@ impl<'a> Dispatcher<'a> {
             && !matches!(op, OpCode::SYNC | OpCode::CLOSE_SESSION)
             && let Some(journal) = &frontend.journal
         {
-            journal.add(connection, state, frontend.replica.applied());
+            journal.add(connection, state, frontend.replica.applied().max(state.session.marker));
         }
         let number = state.queue.next_number();
         let auth = Arc::clone(state.identities.all());

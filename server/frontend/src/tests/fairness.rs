@@ -2,7 +2,7 @@
 //! the rest is done without the lock and still in order.
 
 use crate::admission::ReadBudget;
-use crate::connection::{Namespace, Queued, Share};
+use crate::connection::{Barrier, Namespace, Queued, Share};
 use crate::serve::LOGINS_AT_ONCE;
 use crate::testing::{self, frontend_with, new_frontend, open_connection};
 use crate::{Connection, Frontend, FrontendConfig, Served, Wait, WaitState};
@@ -48,6 +48,8 @@ fn frontend() -> (Arc<Frontend>, Arc<Connection>) {
     }
     let (frontend, _) = frontend_with(FrontendConfig::default(), database);
     let connection = open_connection(&frontend, SESSION);
+    // The transactions of the tests have its session, and answer no request.
+    connection.lock().queue.barrier = Barrier::Sync;
     (frontend, connection)
 }
 
@@ -188,6 +190,7 @@ fn a_write_waits_for_expensive_reads_before_it_but_not_for_cheap_ones() {
             *data = Some(vec![0; 1 << 20].into());
         }
         frontend.apply(&[large]);
+        connection.lock().queue.barrier = Barrier::Passed;
         let ping = request(-2, OpCode::PING, &[]);
         let input = [&write[..], &request(2, op, &body), &ping, &write].concat();
         let rest = &input[serve(&frontend, &connection, &input).consumed..];

@@ -28,6 +28,7 @@
 //! `SessionTrackerImpl.java`, `ExpiryQueue.java`.
 
 use crate::drift::at_least_ms;
+use crate::summary::Summary;
 use std::collections::BTreeMap;
 use zk_protocol::ids::{ServerId, SessionId, Zxid};
 use zk_protocol::txn::SessionCheck;
@@ -68,13 +69,6 @@ pub(crate) struct Report {
     pub(crate) until_ms: i64,
     /// The end of the sender's own lease.
     pub(crate) lease_end_ms: i64,
-}
-
-/// What the next leader must know of a session. See [`zk_zab::wire::SessionLease`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Summary {
-    pub(crate) end_ms: i64,
-    pub(crate) holder: Option<(ProcessId, i64)>,
 }
 
 /// The connection that a session had before it was resumed.

@@ -27,7 +27,7 @@ fn reads_and_pings_wait_for_the_writes_before_them() {
 #[test]
 fn a_ping_overtakes_a_slow_write() {
     with_server(config(), |server| {
-        let mut client = connect(server);
+        let mut client = connect_for(server, 3_000);
         let _paused = server.pause_engine();
         client.write(&create(1, "/w", b"", 0));
         limits::wait_for_outstanding(server, 1);

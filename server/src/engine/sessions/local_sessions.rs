@@ -172,7 +172,10 @@ impl Sessions {
 
     /// Returns the global ones of these sessions. Extends the local ones, which have this member's lease.
     pub(super) fn keep_global(&mut self, mut active: Vec<Activity>) -> Vec<Activity> {
-        let (now_ms, has_lease) = (self.now_ms(), self.clock.now_ms() < self.leases.own_end_ms());
+        let (now_ms, has_lease) = (
+            self.now_ms(),
+            self.clock.now_ms() < self.leases.own_end_ms() && !self.has_lost_contact(),
+        );
         let Some(local) = &mut self.local else {
             return active;
         };

@@ -579,7 +579,7 @@ impl Zab {
             return;
         }
         match (&mut self.phase, state, reach) {
-            (Phase::Learning(learner), PeerState::Looking, _) if learner.is_serving() => {
+            (Phase::Learning(learner), PeerState::Looking, _) if !learner.is_connecting() => {
                 self.election.report_strays(core, now, learner.leader(), out);
             }
             (Phase::Leading(leader), PeerState::Following, Some(reach)) => {

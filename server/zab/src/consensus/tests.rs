@@ -1210,7 +1210,9 @@ fn an_elected_member_gives_way_to_followers_that_are_a_quorum_and_much_faster() 
 #[test]
 fn a_follower_tells_its_leader_only_of_voters_that_could_follow_it() {
     for (can_follow, is_told) in [(&[ME][..], true), (&[], false)] {
-        let mut member = Member::serving();
+        // The leader's epoch file hangs.
+        let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));
+        member.join(2);
         member.notify_with_reach(LEADER, PeerState::Leading, &[], &[]);
         let out = member.notify_with_reach(OTHER, PeerState::Looking, can_follow, can_follow);
         let told = out.into_iter().find_map(|output| match output {

@@ -717,7 +717,13 @@ mod tests {
         for said in all {
             let bytes = said.clone().into_vec();
             let packet = QuorumPacket::from_slice(&bytes).expect("a packet");
-            assert_eq!(said.capability().is_some(), packet.kind.is_extension(), "{said:?}");
+            let is_early =
+                matches!(said, FromLeader::Revalidated { answer: Resumption::Behind(_), .. });
+            assert_eq!(
+                said.capability().is_some(),
+                packet.kind.is_extension() || is_early,
+                "{said:?}"
+            );
             if packet.kind.is_extension() {
                 assert_eq!(
                     FromLeader::decode(with_more_fields(packet.clone())).as_ref(),
