@@ -51,11 +51,13 @@ fn main() -> ExitCode {
         }
     };
 
+    let of_seed = |seed| {
+        let day = GeneratedDay::new(seed);
+        trial(suite::long_name(&day.name()), Box::new(move |read| day.compare(read)))
+    };
     let mut trials = Vec::new();
     if !seeds.is_empty() {
-        trials.extend(seeds.into_iter().map(GeneratedDay::new).map(|day| {
-            trial(suite::long_name(&day.name()), Box::new(move |read| day.compare(read)))
-        }));
+        trials.extend(seeds.into_iter().map(of_seed));
     } else if std::env::var_os(ELECTION_SECONDS).is_some() {
         trials.extend(cases::elections::ALL.iter().map(of_case));
     } else if std::env::var_os(BAD_DAYS).is_some() {
@@ -64,6 +66,7 @@ fn main() -> ExitCode {
         );
     } else if std::env::var_os("ZOOKEEPER_CLASSPATH").is_some() {
         trials.extend(cases::MIXED.iter().map(of_case));
+        trials.extend(bad_days::TESTED_SEEDS.map(of_seed));
     } else {
         trials.extend(cases::LONG.iter().map(of_case));
         let tested = bad_days::ALL.iter().filter(|day| day.is_test());
