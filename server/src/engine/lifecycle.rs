@@ -32,7 +32,7 @@ use super::drain::Drain;
 use super::hold::{Hold, Route};
 use super::moves::Move;
 use super::replace::TreeState;
-use super::run_loop::Engine;
+use super::run_loop::{Engine, FollowUp};
 use super::syncs::SyncOrigin;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -43,7 +43,7 @@ use zk_frontend::Serving;
 use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
-use zk_zab::Input;
+use zk_zab::{Input, Output};
 
 /// How long a leader that stops waits for its handover.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -212,13 +212,13 @@ impl State {
 impl Engine {
     /// Begins the first election after a start or a recovery, or lets a standalone server serve.
     pub(super) fn start(&mut self) -> Result<(), EngineError> {
-        let Mode::Member(member) = &mut self.mode else {
-            return self.start_serving();
-        };
-        member.role = member.electing();
-        self.measurements.start_election();
-
-        // The consensus has begun the election when it was created.
+        if let Mode::Member(member) = &mut self.mode {
+            // The consensus has begun the election when it was created.
+            member.role = member.electing();
+            self.measurements.start_election();
+        } else {
+            self.outputs.push(Output::Serve);
+        }
         self.carry_out()
     }
 
@@ -305,8 +305,7 @@ impl Engine {
             self.sync_without_session(SyncOrigin::Fence)?;
         }
 
-        // A new ensemble's first transaction has its key, so that no session comes before it.
-        self.update_password_mode()?;
+        self.follow_up = Some(FollowUp::UpdatePasswords);
         // Last, because clients and observers may connect from here on.
         self.publish_contact();
         if let (Serving::Follower, Some(peers)) = (role, self.mode.peers()) {
@@ -498,6 +497,7 @@ impl Engine {
         self.disk.discard_queued();
         self.delayed_messages.clear();
         self.outputs.clear();
+        self.follow_up = None;
 
         let mut status = self.status.write();
         status.fault = Some(fault);

@@ -4,7 +4,7 @@ use super::EngineError;
 use super::consensus::Mode;
 use super::lifecycle::State;
 use super::maintenance::RestoreRequest;
-use super::run_loop::{Engine, HEARTBEAT};
+use super::run_loop::{Engine, FollowUp, HEARTBEAT};
 use super::standalone::Standalone;
 use crate::admin::maintenance::RestoreError;
 use crate::peers::LeaderSnapshot;
@@ -40,7 +40,8 @@ impl Engine {
         if let Truncation::HistoryUnusable = truncation {
             self.drop_tree();
             self.tree = TreeState::HistoryDiscarded;
-            return self.step(Input::HistoryUnusable);
+            self.follow_up = Some(FollowUp::Step(Input::HistoryUnusable));
+            return Ok(());
         }
         // Otherwise a freed tree stays freed: the disk has transactions that are delivered next.
         if reload {
@@ -52,7 +53,8 @@ impl Engine {
             }
             self.set_tree(database);
         }
-        self.step(Input::Truncated)
+        self.follow_up = Some(FollowUp::Step(Input::Truncated));
+        Ok(())
     }
 
     /// Frees this member's tree while the leader's snapshot arrives, so that memory holds only one
@@ -108,7 +110,7 @@ impl Engine {
         run_with_heartbeat(&self.status, move || disk.restore(&tree))?;
         self.set_tree(*database);
         self.mode = Mode::Standalone(Standalone::new(zxid));
-        self.start_serving()?;
+        self.start()?;
         let _receiver_dropped = result.send(Ok(zxid));
         Ok(())
     }

@@ -43,6 +43,13 @@ const EVENTS_MAX: usize = 4_096;
 /// How often a waiting engine updates its heartbeat, which `/live` checks.
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 
+/// Work that an output causes, and that steps the consensus.
+pub(super) enum FollowUp {
+    Step(Input),
+    /// A new ensemble's first transaction has its key, so that no session comes before it.
+    UpdatePasswords,
+}
+
 /// The state of a server.
 pub(super) struct Engine {
     pub(super) me: ServerId,
@@ -73,6 +80,10 @@ pub(super) struct Engine {
     pub(super) clock: Clock,
     /// Outputs of the consensus that are not carried out yet.
     pub(super) outputs: Vec<Output>,
+    /// No step may begin meanwhile: its outputs would overtake the remaining ones.
+    pub(super) is_carrying_out: bool,
+    /// What an output has left for the time after the last one.
+    pub(super) follow_up: Option<FollowUp>,
 }
 
 impl Engine {
@@ -495,22 +506,24 @@ impl Engine {
 
     /// Steps the consensus and carries out its outputs.
     pub(super) fn step(&mut self, input: Input) -> Result<(), EngineError> {
+        assert!(!self.is_carrying_out, "the consensus is stepped during one of its outputs");
         self.propose_prepared()?;
         self.mode.step(self.clock.now(), input, &mut self.outputs);
         self.carry_out()
     }
 
-    /// Carries out the outputs of the consensus, strictly in order.
+    /// Carries out the outputs of the consensus, strictly in order, and then what they have left.
     pub(super) fn carry_out(&mut self) -> Result<(), EngineError> {
         let mut outputs = std::mem::take(&mut self.outputs);
-        for output in outputs.drain(..) {
-            self.perform(output)?;
+        self.is_carrying_out = true;
+        let result = outputs.drain(..).try_for_each(|output| self.perform(output));
+        (self.outputs, self.is_carrying_out) = (outputs, false);
+
+        match result.map(|()| self.follow_up.take())? {
+            None => Ok(()),
+            Some(FollowUp::Step(input)) => self.step(input),
+            Some(FollowUp::UpdatePasswords) => self.update_password_mode(),
         }
-        // Reuse the allocation, unless a nested step has made another one.
-        if self.outputs.is_empty() {
-            self.outputs = outputs;
-        }
-        Ok(())
     }
 
     /// When [`Engine::complete_batch`] next has periodic work.

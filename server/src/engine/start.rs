@@ -373,6 +373,8 @@ pub(super) async fn prepare(
         status,
         mode,
         disk,
+        is_carrying_out: false,
+        follow_up: None,
         delayed_messages: DelayedMessages::default(),
         shortages: Shortages::default(),
         config: live_config,

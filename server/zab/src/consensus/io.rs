@@ -214,8 +214,8 @@ pub enum Output {
     WriteCurrentEpoch(Epoch),
     /// Append to the log and report [`Input::Persisted`] once durable.
     Append(Batch),
-    /// Truncate the log, make the rest durable and report [`Input::Truncated`] before any later
-    /// output. Report no more [`Input::Persisted`] for earlier appends: the same positions may be
+    /// Truncate the log, make the rest durable and report [`Input::Truncated`] before any other
+    /// input. Report no more [`Input::Persisted`] for earlier appends: the same positions may be
     /// appended again and would count as durable.
     Truncate {
         /// The last position to keep.
