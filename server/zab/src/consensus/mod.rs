@@ -103,6 +103,8 @@ struct Core {
     history: History,
     accepted_epoch: Epoch,
     current_epoch: Epoch,
+    /// How often this member was elected, and has found no quorum, since it last served.
+    failed_leaderships: u32,
     /// See [`Zab::set_waits_for_file`].
     waits_for_file: bool,
     /// This member has stepped down for a slow disk, and has neither followed nor led all voters since.
@@ -154,8 +156,6 @@ pub struct Zab {
     election: Election,
     census: Census,
     phase: Phase,
-    /// How often this member was elected, and has found no quorum, since it last served.
-    failed_leaderships: u32,
 }
 
 impl Zab {
@@ -194,6 +194,7 @@ impl Zab {
             current_epoch: durable.current_epoch,
             history: History::new(durable, settings.recent_max, settings.recent_bytes_max),
             settings,
+            failed_leaderships: 0,
             waits_for_file: false,
             has_given_way: false,
         };
@@ -208,7 +209,7 @@ impl Zab {
             core.enter_epoch(epoch, out);
         }
         let (election, census) = (Election::after(round), Census::default());
-        let mut zab = Zab { election, census, core, phase: Phase::Looking, failed_leaderships: 0 };
+        let mut zab = Zab { election, census, core, phase: Phase::Looking };
         zab.election.start(&zab.core, now, RoundStart::OwnVote, out);
         zab.check_election(now, out);
         zab
@@ -340,7 +341,7 @@ impl Zab {
             Phase::Leading(leader) => leader.is_serving(),
         };
         if serving {
-            self.failed_leaderships = 0;
+            self.core.failed_leaderships = 0;
             self.core.has_given_way &= matches!(self.phase, Phase::Leading(_));
             self.election.reachability.record_success();
             self.election.set_vote_epoch(self.core.current_epoch);
@@ -490,10 +491,6 @@ impl Zab {
                 Next::Stay
             }
             Phase::Learning(learner) => learner.tick(&self.core, now, out),
-            Phase::Leading(leader) if leader.has_waited_for_quorum(now) => {
-                self.failed_leaderships += 1;
-                Next::Look("this member was elected, but no quorum is connected to it".into())
-            }
             Phase::Leading(leader) => leader.tick(&mut self.core, now, out),
         }
     }
@@ -622,7 +619,9 @@ impl Zab {
         if !self.election.reachability.applies(&self.core) {
             return u64::MAX;
         }
-        settings.leader_timeout_ms.saturating_mul(2_u64.saturating_pow(self.failed_leaderships))
+        settings
+            .leader_timeout_ms
+            .saturating_mul(2_u64.saturating_pow(self.core.failed_leaderships))
     }
 
     fn transition(&mut self, now: NowMs, next: Next, out: &mut Vec<Output>) {

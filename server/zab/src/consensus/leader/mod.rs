@@ -56,14 +56,13 @@ pub(super) struct Leader {
     counter_max: i64,
     /// When the current phase times out.
     deadline: NowMs,
-    /// How long the connected followers may be no quorum, until this leader serves.
+    /// How long the connected followers may be no quorum.
     quorum_timeout_ms: u64,
     lacks_quorum_since: Option<NowMs>,
     disk_wait: Option<DiskWait>,
     /// By the follower that has reported them.
     strays: BTreeMap<ServerId, Strays>,
     next_ping: NowMs,
-    next_check: NowMs,
     /// Set during a handover: nothing new is proposed, and pending proposals may commit until then.
     hand_over_deadline: Option<NowMs>,
 }
@@ -96,7 +95,6 @@ impl Leader {
             disk_wait: None,
             strays: BTreeMap::new(),
             next_ping: now,
-            next_check: now,
             hand_over_deadline: None,
         };
         let next = leader.advance(core, now, out);
@@ -134,8 +132,7 @@ impl Leader {
         if self.is_round_due() {
             NowMs(0)
         } else if self.is_broadcasting() {
-            let next = self.next_ping.min(self.next_check);
-            self.hand_over_deadline.map_or(next, |at| next.min(at))
+            self.hand_over_deadline.map_or(self.next_ping, |at| self.next_ping.min(at))
         } else {
             self.deadline.min(self.next_ping)
         }
@@ -227,7 +224,8 @@ impl Leader {
     fn start_broadcast(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> Next {
         self.progress = Progress::Broadcast;
         self.next_ping = now;
-        self.next_check = now.plus(core.settings.tick_ms);
+        // A member whose role a reconfiguration changes connects again meanwhile.
+        (self.quorum_timeout_ms, self.lacks_quorum_since) = (core.settings.tick_ms / 4, None);
         let mut leader = core.settings.me;
         if let Some(config) = core.configs.proposed().cloned() {
             // Former observers may be the only voters from here on.
@@ -298,7 +296,9 @@ impl Leader {
         } else if self.is_round_due() {
             self.start_round(core, false, out);
         }
-        self.check_connected_quorum(core, now);
+        if let next @ Next::Look(_) = self.check_quorum(core, now) {
+            return next;
+        }
         if let next @ Next::Look(_) = self.give_way_to_faster_quorum(core, now) {
             return next;
         }
@@ -312,19 +312,11 @@ impl Leader {
         if self.hand_over_deadline.is_some_and(|at| now >= at) {
             return self.resign(core);
         }
-        if self.is_broadcasting() && now >= self.next_check {
-            self.next_check = now.plus(core.settings.tick_ms / 2);
-            let me = core.settings.me;
-            let is_synced = |id| self.synced_followers().any(|(synced, _)| synced == id);
-            if !core.configs.is_quorum_of(|id| id == me || is_synced(id)) {
-                return Next::Look(NO_QUORUM_LEFT.into());
-            }
-        }
         Next::Stay
     }
 
     /// Forgets a learner whose connection has ended. Steps down at once if no quorum is left: the
-    /// follower looks for another leader, so waiting for the next check would only delay our
+    /// follower looks for another leader, so waiting would only delay our
     /// clients.
     pub(super) fn remove_learner(&mut self, core: &Core, conn: LearnerConn) -> Next {
         // A member whose role a reconfiguration has changed connects again without an election.
@@ -338,25 +330,28 @@ impl Leader {
         Next::Stay
     }
 
+    /// A follower that is being synchronised counts: an election would only begin that again.
     fn is_quorum_connected(&self, core: &Core) -> bool {
-        core.configs.is_quorum_of(|id| {
-            id == core.settings.me
-                || self.learners.values().any(|learner| learner.id == id && !learner.is_silent)
-        })
+        // The configuration that a new leader completes can give an observer a vote.
+        let votes = |role| role == Role::Participant || !self.is_broadcasting();
+        let alive = || self.learners.values().filter(|one| votes(one.role) && !one.is_silent);
+        core.configs.is_quorum_of(|id| id == core.settings.me || alive().any(|one| one.id == id))
     }
 
-    /// Records since when this leader, before it serves, has had no quorum of connected learners.
-    fn check_connected_quorum(&mut self, core: &Core, now: NowMs) {
-        if self.is_broadcasting() || self.is_quorum_connected(core) {
+    /// Ends the role after a while without a quorum, because another one may need this member or its followers.
+    fn check_quorum(&mut self, core: &mut Core, now: NowMs) -> Next {
+        if self.is_quorum_connected(core) {
             self.lacks_quorum_since = None;
-        } else {
-            self.lacks_quorum_since.get_or_insert(now);
+            return Next::Stay;
         }
-    }
-
-    /// Whether this leader must give up, because another quorum may need its vote or its followers.
-    pub(super) fn has_waited_for_quorum(&self, now: NowMs) -> bool {
-        self.lacks_quorum_since.is_some_and(|since| now >= since.plus(self.quorum_timeout_ms))
+        if now < self.lacks_quorum_since.get_or_insert(now).plus(self.quorum_timeout_ms) {
+            return Next::Stay;
+        }
+        if self.is_broadcasting() {
+            return Next::Look(NO_QUORUM_LEFT.into());
+        }
+        core.failed_leaderships += 1;
+        Next::Look("this member was elected, but no quorum is connected to it".into())
     }
 
     fn is_synchronising_voters(&self, core: &Core) -> bool {
