@@ -5,16 +5,17 @@
 //! connections, and later failures cannot starve an attempt. Correct credentials wait too: a quick
 //! answer would confirm a guess.
 
+use crate::connection::Bucket;
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::iter;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
 /// The debt that causes no delay.
-const BURST: Duration = Duration::from_secs(10);
+const BURST_NS: u64 = 10_000_000_000;
 /// Addresses with the same hash share a slot. The hash has a secret key.
 const SLOTS: usize = 1 << 14;
 /// An IPv6 /64 has the rate of this many addresses. It may be one host, or all pods of a node.
@@ -24,10 +25,8 @@ const DIGESTS_MAX: usize = 25_000;
 
 /// The debts of all addresses, in constant memory.
 pub struct LoginLimit {
-    /// The debt for one failure. 0: no limit.
-    cost_ns: u64,
-    /// When each debt is paid, counted from `started`.
-    paid_at_ns: Box<[AtomicU64]>,
+    per_second: u64,
+    buckets: Box<[Bucket]>,
     /// Hashes of an address and `digest` credentials that it has sent.
     digests: Mutex<HashSet<u64>>,
     hasher: RandomState,
@@ -37,30 +36,33 @@ pub struct LoginLimit {
 impl LoginLimit {
     pub(crate) fn new(per_second: u32) -> Self {
         LoginLimit {
-            cost_ns: 1_000_000_000_u64.checked_div(per_second.into()).unwrap_or(0),
-            paid_at_ns: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(),
+            per_second: per_second.into(),
+            buckets: iter::repeat_with(Bucket::default).take(SLOTS).collect(),
             digests: Mutex::default(),
             hasher: RandomState::new(),
             started: Instant::now(),
         }
     }
 
-    /// The debts that apply to an address, each with the cost of a failure.
-    fn debts(&self, ip: IpAddr) -> impl Iterator<Item = (&AtomicU64, u64)> {
+    /// The buckets of an address, each with its rate. There are none without a limit.
+    fn buckets(&self, ip: IpAddr) -> impl Iterator<Item = (&Bucket, NonZeroU64)> {
         let ip = ip.to_canonical();
         let prefix = match ip {
             IpAddr::V4(_) => None,
             IpAddr::V6(ip) => Some(self.hasher.hash_one(ip.to_bits() >> 64)),
         };
-        iter::once((self.hasher.hash_one(ip), self.cost_ns))
-            .chain(prefix.map(|hash| (hash, self.cost_ns / ADDRESSES_PER_PREFIX)))
-            .map(|(hash, cost_ns)| (&self.paid_at_ns[hash as usize % SLOTS], cost_ns))
+        iter::once((self.hasher.hash_one(ip), self.per_second))
+            .chain(prefix.map(|hash| (hash, self.per_second * ADDRESSES_PER_PREFIX)))
+            .filter_map(|(hash, rate)| {
+                Some((&self.buckets[hash as usize % SLOTS], NonZeroU64::new(rate)?))
+            })
     }
 
     /// How long an attempt that arrives `now` must wait before its credentials are checked.
     pub fn delay(&self, ip: IpAddr, now: Instant) -> Option<Duration> {
-        let paid_at_ns = self.debts(ip).map(|(paid_at_ns, _)| paid_at_ns.load(Relaxed)).max()?;
-        let delay = Duration::from_nanos(paid_at_ns).checked_sub(now - self.started + BURST)?;
+        let now_ns = (now - self.started).as_nanos() as u64;
+        let debts = self.buckets(ip).filter_map(|(bucket, _)| bucket.debt_ns(BURST_NS, now_ns));
+        let delay = Duration::from_nanos(debts.max()?);
         tracing::warn!(peer = %ip, ms = delay.as_millis() as u64,
             "delaying a client: its address exceeds failedLoginsPerSecond");
         Some(delay)
@@ -69,10 +71,7 @@ impl LoginLimit {
     /// Counts a failure.
     pub fn charge(&self, ip: IpAddr) {
         let now_ns = self.started.elapsed().as_nanos() as u64;
-        for (paid_at_ns, cost_ns) in self.debts(ip) {
-            paid_at_ns.fetch_max(now_ns, Relaxed);
-            paid_at_ns.fetch_add(cost_ns, Relaxed);
-        }
+        self.buckets(ip).for_each(|(bucket, rate)| bucket.take(1, rate, now_ns));
     }
 
     /// Remembers credentials of the scheme `digest`. Returns whether they are new for this address.

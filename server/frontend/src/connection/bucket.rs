@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// Holds the tokens of one second. More may be taken than it has, because a reply's size is known
-/// only afterwards. It is then empty for longer.
+/// Counts tokens by the time that they take to refill. More may be taken than it has, because a reply's size is
+/// known only afterwards. It is then empty for longer.
 #[derive(Debug, Default)]
-struct Bucket {
+pub(crate) struct Bucket {
     full_at_ns: AtomicU64,
 }
 
-/// The buckets of one rate limit.
+/// The buckets of one rate limit. Each holds the tokens of one second.
 #[derive(Debug, Default)]
 pub(crate) struct RateBuckets {
     requests: Bucket,
@@ -37,7 +37,8 @@ pub(crate) struct Debt {
 impl RateBuckets {
     /// The longer debt. `None` if both rates allow a request now.
     pub(crate) fn debt(&self, now_ns: u64) -> Option<Debt> {
-        let debt = |bucket: &Bucket, key| Some(Debt { ns: bucket.debt_ns(now_ns)?, key });
+        let debt =
+            |bucket: &Bucket, key| Some(Debt { ns: bucket.debt_ns(SECOND_NS, now_ns)?, key });
         debt(&self.requests, "requestsPerSecond").max(debt(&self.bytes, "bytesPerSecond"))
     }
 
@@ -54,16 +55,15 @@ impl RateBuckets {
 }
 
 impl Bucket {
-    /// The time until the bucket has tokens again; `None` if it has some now.
-    fn debt_ns(&self, now_ns: u64) -> Option<u64> {
-        self.full_at_ns.load(Relaxed).checked_sub(now_ns + SECOND_NS)
+    /// The time until it has tokens again, if it holds those of `size_ns`. `None` if it has some now.
+    pub(crate) fn debt_ns(&self, size_ns: u64, now_ns: u64) -> Option<u64> {
+        self.full_at_ns.load(Relaxed).checked_sub(now_ns.saturating_add(size_ns))
     }
 
     /// Takes tokens by postponing the time at which the bucket is full again.
-    fn take(&self, tokens: u64, per_second: NonZeroU64, now_ns: u64) {
-        let refill_ns = tokens.saturating_mul(SECOND_NS) / per_second;
+    pub(crate) fn take(&self, tokens: u64, per_second: NonZeroU64, now_ns: u64) {
         self.full_at_ns.fetch_max(now_ns, Relaxed);
-        self.full_at_ns.fetch_add(refill_ns, Relaxed);
+        self.full_at_ns.fetch_add(tokens.saturating_mul(SECOND_NS) / per_second, Relaxed);
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
         let (bucket, rate) = (Bucket::default(), NonZeroU64::new(10).unwrap());
         let admitted = |now_ms: u64, tokens| {
             let now_ns = now_ms * 1_000_000;
-            let tries = (0..100).filter(|_| bucket.debt_ns(now_ns).is_none());
+            let tries = (0..100).filter(|_| bucket.debt_ns(SECOND_NS, now_ns).is_none());
             tries.inspect(|_| bucket.take(tokens, rate, now_ns)).count()
         };
         assert_eq!(admitted(0, 1), 10);

@@ -10,7 +10,7 @@ mod share;
 mod state;
 mod summary;
 
-pub(crate) use bucket::{Debt, RateBuckets, Rates};
+pub(crate) use bucket::{Bucket, Debt, RateBuckets, Rates};
 pub(crate) use event_costs::{EventCosts, PeriodCost};
 pub(crate) use identities::{host_address, is_tenant_of, user_name};
 pub(crate) use memory::{EventPath, MemoryUse, StateGuard};
