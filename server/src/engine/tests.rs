@@ -65,7 +65,7 @@ impl SteppedServer {
         let data = dir.path().display().to_string();
         let config = ServerConfig::without_file(&[("dataDir".into(), data)]).unwrap();
         let mut engine = new_engine(&config).await;
-        engine.start_serving().unwrap();
+        engine.start().unwrap();
         let mut server = SteppedServer { engine, dir };
         server.apply_until(|frontend| frontend.replica.read().tree.secret().is_some());
         server
@@ -307,7 +307,7 @@ async fn the_next_leader_refuses_and_closes_a_session_whose_nodes_are_partly_del
     }
     assert!(ephemeral_count(&server) > 0);
     server.engine.end_role().unwrap();
-    server.engine.start_serving().unwrap();
+    server.engine.start().unwrap();
     let now_ms = server.engine.clock.now_ms();
     let tracker = &mut server.engine.sessions.leases.tracker;
     assert!(!tracker.touch(SessionId(1), 60_000, now_ms));

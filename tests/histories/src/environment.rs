@@ -80,6 +80,11 @@ impl Environment {
         })
     }
 
+    /// The server of the last release.
+    pub fn last_release() -> Outcome<PathBuf> {
+        file("HISTORIES_LAST_RELEASE", "the zabra binary of the last release")
+    }
+
     /// The members' snapCount: small, so that faults hit many snapshots, but larger in long runs,
     /// whose snapshots would fill the memory. Measurements use the default.
     pub fn snap_count(&self) -> u32 {

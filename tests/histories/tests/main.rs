@@ -10,6 +10,7 @@
 //! - `HISTORIES_ELECTION_SECONDS`: runs no tests, and counts elections for this long;
 //! - `HISTORIES_BAD_DAYS`: runs no tests, and measures each bad day this many times;
 //! - `HISTORIES_SEARCH`: runs no tests, and compares the generated days with these seeds;
+//! - `HISTORIES_LAST_RELEASE`: the server of the last release, which one of the long tests needs;
 //! - `ZOOKEEPER_CLASSPATH`: Apache ZooKeeper's jars, with which only ensembles of both servers run.
 
 mod cases;
@@ -51,13 +52,11 @@ fn main() -> ExitCode {
         }
     };
 
-    let of_seed = |seed| {
-        let day = GeneratedDay::new(seed);
-        trial(suite::long_name(&day.name()), Box::new(move |read| day.compare(read)))
-    };
     let mut trials = Vec::new();
     if !seeds.is_empty() {
-        trials.extend(seeds.into_iter().map(of_seed));
+        trials.extend(seeds.into_iter().map(GeneratedDay::new).map(|day| {
+            trial(suite::long_name(&day.name()), Box::new(move |read| day.compare(read)))
+        }));
     } else if std::env::var_os(ELECTION_SECONDS).is_some() {
         trials.extend(cases::elections::ALL.iter().map(of_case));
     } else if std::env::var_os(BAD_DAYS).is_some() {
@@ -66,7 +65,6 @@ fn main() -> ExitCode {
         );
     } else if std::env::var_os("ZOOKEEPER_CLASSPATH").is_some() {
         trials.extend(cases::MIXED.iter().map(of_case));
-        trials.extend(bad_days::TESTED_SEEDS.map(of_seed));
     } else {
         trials.extend(cases::LONG.iter().map(of_case));
         let tested = bad_days::ALL.iter().filter(|day| day.is_test());

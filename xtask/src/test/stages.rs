@@ -130,7 +130,7 @@ impl Session<'_> {
             }
             Stage::Upgrade => self.upgrade_on_machines(log, step),
             Stage::OperatorUpgrade => self.upgrade_on_kubernetes(log),
-            Stage::Histories => run(self.histories(log)?),
+            Stage::Histories => self.histories(log)?.into_iter().try_for_each(run),
             Stage::Suites => self.suites(log, step),
             Stage::Applications => {
                 self.applications(log)?;
@@ -304,7 +304,9 @@ impl Session<'_> {
         Ok(tests)
     }
 
-    fn histories(&self, log: &Path) -> Result<Command> {
+    fn histories(&self, log: &Path) -> Result<Vec<Command>> {
+        /// Slow disks beside a missing member, and a burst between distant ones.
+        const GENERATED_DAYS: &str = "0,28,44";
         self.ensure_installed(&[
             debian("ip", "iproute2"),
             debian("iptables-restore", "iptables"),
@@ -313,23 +315,30 @@ impl Session<'_> {
         ])?;
         let checker = simulate::build_checker(self.project, self.progress, "histories", log)?;
         // With a class path, it runs the cases with Apache's servers instead.
-        let mut tests = match ["HISTORIES_MIXED", "HISTORIES_BAD_DAYS", "HISTORIES_SEARCH"]
-            .into_iter()
-            .find_map(env::var_os)
-        {
-            Some(_) => self.java_tests(HISTORIES)?,
-            None => self.ignored_tests(HISTORIES)?,
+        let variables = ["HISTORIES_MIXED", "HISTORIES_BAD_DAYS", "HISTORIES_SEARCH"];
+        let mut runs = if variables.into_iter().find_map(env::var_os).is_some() {
+            vec![self.java_tests(HISTORIES)?]
+        } else if self.form >= Form::Full {
+            let (mut cases, mut days) =
+                (self.ignored_tests(HISTORIES)?, self.java_tests(HISTORIES)?);
+            cases.env("HISTORIES_LAST_RELEASE", self.last_release()?.1.programs.join("zabra"));
+            days.env("HISTORIES_SEARCH", GENERATED_DAYS);
+            vec![cases, days]
+        } else {
+            vec![self.ignored_tests(HISTORIES)?]
         };
-        tests
-            .env("HISTORIES_SLOW_DISK", self.built("libslow_disk.so"))
-            .env("HISTORIES_CHECKER", checker);
-        if self.form == Form::Long {
-            // The static program of a release would not load the library that stalls its disk.
-            let server = simulate::build(self.project, self.progress, "zabra", log)?;
-            // On a disk, and open to the members that run as other users.
-            tests.env("ZABRA_SERVER", server).env("TMPDIR", "/var/tmp");
+        for tests in &mut runs {
+            tests
+                .env("HISTORIES_SLOW_DISK", self.built("libslow_disk.so"))
+                .env("HISTORIES_CHECKER", &checker);
+            if self.form == Form::Long {
+                // The static program of a release would not load the library that stalls its disk.
+                let server = simulate::build(self.project, self.progress, "zabra", log)?;
+                // On a disk, and open to the members that run as other users.
+                tests.env("ZABRA_SERVER", server).env("TMPDIR", "/var/tmp");
+            }
         }
-        Ok(tests)
+        Ok(runs)
     }
 
     fn suites(&self, log: &Path, step: &Step) -> Result<()> {

@@ -50,7 +50,7 @@ impl Session<'_> {
         command::run_logged(&mut tests, log)
     }
 
-    fn last_release(&self) -> Result<(Release, Build)> {
+    pub(super) fn last_release(&self) -> Result<(Release, Build)> {
         let release = Release::last(&self.project.root)?;
         let build = release.build(self.project, self.progress)?;
         ensure!(

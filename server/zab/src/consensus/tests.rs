@@ -1238,6 +1238,19 @@ fn a_leader_that_has_had_all_voters_again_gives_way_early_for_the_next_stall() {
 }
 
 #[test]
+fn a_leader_stays_for_a_follower_that_catches_up_but_not_for_a_silent_one() {
+    for (catches_up, expected_ms) in [(true, None), (false, Some(500))] {
+        let (mut member, conn) = (Member::leading(), LearnerConn(9));
+        if catches_up {
+            member.receive_from(conn, info(LEADER, Role::Participant, 1));
+            member.receive_from(conn, ack_epoch(None));
+        }
+        member.step(Input::LearnerSilent { conn: CONN });
+        assert_eq!(member.gives_way_after(&[]), expected_ms);
+    }
+}
+
+#[test]
 fn a_stall_does_not_end_the_synchronisation_of_the_last_voter() {
     let (mut member, conn) = (Member::leading(), LearnerConn(9));
     member.receive_from(conn, info(LEADER, Role::Participant, 1));

@@ -1,7 +1,7 @@
 //! With the default timing, a half-broken member makes a lock end neither early nor late.
 
 use harness::wire::{Encoder, code, create_mode, op};
-use harness::{Client, Connect, Context as _, Outcome, PATIENCE, wait_for};
+use harness::{Client, Connect, Context as _, Outcome, PATIENCE, Program, wait_for};
 use histories::ensemble::Ensemble;
 use histories::environment::Environment;
 use std::io;
@@ -13,6 +13,7 @@ const TICK: Duration = Duration::from_secs(2);
 const EXPIRY_DELAY: Duration = Duration::from_secs(4);
 /// A member that is cut off may keep its clients for this long.
 const SYNC_LIMIT: Duration = Duration::from_secs(10);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(4);
 const LOCK: &str = "/lock";
 const POLL: Duration = Duration::from_millis(100);
 const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
@@ -55,20 +56,44 @@ pub(crate) fn restarting_follower(environment: &Environment, has_moved: bool) ->
 
 /// A firewall resets only the leader's side of a follower's connection.
 pub(crate) fn reset_at_leader(environment: &Environment) -> Outcome<String> {
-    let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
+    let mut ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
     let leader = ensemble.leader()?;
     let follower = (leader + 1) % 3;
-    contend(&ensemble, follower, leader, |from, to| (from, to) == (leader, follower))
+    contend(&mut ensemble, [follower, leader], SHORT_TIMEOUT, |ensemble| {
+        ensemble
+            .network
+            .reset_one_side(&ensemble.partition(|from, to| (from, to) == (leader, follower)))
+    })
 }
 
 /// Three of five members lose their leader at once, and elect another one. The old leader and its
 /// last follower notice nothing.
 pub(crate) fn follower_of_old_leader(environment: &Environment) -> Outcome<String> {
-    let ensemble = Ensemble::start_with_tick(environment, "SSSSS", TICK)?;
+    let mut ensemble = Ensemble::start_with_tick(environment, "SSSSS", TICK)?;
     let leader = ensemble.leader()?;
     let follower = (leader + 1) % 5;
     let stays = |member| member == leader || member == follower;
-    contend(&ensemble, follower, (leader + 2) % 5, |from, to| !stays(from) && stays(to))
+    contend(&mut ensemble, [follower, (leader + 2) % 5], SHORT_TIMEOUT, |ensemble| {
+        ensemble.network.reset_one_side(&ensemble.partition(|from, to| !stays(from) && stays(to)))
+    })
+}
+
+/// A follower is cut off, and the others return to the last release. Their leader knows no lease of the holder's
+/// session, which would span 5 s more than that leader presumes.
+pub(crate) fn cut_off_during_return(environment: &Environment) -> Outcome<String> {
+    let last_release = Program::Ours(Environment::last_release()?);
+    let mut ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
+    let leader = ensemble.leader()?;
+    let (follower, others) = ((leader + 1) % 3, [leader, (leader + 2) % 3]);
+    contend(&mut ensemble, [follower, leader], Duration::from_secs(15), |ensemble| {
+        let partition = ensemble.partition(|from, to| from == follower || to == follower);
+        ensemble.network.set_faults(&partition, 0)?;
+        others.into_iter().for_each(|member| ensemble.members[member].kill());
+        others.into_iter().try_for_each(|member| {
+            ensemble.members[member].program = last_release.clone();
+            ensemble.start_member(member)
+        })
+    })
 }
 
 /// A leader without a quorum can't end a session, so it must not say that it has.
@@ -112,19 +137,18 @@ fn reports_expiry_without_quorum(ensemble: &Ensemble, leader: usize) -> Outcome<
     Ok(connect(ensemble, leader, &resume).is_ok_and(|client| client.session.id == 0))
 }
 
-/// Resets connections while a client has the lock. Another client must get the lock only after the
+/// Injects a fault while a client has the lock. Another client must get the lock only after the
 /// first one has stopped relying on it.
 fn contend(
-    ensemble: &Ensemble,
-    holders_member: usize,
-    rivals_member: usize,
-    is_reset: impl Fn(usize, usize) -> bool,
+    ensemble: &mut Ensemble,
+    [holders_member, rivals_member]: [usize; 2],
+    timeout: Duration,
+    inject: impl FnOnce(&mut Ensemble) -> Outcome,
 ) -> Outcome<String> {
-    const TIMEOUT: Duration = Duration::from_secs(4);
-    let mut holder = Some(lock_at(ensemble, holders_member, TIMEOUT)?);
+    let mut holder = Some(lock_at(ensemble, holders_member, timeout)?);
     let mut rival = Rival { member: rivals_member, client: None };
     let started = Instant::now();
-    ensemble.network.reset_one_side(&ensemble.partition(is_reset))?;
+    inject(ensemble)?;
     let (mut confirmed, mut taken) = (Duration::ZERO, None);
     let taken = loop {
         let sent = started.elapsed();
@@ -136,17 +160,17 @@ fn contend(
         if let (None, Some(taken)) = (&holder, taken) {
             break taken;
         }
-        if sent > confirmed.min(SYNC_LIMIT) + TIMEOUT + EXPIRY_DELAY + MARGIN {
+        if sent > confirmed.min(SYNC_LIMIT) + timeout + EXPIRY_DELAY + MARGIN {
             let files = ensemble.explain("contended-lock");
             return Err(format!("the lock has not passed on after {sent:.1?}\n{files}"));
         }
         sleep(POLL);
     };
     let report = format!(
-        "the holder was answered until {confirmed:.1?} with a timeout of {TIMEOUT:?}, \
+        "the holder was answered until {confirmed:.1?} with a timeout of {timeout:?}, \
          and the next client got the lock at {taken:.1?}"
     );
-    if taken < confirmed + TIMEOUT { Err(report) } else { Ok(report) }
+    if taken < confirmed + timeout { Err(report) } else { Ok(report) }
 }
 
 /// A client that wants the lock.

@@ -51,6 +51,10 @@ pub(crate) const LONG: &[Case] = &[
         name: "half_broken_follower_that_keeps_restarting_does_not_extend_its_former_client",
         run: |environment| leases::restarting_follower(environment, true),
     },
+    Case {
+        name: "a_leader_of_the_last_release_gives_no_lock_to_two_clients",
+        run: leases::cut_off_during_return,
+    },
     Case { name: "cut_off_leader_reports_no_expiry", run: leases::cut_off_leader },
     Case {
         name: "half_broken_connection_of_a_follower_gives_no_lock_to_two_clients",

@@ -18,9 +18,6 @@ use histories::network::Partition;
 use std::thread::sleep;
 use std::time::Duration;
 
-/// The generated days of `test full`: slow disks beside a missing member, and a burst between distant ones.
-pub(crate) const TESTED_SEEDS: [u64; 3] = [0, 28, 44];
-
 /// A fault, and what must hold for Zabra's clients.
 pub(crate) struct BadDay {
     pub(crate) name: &'static str,
