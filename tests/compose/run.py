@@ -144,8 +144,8 @@ def undo_without_options(ensemble):
     tool("zk3", "restore", "/undone", "--at", before, "--yes")
     assert "kept" in tool("zk3", "shell", "get", "/undone")
     volume = run("docker", "volume", "inspect", "--format", "{{.Mountpoint}}", "zabra_superuser")
-    [password] = pathlib.Path(volume).iterdir()
-    assert (password.stat().st_uid, password.stat().st_mode & 0o777) == (10001, 0o600)
+    passwords = [(file.stat().st_uid, file.stat().st_mode & 0o777) for file in pathlib.Path(volume).iterdir()]
+    assert passwords == [(10001, 0o600)] * 2, "the superuser's and the members'"
 
 
 def add_fourth_member(text):
