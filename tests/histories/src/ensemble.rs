@@ -332,14 +332,17 @@ fn repair_current_epoch(member: &Server) -> Outcome {
 /// The `zoo.cfg` of all members; `DIR` stands for a member's directory.
 fn config(environment: &Environment, layout: &str, tick: Duration) -> String {
     // Small log files: a debug build is slow to search their preallocated space.
-    // Without snapshotSizeFactor, no learner with a log would get a snapshot.
     let mut config = format!(
         "tickTime={}\ninitLimit=15\nsyncLimit=5\ndataDir=DIR/data\nsnapCount={}\n\
          preAllocSize=64\nadmin.enableServer=false\nstandaloneEnabled=false\n\
-         snapshotSizeFactor=0.33\nmaxClientCnxns=0\n4lw.commands.whitelist=*\n",
+         maxClientCnxns=0\n4lw.commands.whitelist=*\n",
         tick.as_millis(),
         environment.snap_count(),
     );
+    if !environment.is_measurement() {
+        // Otherwise no learner with a log would get a snapshot.
+        config += "snapshotSizeFactor=0.33\n";
+    }
     for id in 1..=layout.len() {
         config += &server_line(id, "participant");
         config.push('\n');

@@ -85,13 +85,17 @@ impl Environment {
         file("HISTORIES_LAST_RELEASE", "the zabra binary of the last release")
     }
 
+    /// Whether the members should have their default settings.
+    pub fn is_measurement(&self) -> bool {
+        self.election_count_length.is_some()
+            || self.bad_day_runs.is_some()
+            || variable(SEARCH).is_some()
+    }
+
     /// The members' snapCount: small, so that faults hit many snapshots, but larger in long runs,
     /// whose snapshots would fill the memory. Measurements use the default.
     pub fn snap_count(&self) -> u32 {
-        if self.election_count_length.is_some()
-            || self.bad_day_runs.is_some()
-            || variable(SEARCH).is_some()
-        {
+        if self.is_measurement() {
             100_000
         } else if self.length <= Duration::from_secs(60) {
             500

@@ -10,9 +10,21 @@ use std::time::{Duration, Instant};
 pub(crate) fn relay(listener: &TcpListener, target: SocketAddr, delay: Duration) -> io::Result<()> {
     loop {
         let (source, _) = listener.accept()?;
-        if let Ok(target) = TcpStream::connect(target) {
+        spawn(move || {
+            let target = connect_patiently(target)?;
             copy_delayed(source.try_clone()?, target.try_clone()?, delay)?;
-            copy_delayed(target, source, delay)?;
+            copy_delayed(target, source, delay)
+        });
+    }
+}
+
+/// Apache's follower repeats a refused connection to a new leader, but not one that a proxy has accepted.
+fn connect_patiently(target: SocketAddr) -> io::Result<TcpStream> {
+    let deadline = Instant::now() + Duration::from_secs(1);
+    loop {
+        match TcpStream::connect(target) {
+            Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(20)),
+            result => return result,
         }
     }
 }
