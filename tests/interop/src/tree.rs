@@ -27,14 +27,18 @@ pub(crate) async fn read(server: &Server, skipped: &[&str]) -> Outcome<Tree> {
                 })
                 .collect::<Vec<_>>();
             for (path, data, acl, children) in requests {
-                let (data, mut stat) = data.await.context(format!("getData {path}"))?;
+                let (mut data, mut stat) = data.await.context(format!("getData {path}"))?;
                 let (acl, _) = acl.await.context(format!("getACL {path}"))?;
                 let children = children.await.context(format!("getChildren {path}"))?;
                 let parent = path.trim_end_matches('/');
                 let children = children.iter().map(|name| format!("{parent}/{name}"));
                 if path == "/zookeeper/config" {
-                    // Each server writes this node itself when it starts to serve.
+                    // Each server writes this node itself when it starts to serve. Apache's lists the
+                    // members in the order of a hash table, whose size depends on how it was filled.
                     stat.mtime = 0;
+                    let mut lines = Vec::from_iter(data.split(|byte| *byte == b'\n'));
+                    lines.sort_unstable();
+                    data = lines.join(&b'\n');
                 }
                 let data = data.escape_ascii();
                 tree.insert(path.clone(), format!("{data} {acl:?} {stat:?}"));
