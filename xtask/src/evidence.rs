@@ -67,6 +67,8 @@ enum Run {
     MixedHistories,
     /// Each scripted fault, three times with Zabra and with Apache's server
     BadDays,
+    /// Each pair of bad conditions, compared with Apache's server
+    GeneratedDays,
     /// The benchmark beside Apache's server and etcd
     Benchmark,
     /// Two hours of sessions, watches, tenants, snapshots and the archive
@@ -88,6 +90,7 @@ impl Run {
                 ("histories with Apache's members", "histories.md#with-apaches-servers")
             }
             Run::BadDays => ("bad days beside Apache's server", "bad-days.md"),
+            Run::GeneratedDays => ("generated days", "bad-days.md#generated-days"),
             Run::Benchmark => ("the benchmark", "performance.md"),
             Run::Soak => ("hours of mixed load", "#hours-of-mixed-load"),
         }
@@ -120,13 +123,14 @@ impl Run {
             Run::Histories => xtask.args(histories),
             Run::MixedHistories => xtask.args(histories).env("HISTORIES_MIXED", "1"),
             Run::BadDays => xtask.args(histories).env("HISTORIES_BAD_DAYS", "3"),
+            Run::GeneratedDays => xtask.args(histories).env("HISTORIES_SEARCH", "0..78"),
             Run::Benchmark => xtask.arg("bench"),
             Run::Soak => xtask.args(["bench", "soak"]),
         };
     }
 
     fn is_stage_of_histories(self) -> bool {
-        matches!(self, Run::Histories | Run::MixedHistories | Run::BadDays)
+        matches!(self, Run::Histories | Run::MixedHistories | Run::BadDays | Run::GeneratedDays)
     }
 
     /// How much the run has done, by its output.
@@ -137,6 +141,7 @@ impl Run {
                 let days = output.lines().filter(|line| line.contains(" | Zabra | ")).count();
                 return (days > 0).then(|| format!("{days} days, three times with each server"));
             }
+            Run::GeneratedDays => " tests run: ",
             Run::Full => "tests passed; ",
             Run::Simulation => " simulated hours and ",
             Run::Benchmark => " measurements in ",

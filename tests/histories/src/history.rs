@@ -273,7 +273,7 @@ impl Operation {
 
     /// A violation by this operation. Its text is `what`, followed by the operation.
     pub fn violation(&self, what: &str) -> Violation {
-        Violation { member: self.member, text: format!("{what}: {self:?}") }
+        Violation::new(self.member, format!("{what}: {self:?}"))
     }
 }
 
@@ -299,6 +299,33 @@ pub struct Violation {
     pub member: usize,
     /// What is wrong.
     pub text: String,
+    /// The defect of Apache's server that has this effect, if there is one.
+    pub like: Option<ApacheDefect>,
+}
+
+impl Violation {
+    /// One that no server is known for.
+    pub fn new(member: usize, text: String) -> Self {
+        Violation { member, text, like: None }
+    }
+
+    /// One that Apache's server is known for.
+    pub fn like(self, defect: ApacheDefect) -> Self {
+        Violation { like: Some(defect), ..self }
+    }
+}
+
+/// What Apache's 3.9.5 also does without any member of ours. `docs/inside/histories.md` describes each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ApacheDefect {
+    /// After a sync, the member lacks a write that was completed under the same leader.
+    StaleSync,
+    /// The member leaves a reply out.
+    SkippedReply,
+    /// As a leader, it applies a delayed write after a later one of the same session.
+    ReorderedWrite,
+    /// As a leader without a quorum, it says that a session has expired.
+    FalseExpiry,
 }
 
 /// What a client knows of one of its sessions.

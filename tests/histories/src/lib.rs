@@ -7,6 +7,7 @@
 
 pub mod checks;
 pub mod codec;
+pub mod days;
 pub mod ensemble;
 pub mod environment;
 pub mod history;

@@ -16,8 +16,9 @@
 mod cases;
 
 use cases::Case;
-use cases::bad_days::{self, BadDay, GeneratedDay};
+use cases::bad_days::{self, BadDay};
 use harness::{Outcome, suite};
+use histories::days::Conditions;
 use histories::environment::{BAD_DAYS, ELECTION_SECONDS, Environment, search_seeds};
 use histories::network;
 use libtest_mimic::{Arguments, Failed, Trial};
@@ -54,8 +55,8 @@ fn main() -> ExitCode {
 
     let mut trials = Vec::new();
     if !seeds.is_empty() {
-        trials.extend(seeds.into_iter().map(GeneratedDay::new).map(|day| {
-            trial(suite::long_name(&day.name()), Box::new(move |read| day.compare(read)))
+        trials.extend(seeds.into_iter().map(Conditions::new).map(|day| {
+            trial(suite::long_name(&day.name), Box::new(move |read| bad_days::compare(&day, read)))
         }));
     } else if std::env::var_os(ELECTION_SECONDS).is_some() {
         trials.extend(cases::elections::ALL.iter().map(of_case));

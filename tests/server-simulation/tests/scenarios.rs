@@ -27,6 +27,14 @@ fn clients_notice_no_more_of_a_fault_than_its_scenario_allows() {
 /// `cargo xtask test` leaves these out.
 mod full {
     #[test]
+    fn no_pair_of_conditions_costs_more_than_its_disks_and_links_make_necessary() {
+        for seed in 0..78 {
+            let output = super::run(&["--days", &format!("--seed={seed}")]);
+            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        }
+    }
+
+    #[test]
     fn ten_times_the_capacity_costs_no_connection_and_ends_with_its_cause() {
         for sharing in ["unshared", "shared"] {
             let output = super::run(&["--seed=1", "--overload", sharing]);

@@ -17,8 +17,11 @@ const FIRST_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 0);
 
 /// On a link with a bandwidth, connections take turns with packets of this length.
 const PACKET_BYTES_MAX: usize = 8 << 10;
-/// What TCP has sent without an acknowledgement. `TCP_NOTSENT_LOWAT` limits only the bytes behind these.
+/// What TCP has sent without an acknowledgement, besides the bytes that fill a long link.
+/// `TCP_NOTSENT_LOWAT` limits only the bytes behind these.
 const IN_FLIGHT_BYTES: usize = 32 << 10;
+/// How fast TCP fills a link that has no bandwidth of its own: 1 Gbit/s.
+const BYTES_PER_SECOND: u32 = 125_000_000;
 
 /// The faults of the packets from one host to another.
 #[derive(Clone, Copy, Debug, Default)]
@@ -223,7 +226,12 @@ impl Kernel {
         let unread = socket.unsent_bytes + peer.map_or(0, |peer| peer.received.len());
         let free = self.hosts[socket.host].hardware.socket_bytes.saturating_sub(unread);
         match socket.options.unsent_bytes_max {
-            Some(max) => free.min((IN_FLIGHT_BYTES + max).saturating_sub(socket.unsent_bytes)),
+            Some(max) => {
+                let Link { delay, bytes_per_second, .. } = self.link(socket.path());
+                let on_link =
+                    (delay * bytes_per_second.unwrap_or(BYTES_PER_SECOND)).as_secs() as usize;
+                free.min((IN_FLIGHT_BYTES + on_link + max).saturating_sub(socket.unsent_bytes))
+            }
             None => free,
         }
     }

@@ -2,7 +2,9 @@
 //! The zxids of the replies define it; [`super::linearizability`] does not rely on them.
 
 use super::writes::{Effect, Writes};
-use crate::history::{History, Nanos, OpResult, Operation, Register, Request, Response, Violation};
+use crate::history::{
+    ApacheDefect, History, Nanos, OpResult, Operation, Register, Request, Response, Violation,
+};
 use std::collections::BTreeMap;
 
 /// No two writes have the same zxid, and a write that completed before the invocation of another
@@ -50,7 +52,10 @@ pub fn check_syncs(history: &History) -> Vec<Violation> {
         // Writes complete in about the order of their zxids.
         let (_, write) =
             later.take(100).find(|(_, write)| write.completed_at() < sync.invoked_at)?;
-        Some(sync.violation(&format!("a sync does not reflect the earlier write {write:?}")))
+        Some(
+            sync.violation(&format!("a sync does not reflect the earlier write {write:?}"))
+                .like(ApacheDefect::StaleSync),
+        )
     };
     history
         .operations()

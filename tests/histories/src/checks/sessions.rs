@@ -1,7 +1,10 @@
 //! The operations of a session are ordered, also across its connections.
 
 use super::writes::Writes;
-use crate::history::{Completion, History, Operation, Request, Response, Violation};
+use crate::history::{
+    ApacheDefect, ClientHistory, Completion, History, Operation, Request, Response, SessionState,
+    Violation,
+};
 use std::collections::BTreeMap;
 
 /// Checks every session.
@@ -12,7 +15,7 @@ pub fn check(history: &History, writes: &Writes<'_>) -> Vec<Violation> {
         for operation in &client.operations {
             let session = sessions.entry(operation.session).or_default();
             session.push(operation);
-            check_response(operation, &client.operations, &mut violations);
+            check_response(operation, client, &mut violations);
         }
         for operations in sessions.values() {
             check_zxids(operations, &mut violations);
@@ -71,17 +74,15 @@ fn check_indeterminate_writes(
             && let Some((next_zxid, next)) = next
             && *zxid > next_zxid
         {
-            violations
-                .push(operation.violation(&format!(
-                    "took effect at {zxid:x}, after the later write {next:?}"
-                )));
+            let what = format!("took effect at {zxid:x}, after the later write {next:?}");
+            violations.push(operation.violation(&what).like(ApacheDefect::ReorderedWrite));
         }
     }
 }
 
 /// Each permanent node and each session's ephemeral node is created once, and the ephemeral node of
 /// an ended session is deleted.
-fn check_response(operation: &Operation, all: &[Operation], violations: &mut Vec<Violation>) {
+fn check_response(operation: &Operation, client: &ClientHistory, violations: &mut Vec<Violation>) {
     match (&operation.request, operation.response()) {
         (
             Request::CreatePermanent { .. } | Request::CreateEphemeral,
@@ -89,10 +90,16 @@ fn check_response(operation: &Operation, all: &[Operation], violations: &mut Vec
         ) => {
             violations.push(operation.violation("only this operation creates the node"));
         }
-        (Request::EphemeralExists { fence, .. }, Some((_, Response::Exists(true))))
-            if all[*fence].succeeded() =>
+        (Request::EphemeralExists { fence, session }, Some((_, Response::Exists(true))))
+            if client.operations[*fence].succeeded() =>
         {
-            violations.push(operation.violation("the node's session has ended"));
+            let violation = operation.violation("the node's session has ended");
+            let is_expired = client.sessions.contains(&(*session, SessionState::Expired));
+            violations.push(if is_expired {
+                violation.like(ApacheDefect::FalseExpiry)
+            } else {
+                violation
+            });
         }
         _ => {}
     }

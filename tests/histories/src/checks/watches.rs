@@ -46,7 +46,7 @@ fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<Violation> {
             Received::Event(event) => {
                 if (1..last_event_zxid).contains(&event.zxid) {
                     let text = format!("{event:?} follows an event of {last_event_zxid:x}");
-                    violations.push(Violation { member: event.member, text });
+                    violations.push(Violation::new(event.member, text));
                 }
                 last_event_zxid = last_event_zxid.max(event.zxid);
                 let register = Register::from_path(&event.path);
@@ -59,7 +59,7 @@ fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<Violation> {
                     let text = format!(
                         "a watch set at {set_at:x} was triggered by an earlier change: {event:?}"
                     );
-                    violations.push(Violation { member: event.member, text });
+                    violations.push(Violation::new(event.member, text));
                 }
             }
             Received::Reply(operation) => {

@@ -4,8 +4,8 @@ use super::generator::{Action, Generator};
 use super::{ENDED, RUNNING, Shared};
 use crate::codec::{Context, decode, encode, fence_path};
 use crate::history::{
-    ClientHistory, Completion, Event, MicroOp, Nanos, OpResult, Operation, Register, Request,
-    Response, SessionState, Violation,
+    ApacheDefect, ClientHistory, Completion, Event, MicroOp, Nanos, OpResult, Operation, Register,
+    Request, Response, SessionState, Violation,
 };
 use harness::keeper;
 use harness::random::{self, Rng, RngExt as _};
@@ -33,6 +33,8 @@ pub(super) struct Worker {
     connection: Option<Client>,
     /// The index of the member that it is connected to.
     member: usize,
+    /// The xid of the last request, on any connection.
+    last_xid: i32,
     /// The connection's xids start again at 1 after this one.
     xid_max: i32,
     /// Whether the connection has Keeper's writing flags; `None` if it has read no flags.
@@ -60,6 +62,7 @@ impl Worker {
             session: None,
             connection: None,
             member: 0,
+            last_xid: 0,
             xid_max: i32::MAX,
             has_writing_flags: None,
             pings: VecDeque::new(),
@@ -148,11 +151,14 @@ impl Worker {
         let sent_at = self.shared.now();
         match Client::connect_timeout(address, &request, limit) {
             Ok(connection) if connection.session.id == 0 => self.end_session(SessionState::Expired),
-            Ok(connection) => {
+            Ok(mut connection) => {
                 self.history.connections += 1;
                 self.pings.clear();
                 self.has_writing_flags = None;
-                if !self.shared.settings.has_apache {
+                if self.shared.settings.has_apache {
+                    // As Java's client does. Apache's server takes a write for the earlier one with its xid.
+                    connection.last_xid = self.last_xid;
+                } else {
                     self.xid_max = self.random.pick(&[1, 3, i32::MAX, i32::MAX]);
                 }
                 let session = connection.session.clone();
@@ -260,7 +266,7 @@ impl Worker {
 
     fn record_violation(&mut self, what: String) {
         let text = format!("client {}: {what}", self.client);
-        self.history.violations.push(Violation { member: self.member, text });
+        self.history.violations.push(Violation::new(self.member, text));
     }
 
     /// Sends requests in one write, and reads replies until all have arrived or the connection is
@@ -306,6 +312,7 @@ impl Worker {
                 xid::SET_WATCHES
             } else {
                 connection.last_xid = connection.last_xid % self.xid_max + 1;
+                self.last_xid = connection.last_xid;
                 connection.last_xid
             };
             // The generator counts from the first of these requests, the history from its start.
@@ -358,7 +365,13 @@ impl Worker {
                 let unanswered = &self.history.operations[*index];
                 let text =
                     format!("expected the reply to {xid}, received {reply:?}: {unanswered:?}");
-                self.record_violation(text.clone());
+                let violation = Violation::new(self.member, text.clone());
+                let is_later = pending.iter().any(|(later, _)| *later == reply.xid && later > xid);
+                self.history.violations.push(if is_later {
+                    violation.like(ApacheDefect::SkippedReply)
+                } else {
+                    violation
+                });
                 return Err(io::Error::other(text));
             }
             self.record_completion(*index, reply)?;

@@ -49,7 +49,7 @@ fn run_workload(
 
 /// With the default timing, leaders are cut off: an idle one, and then two under the workload.
 pub(crate) fn cut_off_leaders(environment: &Environment) -> Outcome<String> {
-    let ensemble = Ensemble::start_with_tick(environment, "SSS", Duration::from_secs(2))?;
+    let mut ensemble = Ensemble::start_with_tick(environment, "SSS", Duration::from_secs(2))?;
     // Under load, a sync waits for earlier proposals, so it could not be stale.
     sync_at_deposed_leader(&ensemble, true)?;
     let workload = Workload::start(ensemble.client_addresses(), Settings::new(CLIENTS, 1))?;
@@ -58,7 +58,7 @@ pub(crate) fn cut_off_leaders(environment: &Environment) -> Outcome<String> {
         workload.request_pipelines();
         sync_at_deposed_leader(&ensemble, resets)?;
     }
-    let (history, report) = finish(environment, &ensemble, workload)?;
+    let (history, report) = finish(environment, &mut ensemble, workload)?;
     if history.count_replies_across_epochs() == 0 { Err(report) } else { Ok(report) }
 }
 

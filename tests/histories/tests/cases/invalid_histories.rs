@@ -3,12 +3,12 @@
 
 use harness::Outcome;
 use harness::wire::{Stat, code};
-use histories::checks::{check, expiry, final_tree, linearizability};
+use histories::checks::{check, check_beside, expiry, final_tree, linearizability};
 use histories::codec::sequential_data;
 use histories::environment::Environment;
 use histories::history::{
-    ANY_VERSION, ClientHistory, Completion, Event, History, MicroOp, OpResult, Operation, Register,
-    Request, Response, SessionState,
+    ANY_VERSION, ApacheDefect, ClientHistory, Completion, Event, History, MicroOp, OpResult,
+    Operation, Register, Request, Response, SessionState,
 };
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -244,7 +244,7 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
             ));
         }
     }
-    check_all_stale_syncs_are_reported()?;
+    check_only_apache_explains_stale_syncs()?;
     check_all_groups_are_reported(&environment.checker, &file)?;
     check_final_tree()?;
     check_sequential_nodes()?;
@@ -252,20 +252,22 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     Ok(format!("{} histories", HISTORIES.len()))
 }
 
-/// A check reports each of its violations. In a mixed ensemble, the known ones of Apache's server
-/// would otherwise hide one of ours.
-fn check_all_stale_syncs_are_reported() -> Outcome {
+/// A check reports each of its violations, so that the known ones of Apache's server hide none of ours.
+fn check_only_apache_explains_stale_syncs() -> Outcome {
     let mut builder = Builder::new();
     builder.complete(0, Request::Fence, 2, Response::Done);
     for _ in 0..7 {
         builder.complete(1, Request::Sync, 1, Response::Done);
     }
 
-    let lines = check(&builder.history);
-    if lines.iter().filter(|line| line.starts_with("at member 2: a sync")).count() == 7 {
+    builder.complete(0, Request::Sync, 1, Response::Done);
+
+    let found = check_beside(&builder.history, &[0]);
+    let ours = found.violations.iter().filter(|line| line.starts_with("at member 2: a sync"));
+    if ours.count() == 7 && found.explained == BTreeMap::from([(ApacheDefect::StaleSync, 1)]) {
         Ok(())
     } else {
-        Err(format!("expected 7 stale syncs at member 2, found {lines:#?}"))
+        Err(format!("expected 7 stale syncs at member 2, and one of Apache's, found {found:#?}"))
     }
 }
 

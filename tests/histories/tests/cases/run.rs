@@ -1,7 +1,7 @@
 //! Runs a workload on an ensemble and checks its history.
 
 use harness::{Context, Outcome, PATIENCE, wait_for};
-use histories::checks::{self, expiry, final_tree, linearizability};
+use histories::checks::{self, Findings, expiry, final_tree, linearizability};
 use histories::ensemble::{Ensemble, SESSION_TIMEOUT};
 use histories::environment::Environment;
 use histories::history::History;
@@ -38,8 +38,8 @@ impl Run {
     }
 
     /// Ends the workload and checks its history. `name` names the files of a failed run.
-    pub(super) fn finish(self, environment: &Environment, name: &str) -> Outcome<String> {
-        match finish(environment, &self.ensemble, self.workload) {
+    pub(super) fn finish(mut self, environment: &Environment, name: &str) -> Outcome<String> {
+        match finish(environment, &mut self.ensemble, self.workload) {
             Ok((_history, report)) => Ok(report),
             Err(error) => Err(format!("{error}\n{}", self.ensemble.explain(name))),
         }
@@ -49,20 +49,26 @@ impl Run {
 /// Ends a workload and runs all checks. Returns the history and a report.
 pub(super) fn finish(
     environment: &Environment,
-    ensemble: &Ensemble,
+    ensemble: &mut Ensemble,
     workload: Workload,
 ) -> Outcome<(History, String)> {
     ensemble.wait_until_all_serve()?;
     let open_sessions = workload.stop_operations()?;
     let mut difference = String::new();
     let tree = wait_for("all members to have the same tree", PATIENCE, || {
-        final_tree::read_common_tree(&ensemble.client_addresses(), &open_sessions)
+        let started = ensemble.start_all();
+        started
+            .and_then(|()| {
+                final_tree::read_common_tree(&ensemble.client_addresses(), &open_sessions)
+            })
             .map_err(|error| difference = error)
             .ok()
     });
     let history = workload.end()?;
     let tree = tree.map_err(|error| format!("{error}: {difference}"))?;
-    let mut violations = checks::check(&history);
+    let members = &ensemble.members;
+    let apache = Vec::from_iter((0..members.len()).filter(|member| members[*member].is_java()));
+    let Findings { mut violations, explained } = checks::check_beside(&history, &apache);
     violations.extend(final_tree::check(&history, &tree));
     // After a pause, Java's leader expires sessions before it reads their pings.
     if !history.has_apache {
@@ -73,10 +79,13 @@ pub(super) fn finish(
     match linearizability::check(&environment.checker, &history, &file)? {
         Ok(report) if violations.is_empty() => {
             let (nodes, across) = (tree.len(), history.count_replies_across_epochs());
-            let report = format!(
+            let mut report = format!(
                 "linearizable: {report}; {nodes} nodes at all members; \
                  {across} replies across epochs"
             );
+            if !apache.is_empty() {
+                report += &format!("; defects of Apache's members: {explained:?}");
+            }
             return Ok((history, report));
         }
         Ok(_) => {}

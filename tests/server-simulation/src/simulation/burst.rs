@@ -23,10 +23,7 @@ const WRITES_PER_CLIENT: usize = 8;
 pub(super) fn send_over_slow_links(plan: &Plan, ensemble: &Ensemble, random: &mut Rng) -> Outcome {
     let bytes_per_second = BYTES_PER_TICK / plan.tick.as_millis() as u32 * 1_000;
     let link = Link { bytes_per_second: Some(bytes_per_second), ..Link::HEALTHY };
-    for from in &ensemble.members {
-        let others = ensemble.members.iter().filter(|to| to.host != from.host);
-        others.for_each(|to| from.host.set_link(to.host, link));
-    }
+    ensemble.set_links(link);
 
     let (clients, bytes) = (random.usize(4..=16), random.pick(&[5_000, 20_000, 40_000]));
     timeline::record(format_args!(

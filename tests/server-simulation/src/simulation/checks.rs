@@ -237,9 +237,7 @@ fn find_outage(round: &MinorityRound, faults: &[&Injection], writes: &[Write]) -
     {
         return None;
     }
-    let delays = faults.iter().filter_map(|injection| injection.packet_delay);
-    let leader_delay = if round.spares_leader { None } else { delays.max() };
-    let bound = promises::FAIL_OVER + leader_delay.map_or(Duration::ZERO, promises::lease_renewal);
+    let bound = promises::FAIL_OVER;
     let cuts_leader =
         |injection: &Injection| injection.fault.is_of_network() && !round.spares_leader;
     let successes = writes.iter().filter(|write| write.zxid.is_some()).map(|write| write.ended_at);

@@ -6,7 +6,7 @@ use harness::http::SUPERUSER;
 use harness::pki::Authority;
 use harness::{Client, Connect, Context as _, Outcome};
 use histories::reconfigurer::Members;
-use simulated_linux::{Hardware, Host, Process};
+use simulated_linux::{Hardware, Host, Link, Process};
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -148,6 +148,14 @@ impl Ensemble {
         let clients = Host::new("clients", Hardware::default());
         let patience = plan.tick * plan.init_limit * 3 + Duration::from_secs(30);
         Ok(Ensemble { members, clients, patience })
+    }
+
+    /// Replaces every link between two members.
+    pub(super) fn set_links(&self, link: Link) {
+        for from in &self.members {
+            let others = self.members.iter().filter(|to| to.host != from.host);
+            others.for_each(|to| from.host.set_link(to.host, link));
+        }
     }
 
     /// A new session of the superuser, from the host that faults do not separate from the members.

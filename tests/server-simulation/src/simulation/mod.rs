@@ -9,6 +9,7 @@
 //! 4. [`search`] does all that for many seeds.
 //!
 //! The [`scenarios`] have one scripted fault each, and tighter bounds. [`overload`] has no fault but its load.
+//! A [`day`] has lasting conditions, such as a slow disk, and bounds that follow from them.
 
 mod applications;
 mod burst;
@@ -16,6 +17,7 @@ mod checks;
 mod clients;
 mod coverage;
 mod damage;
+mod day;
 mod ensemble;
 mod frozen_topology;
 mod memory_shortage;
@@ -35,6 +37,7 @@ use harness::{Context as _, Outcome};
 use histories::checks::linearizability;
 use plan::Plan;
 use run::Summary;
+use search::Kind;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use tracing::Level;
@@ -51,6 +54,9 @@ struct Arguments {
     /// Offer this kind of ensemble ten times the writes that it can take.
     #[arg(long, requires = "seed", conflicts_with = "scenario")]
     overload: Option<overload::Sharing>,
+    /// Let each seed give a day with slow disks or links, and bound its clients' waits.
+    #[arg(long, conflicts_with_all = ["scenario", "overload"])]
+    days: bool,
     /// Print the names of the scenarios.
     #[arg(long, exclusive = true)]
     list_scenarios: bool,
@@ -82,9 +88,11 @@ pub(crate) fn main() -> ExitCode {
                 simulate(seed, arguments.log_level, move || overload::run(sharing, seed))
                     .and_then(|run| run.result)
             }
+            None if arguments.days => run_day(seed, arguments.log_level),
             None => run_seed(seed, &arguments),
         },
-        (None, _) => arguments.search.run(arguments.checker.as_deref()),
+        (None, _) if arguments.days => arguments.search.run(Kind::Days),
+        (None, _) => arguments.search.run(Kind::Faults { checker: arguments.checker.as_deref() }),
     };
     outcome
         .inspect_err(|error| eprintln!("{error}"))
@@ -115,7 +123,17 @@ fn run_seed(seed: u64, arguments: &Arguments) -> Outcome {
         checked
             .map_err(|report| format!("{report}; the history is in {}", dir.keep().display()))?;
     }
-    let summary = Summary { seconds: run.duration.as_secs(), digest: run.digest, ..summary };
+    print(Summary { seconds: run.duration.as_secs(), digest: run.digest, ..summary })
+}
+
+/// Prints the same for a day.
+fn run_day(seed: u64, log_level: Level) -> Outcome {
+    let run = simulate(seed, log_level, move || day::run(seed))?;
+    run.result?;
+    print(Summary { seconds: run.duration.as_secs(), digest: run.digest, ..Summary::default() })
+}
+
+fn print(summary: Summary) -> Outcome {
     println!("{}", serde_json::to_string(&summary).context("print the summary")?);
     Ok(())
 }

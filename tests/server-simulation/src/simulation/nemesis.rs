@@ -121,8 +121,6 @@ pub(super) struct Injection {
     pub(super) leader: Option<usize>,
     /// Only for [`Fault::BlockPort`].
     pub(super) port: Option<u16>,
-    /// The longest delay of a packet, with [`Fault::DelayPackets`].
-    pub(super) packet_delay: Option<Duration>,
 }
 
 /// A round in which most voters had no fault.
@@ -464,7 +462,6 @@ impl Nemesis {
             fault,
             leader,
             port,
-            packet_delay: (fault == Fault::DelayPackets).then_some(packet_delay),
         });
         match fault {
             Fault::Kill | Fault::Damage => member.process.kill(),

@@ -28,10 +28,7 @@ pub(super) fn run(sharing: Sharing, seed: u64) -> Outcome {
     let ensemble = Ensemble::start(&plan)?;
     ensemble.wait_until_all_serve()?;
     let link = Link { bytes_per_second: Some(500_000), ..Link::HEALTHY };
-    for from in &ensemble.members {
-        let others = ensemble.members.iter().filter(|to| to.host != from.host);
-        others.for_each(|to| from.host.set_link(to.host, link));
-    }
+    ensemble.set_links(link);
 
     let overload = Overload {
         members: ensemble.client_addresses(),

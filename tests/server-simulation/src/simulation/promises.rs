@@ -29,11 +29,17 @@ pub(super) const FAIL_OVER: Duration = Duration::from_secs(5 + 1);
 /// may win one election in vain, which adds 2 s.**
 pub(super) const FUTILE_ELECTION: Duration = Duration::from_secs(2);
 
-/// A leader whose packets are only delayed is not replaced. Its followers' leases can then end, and **a
-/// request waits while its member renews the lease, which takes two round trips between the members.** This
-/// rule is in `docs/reference/client-behaviour.md`.
-pub(super) fn lease_renewal(packet_delay: Duration) -> Duration {
-    packet_delay * 4
+/// **Slow disks and links add what an election needs of them:** three fsyncs, behind one that is under way,
+/// and six round trips.
+pub(super) fn fail_over(sync: Duration, round_trip: Duration) -> Duration {
+    FAIL_OVER + sync * 4 + round_trip * 6
+}
+
+/// **A write waits for the quorum's fsync that is under way, for its own, and for two round trips.** So does
+/// each further 8 MiB of the writes before it.
+pub(super) fn write(sync: Duration, round_trip: Duration, bytes_before: usize) -> Duration {
+    let windows = 1 + bytes_before.div_ceil(8 << 20) as u32;
+    UNDISTURBED_WRITE + (sync + round_trip) * 2 * windows
 }
 
 /// **Nobody waits for a minority.** A write takes no longer than on a healthy ensemble, which is this long

@@ -30,6 +30,13 @@ pub(super) struct Search {
     keep_going: bool,
 }
 
+/// What a seed gives.
+#[derive(Clone, Copy)]
+pub(super) enum Kind<'a> {
+    Faults { checker: Option<&'a Path> },
+    Days,
+}
+
 #[derive(Default)]
 struct Progress {
     started: u64,
@@ -39,35 +46,42 @@ struct Progress {
 }
 
 impl Search {
-    pub(super) fn run(&self, checker: Option<&Path>) -> Outcome {
+    pub(super) fn run(&self, kind: Kind<'_>) -> Outcome {
         let end = Instant::now() + Duration::from_secs(self.seconds);
         let jobs = self.jobs.or(thread::available_parallelism().ok()).map_or(1, NonZero::get);
         let progress = Mutex::default();
         thread::scope(|scope| {
             for _ in 0..jobs {
-                scope.spawn(|| self.run_seeds(end, checker, &progress));
+                scope.spawn(|| self.run_seeds(end, kind, &progress));
             }
         });
         let Progress { started, passed, failed, total } = progress.into_inner();
         let Summary { seconds, operations, coverage, .. } = total;
-        println!(
-            "{passed} of {started} seeds from {} on passed, with {:.1} simulated hours and \
-             {operations} operations\n\n{coverage}",
-            self.first,
-            seconds as f64 / 3_600.0,
+        let hours = seconds as f64 / 3_600.0;
+        print!(
+            "{passed} of {started} seeds from {} on passed, with {hours:.1} simulated hours",
+            self.first
         );
+        let missing = match kind {
+            Kind::Faults { .. } => {
+                println!(" and {operations} operations\n\n{coverage}");
+                coverage.missing(passed)
+            }
+            Kind::Days => {
+                println!();
+                Vec::new()
+            }
+        };
         if !failed.is_empty() {
             return Err(format!("these seeds failed: {failed:?}"));
         }
-
-        let missing = coverage.missing(passed);
         if !missing.is_empty() {
             return Err(format!("these never occurred in {passed} seeds: {}", missing.join(", ")));
         }
         Ok(())
     }
 
-    fn run_seeds(&self, end: Instant, checker: Option<&Path>, progress: &Mutex<Progress>) {
+    fn run_seeds(&self, end: Instant, kind: Kind<'_>, progress: &Mutex<Progress>) {
         let mut known = progress.lock();
         while (Instant::now() < end || known.started < SEEDS_MIN)
             && (self.keep_going || known.failed.is_empty())
@@ -75,7 +89,7 @@ impl Search {
             let seed = self.first + known.started;
             known.started += 1;
             drop(known);
-            let outcome = run_process(seed, checker);
+            let outcome = run_process(seed, kind);
             known = progress.lock();
             match outcome {
                 Ok(summary) => {
@@ -84,7 +98,8 @@ impl Search {
                 }
                 Err(error) => {
                     println!("seed {seed} failed: {error}");
-                    println!("its timeline: cargo xtask simulate --seed {seed}\n");
+                    let days = if matches!(kind, Kind::Days) { " --days" } else { "" };
+                    println!("its timeline: cargo xtask simulate{days} --seed {seed}\n");
                     known.failed.push(seed);
                 }
             }
@@ -96,12 +111,14 @@ impl Search {
     }
 }
 
-fn run_process(seed: u64, checker: Option<&Path>) -> Outcome<Summary> {
+fn run_process(seed: u64, kind: Kind<'_>) -> Outcome<Summary> {
     let mut command = Command::new(std::env::current_exe().context("find this program")?);
     command.args(["--log-level=error", "--seed", &seed.to_string()]);
-    if let Some(checker) = checker {
-        command.arg("--checker").arg(checker);
-    }
+    match kind {
+        Kind::Faults { checker: Some(checker) } => command.arg("--checker").arg(checker),
+        Kind::Faults { checker: None } => &mut command,
+        Kind::Days => command.arg("--days"),
+    };
     let output = command.output().context("start this program")?;
     if !output.status.success() {
         return Err(format!(

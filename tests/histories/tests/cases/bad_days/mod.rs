@@ -3,15 +3,15 @@
 //! Each day is a test of Zabra, with bounds from what users are promised. With `HISTORIES_BAD_DAYS`, it is a
 //! measurement of both servers instead, which prints a row of the book's table.
 
-mod clients;
 mod day;
 mod generated;
 mod search;
 
-pub(crate) use generated::GeneratedDay;
+pub(crate) use search::compare;
 
-use day::{Day, LOCK_PATIENCE, Observed, TIMEOUT};
+use day::{Day, LOCK_PATIENCE};
 use harness::Outcome;
+use histories::days::{Burst, Observed, TIMEOUT};
 use histories::ensemble::HUNG;
 use histories::environment::Environment;
 use histories::network::Partition;
@@ -171,9 +171,9 @@ fn network_stops(day: &mut Day) -> Outcome {
 fn burst_on_slow_links(day: &mut Day) -> Outcome {
     // The leader has 25 Mbit/s for each follower.
     day.ensemble.network.limit_bandwidth(50)?;
-    let clients = day.connect_many(100);
-    day.start_burst(clients, 8, 60_000);
-    day.wait_for_burst(seconds(90));
+    let burst = Burst { clients: 100, writes: 8, bytes: 60_000 };
+    day.clients.start_burst(burst, &day.ensemble.running(), Duration::ZERO);
+    day.clients.wait_for_burst(seconds(90));
     Ok(())
 }
 
@@ -192,7 +192,7 @@ fn follower_is_cut_off(day: &mut Day) -> Outcome {
 fn disks_stall(day: &mut Day) -> Outcome {
     day.delay_all_disks(HUNG)?;
     sleep(Duration::from_millis(500));
-    day.move_readers();
+    day.clients.move_readers();
     sleep(Duration::from_millis(7_500));
     day.delay_all_disks(Duration::ZERO)?;
     sleep(seconds(4));

@@ -1,8 +1,9 @@
 //! Runs a generated day with both servers, and fails if Zabra's clients are worse off in two runs.
 
-use super::day::Observed;
-use super::{GeneratedDay, HEADINGS, describe};
+use super::generated::observe;
+use super::{HEADINGS, describe};
 use harness::Outcome;
+use histories::days::{Conditions, Observed};
 use histories::environment::Environment;
 use std::time::Duration;
 
@@ -29,30 +30,27 @@ impl Measure {
     }
 }
 
-impl GeneratedDay {
-    pub(crate) fn compare(&self, environment: &Environment) -> Outcome<String> {
-        let mut worse =
-            vec![Measure::ClosedConnections, Measure::LostSessions, Measure::LongestWait];
-        let (mut own, mut control) = (Vec::new(), Vec::new());
-        loop {
-            // First, so that its members no longer run beside Zabra's.
-            let apache = self.observe(environment, "J")?.0;
-            let (zabra, day) = self.observe(environment, "S")?;
-            worse.retain(|measure| measure.is_worse(&zabra, &apache));
-            own.push(zabra);
-            control.push(apache);
+pub(crate) fn compare(conditions: &Conditions, environment: &Environment) -> Outcome<String> {
+    let mut worse = vec![Measure::ClosedConnections, Measure::LostSessions, Measure::LongestWait];
+    let (mut own, mut control) = (Vec::new(), Vec::new());
+    loop {
+        // First, so that its members no longer run beside Zabra's.
+        let apache = observe(conditions, environment, "J")?.0;
+        let (zabra, day) = observe(conditions, environment, "S")?;
+        worse.retain(|measure| measure.is_worse(&zabra, &apache));
+        own.push(zabra);
+        control.push(apache);
 
-            let name = self.name();
-            let (own_row, control_row) = (describe(&own), describe(&control));
-            let table = format!(
-                "{HEADINGS}\n| {name} | Zabra | {own_row} |\n| {name} | Apache | {control_row} |\n"
-            );
-            if worse.is_empty() {
-                return Ok(table);
-            }
-            if own.len() == RUNS {
-                return Err(format!("worse in {worse:?}: {table}{}", day.ensemble.explain(&name)));
-            }
+        let name = &conditions.name;
+        let (own_row, control_row) = (describe(&own), describe(&control));
+        let table = format!(
+            "{HEADINGS}\n| {name} | Zabra | {own_row} |\n| {name} | Apache | {control_row} |\n"
+        );
+        if worse.is_empty() {
+            return Ok(table);
+        }
+        if own.len() == RUNS {
+            return Err(format!("worse in {worse:?}: {table}{}", day.ensemble.explain(name)));
         }
     }
 }

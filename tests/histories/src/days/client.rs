@@ -1,4 +1,4 @@
-//! Clients that behave as Apache's Java client does, and note what an application would see. Source:
+//! A client that behaves as Apache's Java client does, and notes what an application would see. Source:
 //! `ClientCnxn.java` SendThread.
 
 use harness::wire::{Encoder, code, op, xid};
@@ -18,7 +18,7 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 const REQUEST_PATIENCE: Duration = Duration::from_secs(60);
 
 /// What a client has seen.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Seen {
     /// From the first attempt of a request until one has succeeded.
     pub(super) longest_wait: Duration,
@@ -38,7 +38,8 @@ impl Seen {
 }
 
 /// A session that moves to the next member whenever its connection fails.
-pub(super) struct RetryingClient {
+#[derive(Debug)]
+pub struct RetryingClient {
     members: Vec<SocketAddr>,
     member: usize,
     timeout: Duration,
@@ -146,7 +147,7 @@ impl RetryingClient {
 
     /// Sends `count` equal requests at once, and again those without a reply. Returns the last error code,
     /// or `None` after [`REQUEST_PATIENCE`].
-    pub(super) fn ask(&mut self, operation: i32, body: &[u8], mut count: usize) -> Option<i32> {
+    fn ask(&mut self, operation: i32, body: &[u8], mut count: usize) -> Option<i32> {
         let (started, mut error) = (Instant::now(), None);
         while count > 0 && started.elapsed() < REQUEST_PATIENCE {
             let Some(connection) = &mut self.connection else {
@@ -170,13 +171,15 @@ impl RetryingClient {
         if count == 0 { error } else { None }
     }
 
-    pub(super) fn write(&mut self, bytes: usize, count: usize) {
+    /// Sets the root's value `count` times at once.
+    pub fn write(&mut self, bytes: usize, count: usize) {
         let mut body = Encoder::default();
         body.string("/").buffer(&vec![1; bytes]).int(-1);
         self.ask(op::SET_DATA, &body.0, count);
     }
 
-    pub(super) fn is_missing(&mut self, path: &str) -> bool {
+    /// Whether its member says that there is no such znode.
+    pub fn is_missing(&mut self, path: &str) -> bool {
         let mut body = Encoder::default();
         body.string(path).boolean(false);
         self.ask(op::EXISTS, &body.0, 1) == Some(code::NO_NODE)
