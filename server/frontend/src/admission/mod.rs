@@ -270,10 +270,16 @@ impl Admission {
     fn has_backlog(&self, state: &ConnState, op: OpCode) -> bool {
         let ConnState { queue, output, .. } = state;
         let waits_for_queue = match op {
+            // Its client would give up while the writes before it wait for a slow disk.
             OpCode::PING => false,
             _ if is_set_watches(op) => !queue.is_empty(),
-            // Before a later write, the engine would have to answer all queued reads at once.
-            _ => queue.read_cost() >= ReadBudget::NODES,
+            _ => {
+                // Before a later write, the engine would have to answer all queued reads at once.
+                queue.read_cost() >= ReadBudget::NODES
+                    || queue.held_bytes() >= self.queue_bytes_max
+                    // Source: ZooKeeperServer.java shouldThrottle: one outstanding request is always allowed.
+                    || (!queue.is_empty() && self.has_too_many_outstanding(state))
+            }
         };
         waits_for_queue
             // Requests behind a long read wait with it, so that there are few long reads.
@@ -281,9 +287,6 @@ impl Admission {
             || state.watch_restore.is_some()
             || output.unsent_bytes() >= OUTPUT_HIGH_WATER
             || queue.len() >= self.queue_len_max
-            || queue.held_bytes() >= self.queue_bytes_max
-            // Source: ZooKeeperServer.java shouldThrottle: one outstanding request is always allowed.
-            || (!queue.is_empty() && self.has_too_many_outstanding(state))
             || (self.memory.is_share_used_up(state) && queue.len() + output.unsent_bytes() > 0)
     }
 

@@ -384,6 +384,20 @@ fn writes_wait_while_closed_connections_have_too_many_outstanding() {
 }
 
 #[test]
+fn a_ping_does_not_wait_for_the_limits_on_outstanding_writes() {
+    let mut config = FrontendConfig::default();
+    config.client.global_outstanding_limit = 1;
+    let large = config.connection_outstanding_bytes;
+    let frontend = new_frontend(config);
+    // The first write fills its connection's queue, and the second one exceeds the member's limit.
+    for bytes in [large, 100] {
+        let connection = open_connection(&frontend, SessionId(bytes as i64));
+        let input = [request(1, OpCode::MULTI, &vec![0; bytes]), request(-2, OpCode::PING, &[])];
+        assert_eq!(serve(&frontend, &connection, &input.concat()).wait, None, "{bytes} bytes");
+    }
+}
+
+#[test]
 fn each_outstanding_write_counts_with_the_identities_of_its_connection() {
     let mut config = FrontendConfig::default();
     config.client.connection_bytes_max = 1 << 20;
