@@ -28,7 +28,8 @@ fn clients_notice_no_more_of_a_fault_than_its_scenario_allows() {
 mod full {
     #[test]
     fn no_pair_of_conditions_costs_more_than_its_disks_and_links_make_necessary() {
-        for seed in 0..78 {
+        // In the last one, pings arrive behind large writes that wait for a slow disk.
+        for seed in (0..78).chain([323]) {
             let output = super::run(&["--days", &format!("--seed={seed}")]);
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         }

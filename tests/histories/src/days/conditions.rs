@@ -80,7 +80,7 @@ impl Condition {
 }
 
 /// Writes of further clients, which all arrive at once.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Burst {
     /// They are spread over the members that run.
     pub clients: usize,

@@ -40,7 +40,7 @@ pub(super) fn check_replies(
     let silences =
         nemesis.injections.iter().filter(|injection| silencing.contains(&injection.fault));
     for client in &history.clients {
-        let (mut end, mut last_reply_at) = (Duration::ZERO, Duration::ZERO);
+        let (mut end, mut last_proof_at) = (Duration::ZERO, Duration::ZERO);
         for (index, operation) in client.operations.iter().enumerate() {
             let answered_at = operation.completion.as_ref().map(|completion| &completion.at);
             let Some(at) = answered_at.or(client.disconnected_at.get(&index)) else { continue };
@@ -53,8 +53,7 @@ pub(super) fn check_replies(
             let has_hit_connection = |silence: &Injection| {
                 silence.member == operation.member
                     && silence.at < end
-                    && silence.repaired_at
-                        > last_reply_at.min(true_time(history, operation.invoked_at))
+                    && silence.repaired_at > last_proof_at
             };
             if overtaking.count() > OVERTAKING_WRITES_MAX
                 && !silences.clone().any(has_hit_connection)
@@ -64,7 +63,8 @@ pub(super) fn check_replies(
                 ));
             }
             if answered_at.is_some() {
-                last_reply_at = end;
+                // TCP repeats the packets of each direction on its own, so only a later request proves both.
+                last_proof_at = true_time(history, operation.invoked_at);
             }
         }
     }
@@ -107,7 +107,8 @@ pub(super) fn check_locks(
                 && injection.repaired_at > active_at
         };
         let has_moved = used.clone().count() > 1 && terms.has_election(active_at..due);
-        let limit = if has_moved || nemesis.injections.iter().any(hits_member) {
+        let is_frozen = nemesis.frozen.iter().any(|time| time.start < due && time.end > active_at);
+        let limit = if has_moved || is_frozen || nemesis.injections.iter().any(hits_member) {
             promises::expiry_without_member(timeout)
         } else {
             promises::expiry(timeout)

@@ -47,8 +47,8 @@ fn allowed(day: &Conditions) -> Observed {
     if day.loss_percent > 0 {
         return waits(Duration::MAX, Duration::MAX, usize::MAX);
     }
-    let burst_bytes =
-        day.burst.map_or(0, |burst| burst.clients * burst.writes * (burst.bytes + HEADER_BYTES));
+    let burst = day.burst.unwrap_or_default();
+    let burst_bytes = burst.clients * burst.writes * (burst.bytes + HEADER_BYTES);
     // The leader sends each write to two followers.
     let transfer = day.megabits.map_or(Duration::ZERO, |megabits| {
         Duration::from_micros(2 * 8 * burst_bytes as u64) / megabits
@@ -57,12 +57,12 @@ fn allowed(day: &Conditions) -> Observed {
     let Some(event) = day.event else {
         // The third member's disk is fast.
         let sync = if day.is_member_down { slower } else { day.leader_sync.min(day.follower_sync) };
-        let write = promises::write(sync, day.round_trip, burst_bytes) + transfer;
+        let write = promises::write(sync, day.round_trip, burst) + transfer;
         let moved = if day.is_member_down { CLIENTS_PER_MEMBER } else { 0 };
         return waits(write, promises::UNDISTURBED_WRITE, moved);
     };
 
-    let write = promises::write(slower, day.round_trip, burst_bytes) + transfer;
+    let write = promises::write(slower, day.round_trip, burst) + transfer;
     let election = promises::fail_over(slower, day.round_trip);
     let outage = match event {
         Event::FollowerDies if !day.is_member_down => Duration::ZERO,

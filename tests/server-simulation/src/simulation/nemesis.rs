@@ -141,6 +141,8 @@ pub(super) struct Nemesis {
     pub(super) minority_rounds: Vec<MinorityRound>,
     /// The times in which the membership may have changed.
     pub(super) reconfigurations: Vec<Range<Duration>>,
+    /// The times in which a frozen topology has broken links.
+    pub(super) frozen: Vec<Range<Duration>>,
     /// The times in which a burst was the only disturbance.
     pub(super) bursts: Vec<Range<Duration>>,
     /// The members that got a wrong tree, or may have copied one.
@@ -156,6 +158,7 @@ impl Nemesis {
             injections: Vec::new(),
             minority_rounds: Vec::new(),
             reconfigurations: Vec::new(),
+            frozen: Vec::new(),
             bursts: Vec::new(),
             wrong_trees: Vec::new(),
         }
@@ -343,7 +346,10 @@ impl Nemesis {
             let fault = self.random.pick(&[Fault::Kill, Fault::CutPower]);
             self.inject(ensemble, *member, fault)?;
         }
-        frozen_topology::freeze_and_check(&self.plan, ensemble, down, &mut self.random)
+        let start = now();
+        frozen_topology::freeze_and_check(&self.plan, ensemble, down, &mut self.random)?;
+        self.frozen.push(start..now());
+        Ok(())
     }
 
     /// Short faults hit requests in flight. Further ones follow while members hold their connections.

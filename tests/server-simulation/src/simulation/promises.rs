@@ -1,6 +1,7 @@
 //! The times that users are promised. Every bound of a check comes from here, and none from what the server
 //! does. `docs/use/clients.md` has the same rules, in the same words.
 
+use histories::days::Burst;
 use std::time::Duration;
 
 /// The default of `leaderTimeoutMs`.
@@ -36,10 +37,11 @@ pub(super) fn fail_over(sync: Duration, round_trip: Duration) -> Duration {
 }
 
 /// **A write waits for the quorum's fsync that is under way, for its own, and for two round trips.** So does
-/// each further 8 MiB of the writes before it.
-pub(super) fn write(sync: Duration, round_trip: Duration, bytes_before: usize) -> Duration {
-    let windows = 1 + bytes_before.div_ceil(8 << 20) as u32;
-    UNDISTURBED_WRITE + (sync + round_trip) * 2 * windows
+/// each further 8 MiB of the writes before it, or each `globalOutstandingLimit` of them.
+pub(super) fn write(sync: Duration, round_trip: Duration, before: Burst) -> Duration {
+    let count = before.clients * before.writes;
+    let windows = 1 + (count * before.bytes).div_ceil(8 << 20).max(count.div_ceil(1_000));
+    UNDISTURBED_WRITE + (sync + round_trip) * 2 * windows as u32
 }
 
 /// **Nobody waits for a minority.** A write takes no longer than on a healthy ensemble, which is this long
