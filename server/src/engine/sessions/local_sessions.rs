@@ -172,10 +172,7 @@ impl Sessions {
 
     /// Returns the global ones of these sessions. Extends the local ones, which have this member's lease.
     pub(super) fn keep_global(&mut self, mut active: Vec<Activity>) -> Vec<Activity> {
-        let (now_ms, has_lease) = (
-            self.now_ms(),
-            self.clock.now_ms() < self.leases.own_end_ms() && !self.has_lost_contact(),
-        );
+        let (now_ms, has_contact) = (self.now_ms(), !self.has_lost_contact());
         let Some(local) = &mut self.local else {
             return active;
         };
@@ -183,7 +180,8 @@ impl Sessions {
         for activity in
             active.extract_if(.., |active| local.touch(active.session, active.timeout_ms, now_ms))
         {
-            if has_lease {
+            // On slow links, each lease of the member has ended when it arrives.
+            if has_contact && self.clock.ms_at(activity.at) < self.leases.own_end_ms() {
                 connections.grant_leases([(activity.conn, self.contact.end())]);
             } else {
                 connections.report_again(activity.conn);

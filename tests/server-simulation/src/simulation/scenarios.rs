@@ -36,7 +36,7 @@ pub(super) enum Expected {
 type Scenario = (&'static str, &'static str, Expected, u64, fn(&[Member]));
 
 /// After 18 s, the shortest sessions of a cut-off member have expired.
-pub(super) const ALL: [Scenario; 32] = [
+pub(super) const ALL: [Scenario; 33] = [
     ("leader-stops", "-++", NewLeader(2_000), 8, |all| stop(all, 0)),
     ("leader-hands-over", "+++", NewLeader(2_000), 3, hand_over_slowly),
     ("leader-killed", "-++", NewLeader(2_000), 3, |all| all[0].process.kill()),
@@ -111,8 +111,13 @@ pub(super) const ALL: [Scenario; 32] = [
     ("all-disks-stall", "+++", SameLeader(3_100), 3, stall),
     ("reader-moves-while-disks-stall", "+++", SameLeader(3_100), 2, move_while_disks_stall),
     ("distant-members", "+++++", SameLeader(1_000), 8, |all| link(all, all, DISTANT)),
+    // Each lease has ended when it arrives. No time is promised, but requests must not wait for the repair.
+    (WITH_LOCAL_SESSIONS, "+++", SameLeader(15_000), 20, |all| {
+        link(all, all, Link { delay: Duration::from_secs(1), ..Link::HEALTHY })
+    }),
 ];
 
+const WITH_LOCAL_SESSIONS: &str = "local-sessions-at-very-distant-members";
 const CUT: Link = Link::CUT;
 /// A packet takes 80 ms on average.
 const DISTANT: Link = Link { delay: Duration::from_millis(128), ..Link::HEALTHY };
@@ -184,6 +189,7 @@ pub(super) fn run((name, layout, expected, seconds, inject): Scenario, seed: u64
     let voters = layout.trim_end_matches('o').len();
     let mut plan = Plan::with_defaults(seed, layout.len());
     plan.voters = voters;
+    plan.settings.extend((name == WITH_LOCAL_SESSIONS).then_some(("localSessionsEnabled", "true")));
     let mut ensemble = Ensemble::start(&plan)?;
     let leader = ensemble.wait_until_all_serve()?;
     ensemble.members[..voters].rotate_left(leader);
