@@ -2069,8 +2069,8 @@ spec:
                 type: object
               paused:
                 description: |-
-                  Stops the operator from changing anything. It still reports status, and applies
-                  `Retain` in `storage.retention`. Defaults to false.
+                  Stops the operator from changing anything. It still reports status, records the
+                  first quorum, and applies `Retain` in `storage.retention`. Defaults to false.
                 nullable: true
                 type: boolean
               pod:

@@ -241,8 +241,8 @@ custom_resource! {
         #[serde(skip_serializing_if = "Option::is_none")]
         pub dry_run_policy: Option<DryRunPolicy>,
 
-        /// Stops the operator from changing anything. It still reports status, and applies
-        /// `Retain` in `storage.retention`. Defaults to false.
+        /// Stops the operator from changing anything. It still reports status, records the
+        /// first quorum, and applies `Retain` in `storage.retention`. Defaults to false.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub paused: Option<bool>,
     }

@@ -3,13 +3,14 @@
 use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
 use super::pod::{has_memory_limits, smallest_memory_bytes, unlimited_request_bytes};
 use super::secrets::{DIGEST_FILE, MEMBER_LOGINS_FILE, USERS_FILE};
-use super::{BuildContext, Kind, archive, kerberos, metadata};
+use super::{BuildContext, DesiredObject, Kind, archive, kerberos, metadata, to_json};
 use crate::certificates::CertificateUse;
 use crate::crd::compatibility::ClientCertificates;
 use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_CLIENT};
 use crate::crd::spec::Plaintext;
 use crate::spec::{EffectiveCluster, ServerId};
 use k8s_openapi::api::core::v1::ConfigMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fmt::Write;
 use zk_admin_api::member::ProtectionLevel;
@@ -28,6 +29,7 @@ pub(crate) const RENDERED_FILE: &str = "rendered.json";
 /// The file that exists once a quorum has served. Empty disks may not vote then, even if status is
 /// lost.
 pub(crate) const FORMED_FILE: &str = "formed";
+const FORMED: &str = "true\n";
 
 /// The file with the consent to a recovery of the quorum, and its time.
 pub(crate) const RECOVERY_FILE: &str = "recovery";
@@ -70,7 +72,7 @@ impl fmt::Display for EmptyDiskVoters {
 
 pub(super) fn config_map(cluster: &EffectiveCluster, context: &BuildContext<'_>) -> ConfigMap {
     let recovery = context.recovery.as_ref().map(|text| (RECOVERY_FILE, text.clone()));
-    let formed = context.had_quorum.then(|| (FORMED_FILE, "true\n".to_owned()));
+    let formed = context.had_quorum.then(|| (FORMED_FILE, FORMED.to_owned()));
     ConfigMap {
         metadata: metadata(cluster, Kind::ConfigMap),
         data: Some(
@@ -90,6 +92,19 @@ pub(super) fn config_map(cluster: &EffectiveCluster, context: &BuildContext<'_>)
         ),
         ..Default::default()
     }
+}
+
+/// The ConfigMap with its stored `files`, which record the first quorum and have no other change.
+pub(crate) fn formed_config_map(
+    cluster: &EffectiveCluster,
+    mut files: BTreeMap<String, String>,
+) -> DesiredObject {
+    files.insert(FORMED_FILE.to_owned(), FORMED.to_owned());
+    files.insert(BOOTSTRAP_FILE.to_owned(), format!("{}\n", EmptyDiskVoters::None));
+
+    let metadata = metadata(cluster, Kind::ConfigMap);
+    let config_map = ConfigMap { metadata, data: Some(files), ..Default::default() };
+    DesiredObject::new(cluster, Kind::ConfigMap, Some(to_json(&config_map)))
 }
 
 /// The server list for members that have none on their disks. It is not part of the config hash, so

@@ -26,7 +26,7 @@ pub(crate) use cert_manager::certificate;
 pub(crate) use certificates::certificate_secrets;
 pub(crate) use config_map::{
     BOOTSTRAP_FILE, EmptyDiskVoters, FORMED_FILE, RECOVERY_FILE, RENDERED_FILE, SEALED_FILE,
-    ZOO_CFG_FILE,
+    ZOO_CFG_FILE, formed_config_map,
 };
 pub use config_map::{peer_login_in, peer_tls_in, zoo_cfg};
 pub(crate) use drill::drill;

@@ -131,13 +131,15 @@ fn stored_config(config_map: ConfigMap) -> Result<StoredConfig, Unreadable> {
     let files = config_map.data.as_ref();
     let file = |name: &str| files?.get(name).map(String::as_str);
     let empty_disk_voters = file(BOOTSTRAP_FILE).unwrap_or_default();
+    let had_quorum = file(FORMED_FILE).is_some();
     Ok(StoredConfig {
         membership: stored::parse(files, ZOO_CFG_FILE, listed_members)?.flatten(),
         peer_tls: file(ZOO_CFG_FILE).map(peer_tls_in),
         peer_login: file(ZOO_CFG_FILE).map(peer_login_in),
         changed: last_change(&config_map.metadata),
         sealed_credentials: file(SEALED_FILE).map(str::to_owned),
-        had_quorum: file(FORMED_FILE).is_some(),
+        had_quorum,
+        unformed_files: if had_quorum { None } else { files.cloned() },
         rendered: stored::parse(files, RENDERED_FILE, RenderedConfig::parse)?,
         recovery: stored::parse(files, RECOVERY_FILE, |text| {
             Recovery::parse(text, empty_disk_voters)

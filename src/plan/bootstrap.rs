@@ -5,7 +5,7 @@ use super::membership::{self, Roster};
 use super::observed::{ContainerView, Observed, ReportError, RestoreView};
 use super::quorum::{Ensemble, majority};
 use super::recovery::Recovery;
-use crate::objects::EmptyDiskVoters;
+use crate::objects::{DesiredObject, EmptyDiskVoters, Kind, formed_config_map};
 use crate::spec::{EffectiveCluster, RequestedCluster, ServerId, ValidCluster};
 use zk_protocol::server_list::Role;
 
@@ -40,6 +40,18 @@ fn reports_serving(cluster: &ValidCluster, observed: &Observed, pod: &str) -> bo
 pub(crate) fn may_bootstrap(cluster: &RequestedCluster, observed: &Observed) -> bool {
     let ignores_volumes = cluster.bootstrap_allowed && !may_restore(cluster);
     observed.cluster_id.is_none() && (ignores_volumes || older_claims(cluster, observed).is_empty())
+}
+
+/// The write that records the first quorum and nothing else, if it is due. A pause must not delay it:
+/// until then, members that lose their disks could outvote the data.
+pub(super) fn record_first_quorum(
+    cluster: &EffectiveCluster,
+    observed: &Observed,
+) -> Option<DesiredObject> {
+    let files = observed.objects.config.unformed_files.as_ref()?;
+    let existing = observed.objects.version(Kind::ConfigMap);
+    let has_formed = observed.cluster_id.is_some();
+    has_formed.then(|| DesiredObject { existing, ..formed_config_map(cluster, files.clone()) })
 }
 
 /// Whether the spec lets a new ensemble start with the data of an archive.

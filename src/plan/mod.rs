@@ -88,7 +88,7 @@ use zk_protocol::server_list::Role;
 pub(crate) enum Action {
     /// The cluster is as the spec asks.
     Nothing,
-    /// `spec.paused` is set: only `Retain` in `storage.retention` is still applied.
+    /// `spec.paused` is set, and no write is due that protects data.
     Paused,
     /// Generate the superuser's password and store it in a Secret.
     GenerateSuperuserPassword,
@@ -432,7 +432,8 @@ fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) ->
         return action;
     }
     if requested.paused {
-        return Action::Paused;
+        let record = bootstrap::record_first_quorum(&plan.effective, observed);
+        return record.map_or(Action::Paused, |config_map| Action::Apply(vec![config_map]));
     }
     if let Some(action) =
         Adoption::new(requested, observed).and_then(|adoption| adoption.next(plan))

@@ -11,8 +11,7 @@ use super::shared_nodes::ObservedNodes;
 use super::shared_users::SharedUsers;
 use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
-use crate::crd::names::claim_name;
-use crate::crd::names::is_log_volume;
+use crate::crd::names::{ANNOTATION_TEMPLATE_HASH, claim_name, is_log_volume};
 use crate::crd::status::UpdateState;
 use crate::objects::{Kind, Password};
 use crate::reasons::Reason;
@@ -492,11 +491,14 @@ impl ClaimView {
         self.metadata.annotations.as_ref()?.get(key)
     }
 
-    /// Whether the claim, or the data that it copies, existed before the ZooKeeperCluster resource.
+    /// Whether the claim's data may be older than the ZooKeeperCluster resource. That includes a claim
+    /// which no StatefulSet has created: it may have been applied together with the resource.
     pub(crate) fn is_older_than(&self, cluster: &ValidCluster) -> bool {
         let created = self.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let times = created.zip(cluster.created);
-        self.has_data_source || times.is_some_and(|(claim, cluster)| claim < cluster)
+        self.has_data_source
+            || self.annotation(ANNOTATION_TEMPLATE_HASH).is_none()
+            || times.is_some_and(|(claim, cluster)| claim < cluster)
     }
 }
 

@@ -127,6 +127,8 @@ pub(crate) struct StoredConfig {
     pub peer_login: Option<ProtectionLevel>,
     /// Whether a quorum has ever served.
     pub had_quorum: bool,
+    /// All files, until they record the first quorum.
+    pub unformed_files: Option<BTreeMap<String, String>>,
     /// The last change of the ConfigMap.
     pub changed: Option<Timestamp>,
     /// zoo.cfg and the pod template.

@@ -133,8 +133,11 @@ fn missing_metadata(
     let mut patch = Value::Null;
     // A claim that is older than the resource belongs to it only after the first quorum. So a resource
     // that finds the volumes of an earlier one and never serves does not delete them.
-    let belongs = observed.cluster_id.is_some() || !claim.is_older_than(cluster);
-    if belongs && !is_left_over(cluster, observed, member) {
+    if observed.cluster_id.is_none() && claim.is_older_than(cluster) {
+        return patch;
+    }
+
+    if !is_left_over(cluster, observed, member) {
         if cluster.when_deleted == Retention::Delete && !is_owned(cluster, claim) {
             let owner = cluster.owner.clone();
             let owner = OwnerReference { controller: None, block_owner_deletion: None, ..owner };

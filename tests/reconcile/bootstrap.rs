@@ -15,6 +15,29 @@ async fn empty_disks_may_vote_until_the_first_quorum_and_never_after() {
     cluster.assert_restarts(0);
 }
 
+#[tokio::test]
+async fn a_pause_before_the_first_quorum_does_not_keep_the_votes_of_empty_disks() {
+    let mut cluster = TestCluster::new(size(3, 0));
+    cluster.run(3).await;
+    assert_eq!(cluster.empty_disk_voters(), "true");
+    let zoo_cfg = cluster.config_file("zoo.cfg");
+
+    cluster.set("paused", json!(true));
+    cluster.set("config", json!({"maxClientCnxns": 9}));
+    cluster.run(4).await;
+    assert!(cluster.is_true("QuorumAvailable"));
+    assert_eq!(cluster.empty_disk_voters(), "false");
+    assert_eq!(cluster.config_file("zoo.cfg"), zoo_cfg);
+
+    let writes = cluster.state().writes.len();
+    cluster.run(3).await;
+    cluster.assert_only_status_written_since(writes);
+
+    cluster.set("paused", json!(false));
+    cluster.settle_ready().await;
+    assert!(cluster.config_file("zoo.cfg").contains("maxClientCnxns=9"));
+}
+
 /// A cluster of three with a volume of an earlier cluster of the same name.
 fn with_older_volume() -> TestCluster {
     let cluster = TestCluster::new(size(3, 0));
@@ -40,6 +63,21 @@ async fn a_volume_from_a_snapshot_forbids_empty_disks_to_vote_whatever_its_age()
     });
     cluster.run(3).await;
     assert_eq!(cluster.empty_disk_voters(), "false");
+}
+
+#[tokio::test]
+async fn a_volume_that_is_applied_together_with_the_resource_forbids_empty_disks_to_vote() {
+    let cluster = with_older_volume();
+    cluster.edit_object(&claim_path(1), |claim| {
+        claim["metadata"]["creationTimestamp"] = json!(CREATED);
+    });
+    cluster.state().failing_pods = [0, 2].into();
+    cluster.run(8).await;
+    assert_eq!(cluster.empty_disk_voters(), "false");
+
+    cluster.annotate("bootstrap", "true");
+    cluster.run(3).await;
+    assert_eq!(cluster.empty_disk_voters(), "true");
 }
 
 #[tokio::test]
