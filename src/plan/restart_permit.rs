@@ -14,7 +14,7 @@ use super::stale::RestartReason;
 use super::storage::can_lose_volumes;
 use crate::crd::names::is_log_volume;
 use crate::reasons::Predicate;
-use crate::spec::{ClusterMember, ValidCluster};
+use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use zk_protocol::server_list::Role;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.
@@ -303,6 +303,8 @@ impl<'a> RestartContext<'a> {
             && ensemble.synced_voters.len() == ensemble.voters.len();
         if !unavoidable && !ensemble.has_quorum_without(member.id) {
             blocked_by.push(no_quorum_without(ensemble, member));
+        } else if !unavoidable {
+            blocked_by.extend(self.check_writes_continue(member).err());
         }
         if !blocked_by.is_empty() {
             return Err(blocked_by);
@@ -311,6 +313,30 @@ impl<'a> RestartContext<'a> {
             "with so few voters every restart interrupts service"
         } else {
             "the others are a quorum without it"
+        })
+    }
+
+    /// Fails if the leader would refuse writes during the restart, and accepts them now. It needs a quorum
+    /// of voters whose disks have their reserve of free space.
+    pub(super) fn check_writes_continue(
+        self,
+        member: &ClusterMember,
+    ) -> Result<(), FailedPredicate> {
+        let Self { observed, ensemble, .. } = self;
+        let has_space = |id: &&ServerId| observed.disk(**id).is_none_or(|disk| !disk.low);
+        let with_space = Vec::from_iter(ensemble.synced_voters.iter().filter(has_space));
+        let is_needed = with_space.len() == ensemble.majority() && with_space.contains(&&member.id);
+        if !is_needed {
+            return Ok(());
+        }
+
+        Err(FailedPredicate {
+            predicate: Predicate::OthersAreQuorum,
+            message: format!(
+                "without {}, the ensemble would refuse writes, because too few of the other voters \
+                 have free disk space",
+                member.pod
+            ),
         })
     }
 

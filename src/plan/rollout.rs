@@ -95,12 +95,14 @@ fn next_of(
     });
     let candidates = candidates.filter(|candidate| may_restart(candidate.member));
     // `false` sorts first. So these come last, in order of weight: members whose data would be lost,
-    // those that cost more, the leader, those that would lose a volume, synced voters, ready pods.
+    // those that cost more, those that writes need, the leader, those that would lose a volume, synced
+    // voters, ready pods.
     let first = candidates.min_by_key(|candidate| {
         let id = candidate.member.id;
         (
             context.check_data_survives(*candidate).is_err(),
             context.restart_cost(*candidate),
+            context.check_writes_continue(candidate.member).is_err(),
             ensemble.leader == Some(id),
             context.check_volume_is_settled(candidate.member).is_err(),
             ensemble.synced_voters.contains(&id),

@@ -43,6 +43,28 @@ async fn refused_writes_a_low_disk_and_unrepaired_damage_need_a_person() {
 }
 
 #[tokio::test]
+async fn a_restart_waits_if_the_others_lack_the_disk_space_to_accept_writes() {
+    let mut cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.state().disks.insert(2, json!({"low": true}));
+    cluster.set("config", json!({"snapCount": 9}));
+    cluster.run(20).await;
+    // Its own restart may be what gives it a larger volume.
+    cluster.assert_restarts(1);
+    assert!(cluster.restarts()[0].contains("demo-1"), "{:?}", cluster.restarts());
+    assert_eq!(cluster.blocked_by(), ["OthersAreQuorum"]);
+
+    // Writes are refused anyway.
+    let mut refusing = cluster.fork();
+    refusing.state().disks.extend([1, 3].map(|id| (id, json!({"low": true}))));
+    refusing.settle().await;
+    refusing.assert_restarts(3);
+
+    cluster.state().disks.clear();
+    cluster.settle_ready().await;
+    cluster.assert_restarts(3);
+}
+
+#[tokio::test]
 async fn a_new_cluster_has_its_undo_range_when_it_is_ready_and_does_not_write_it_again() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     assert!(cluster.status().undo_from.is_some());
