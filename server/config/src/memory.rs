@@ -1,7 +1,7 @@
 //! How much memory this process may use, from which the defaults of memory limits follow.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Bytes that the process may use: the limit of its cgroup, or what the machine has.
 pub fn usable_bytes() -> u64 {
@@ -10,16 +10,39 @@ pub fn usable_bytes() -> u64 {
 
 /// The memory limit of the process's cgroup, if it is less than what the machine has.
 pub fn cgroup_limit_bytes() -> Option<u64> {
-    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    let limit = smallest_limit(Path::new("/sys/fs/cgroup"), &groups);
-    limit.filter(|limit| *limit < zk_os::memory_bytes())
+    Cgroup::limiting().map(|cgroup| cgroup.limit_bytes)
 }
 
-/// The smallest memory limit of the cgroups in `groups` and of their ancestors. A container may see
-/// the host's path of its cgroup, although that cgroup is mounted at `root` itself.
+/// A cgroup with a memory limit.
+pub struct Cgroup {
+    dir: PathBuf,
+    /// For all its processes together.
+    pub limit_bytes: u64,
+}
+
+impl Cgroup {
+    /// The cgroup that limits this process to less than what the machine has.
+    pub fn limiting() -> Option<Cgroup> {
+        let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+        let cgroup = with_smallest_limit(Path::new("/sys/fs/cgroup"), &groups);
+        cgroup.filter(|cgroup| cgroup.limit_bytes < zk_os::memory_bytes())
+    }
+
+    /// The memory of its processes that the kernel can't reclaim.
+    pub fn used_bytes(&self) -> Option<u64> {
+        let statistics = fs::read_to_string(self.dir.join("memory.stat")).ok()?;
+        let mut entries = statistics.lines().filter_map(|line| line.split_once(' '));
+        // The names of version 2 and of version 1.
+        let (_, bytes) = entries.find(|(name, _)| ["anon", "total_rss"].contains(name))?;
+        bytes.parse().ok()
+    }
+}
+
+/// The cgroup with the smallest memory limit among those in `groups` and their ancestors. A container
+/// may see the host's path of its cgroup, although that cgroup is mounted at `root` itself.
 /// Source: cgroups(7), `/proc/pid/cgroup`.
-fn smallest_limit(root: &Path, groups: &str) -> Option<u64> {
-    let mut smallest = None;
+fn with_smallest_limit(root: &Path, groups: &str) -> Option<Cgroup> {
+    let mut limited = Vec::new();
     for line in groups.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
@@ -33,13 +56,14 @@ fn smallest_limit(root: &Path, groups: &str) -> Option<u64> {
             _ => continue,
         };
         for group in Path::new(path.trim_start_matches('/')).ancestors() {
-            let limit = fs::read_to_string(root.join(group).join(file));
+            let dir = root.join(group);
+            let limit = fs::read_to_string(dir.join(file));
             // `max` means that there is no limit. It does not parse as a number.
-            let limit = limit.ok().and_then(|text| text.trim().parse::<u64>().ok());
-            smallest = smallest.into_iter().chain(limit).min();
+            let limit = limit.ok().and_then(|text| text.trim().parse().ok());
+            limited.extend(limit.map(|limit_bytes| Cgroup { dir, limit_bytes }));
         }
     }
-    smallest
+    limited.into_iter().min_by_key(|cgroup| cgroup.limit_bytes)
 }
 
 #[cfg(test)]
@@ -58,7 +82,7 @@ mod tests {
         write("pods/memory.max", "536870912\n");
         write("pods/zk/memory.max", "max\n");
         write("memory/memory.limit_in_bytes", "1073741824\n");
-        let limit = |groups| smallest_limit(root.path(), groups);
+        let limit = |groups| Some(with_smallest_limit(root.path(), groups)?.limit_bytes);
         assert_eq!(limit("0::/pods/zk\n"), Some(512 << 20));
         assert_eq!(limit("0::/\n"), None);
         assert_eq!(limit("5:cpu:/\n4:hugetlb,memory:/docker/1\n"), Some(1 << 30));

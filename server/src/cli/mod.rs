@@ -23,6 +23,7 @@ mod purge;
 mod ready;
 mod restore_record;
 mod run;
+mod shared_memory;
 mod snapshot;
 mod tools_tls;
 mod trim;
@@ -107,6 +108,12 @@ enum Command {
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
     let Cli { command } = command_line::parse();
+    if let Command::Archive(_) | Command::Snapshot(_) | Command::Txnlog(_) | Command::Tool(_) =
+        command
+    {
+        shared_memory::stop_before_the_limit();
+    }
+
     match command {
         Command::Dev(dev) => dev.execute(),
         Command::Run(run) => run.with_inherited_settings().execute(),

@@ -1,6 +1,7 @@
 //! Limits a running member as Kubernetes does. Source: cgroups(7).
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{fs, io};
 
 /// A resource, and the files of its limit.
@@ -36,6 +37,14 @@ impl Cgroup {
         fs::create_dir(&cgroup.dir)?;
         fs::write(cgroup.dir.join("cgroup.procs"), pid.to_string())?;
         Ok(cgroup)
+    }
+
+    /// The command that runs a program in this cgroup, as `kubectl exec` does.
+    pub(super) fn command(&self, program: &Path) -> Command {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", r#"echo $$ > "$0" && exec "$@""#]);
+        shell.arg(self.dir.join("cgroup.procs")).arg(program);
+        shell
     }
 
     pub(super) fn set_limit(&self, limit: i64) -> io::Result<()> {

@@ -14,6 +14,7 @@ mod pods;
 mod resize;
 mod run;
 mod sessions;
+mod shared_memory;
 
 use harness::Outcome;
 use histories::environment::Environment;
@@ -98,6 +99,7 @@ pub(crate) const LONG: &[Case] = &[
     Case { name: "idle_sessions_expire_after_their_timeout", run: expiry::run },
     Case { name: "pods_serve_with_only_ipv6_and_with_the_ids_of_openshift", run: pods::run },
     Case { name: "budgets_follow_the_memory_limit_of_a_running_member", run: resize::run },
+    Case { name: "a_tool_leaves_the_memory_of_a_container_to_its_member", run: shared_memory::run },
 ];
 
 /// Tests with Apache's servers, if `ZOOKEEPER_CLASSPATH` is set. They run only on
