@@ -190,6 +190,8 @@ impl Leases {
         if let Some(link) = self.term.as_mut().and_then(|term| term.links.get_mut(&conn)) {
             grants = mem::take(&mut link.grants);
             if link.has_all_leases {
+                // A follower that has applied a session's end would remember its lease for ever.
+                link.renewed.retain(|(session, _)| self.tracker.contains(*session));
                 leases = wire::Leases::Renewed(relative_to(stamp, link.renewed.drain(..)));
             } else if cx.zab.learner_role(conn) == Some(Role::Participant) {
                 link.has_all_leases = true;
@@ -319,6 +321,34 @@ impl Leases {
         }
         for conn in learners {
             self.send_heartbeat(cx, conn, None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{ME, SESSION, only_voter};
+
+    #[test]
+    fn a_heartbeat_has_no_lease_of_a_session_that_has_ended() {
+        for (has_ended, expected) in [(false, vec![SESSION]), (true, vec![])] {
+            let (leases, _) = only_voter(false, |leases, cx| {
+                let link = Link { has_all_leases: true, ..Link::default() };
+                leases.term.as_mut().unwrap().links.insert(LearnerConn(1), link);
+                leases.move_to(0, (SESSION, 10_000), ME, Zxid(1)).unwrap();
+                if has_ended {
+                    leases.remove(SESSION);
+                }
+                leases.send_heartbeat(cx, LearnerConn(1), None);
+            });
+
+            let Some(Output::ToLearner(_, FromLeader::Heartbeat(sent))) = leases.outputs.last()
+            else {
+                panic!("no heartbeat: {:?}", leases.outputs);
+            };
+            let wire::Leases::Renewed(renewed) = &sent.leases else { panic!("{sent:?}") };
+            assert_eq!(Vec::from_iter(renewed.iter().map(|lease| lease.session)), expected);
         }
     }
 }

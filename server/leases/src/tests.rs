@@ -7,10 +7,10 @@ use zk_protocol::server_list::Membership;
 use zk_zab::wire::{LeaseTable, SessionLease};
 use zk_zab::{Codec, Config, DurableState, Input, NowMs, SyncSettings, ZabSettings};
 
-const ME: ServerId = ServerId(1);
-const SESSION: SessionId = SessionId(77);
+pub(crate) const ME: ServerId = ServerId(1);
+pub(crate) const SESSION: SessionId = SessionId(77);
 
-fn only_voter(
+pub(crate) fn only_voter(
     has_apache_member: bool,
     test: impl FnOnce(&mut Leases, Context<'_>),
 ) -> (Leases, Zab) {
