@@ -24,16 +24,25 @@ impl Frontend {
         state: &mut ConnState,
         read_at: Instant,
     ) -> Result<(), Wait> {
-        match state.session.lease {
-            Lease::Unlimited => return Ok(()),
-            Lease::Until(end) if read_at < end.min(self.lease_end.get()) => return Ok(()),
-            Lease::Until(_) => {
-                connection.mark_active(read_at);
-                self.request_lease(connection, state);
-            }
-            Lease::Requested | Lease::Revoked => {}
+        if self.has_lease(state, read_at) {
+            return Ok(());
+        }
+
+        if let Lease::Until(_) = state.session.lease {
+            connection.mark_active(read_at);
+            self.request_lease(connection, state);
         }
         Err(Wait::Lease)
+    }
+
+    /// Whether both the session's lease and the member's cover this time.
+    #[inline]
+    pub(crate) fn has_lease(&self, state: &ConnState, at: Instant) -> bool {
+        match state.session.lease {
+            Lease::Unlimited => true,
+            Lease::Until(end) => at < end.min(self.lease_end.get()),
+            Lease::Requested | Lease::Revoked => false,
+        }
     }
 
     /// Lets the leases of all connections end with the member's present one, and reports them again. The next
@@ -103,6 +112,7 @@ mod tests {
     use super::*;
     use crate::testing::{new_frontend, open_connection};
     use crate::{FrontendConfig, Served, WaitState};
+    use std::task::{Context, Waker};
     use std::time::Duration;
     use zk_protocol::client::OpCode;
     use zk_protocol::ids::SessionId;
@@ -142,6 +152,33 @@ mod tests {
                 frontend.serve(&connection, ping.as_flattened(), &mut WaitState::default());
             assert_eq!(served.wait, wait);
         }
+    }
+
+    #[test]
+    fn a_write_that_waits_for_the_pool_keeps_the_lease_that_covered_it() {
+        let frontend = new_frontend(FrontendConfig::default());
+        let (mut write, read_at) = (Vec::new(), Instant::now());
+        write.extend([700_022, 1, OpCode::SET_DATA.0, 2].map(i32::to_be_bytes).as_flattened());
+        write.extend([&b"/a"[..], &700_000_i32.to_be_bytes(), &vec![0; 700_000], &[0; 4]].concat());
+        let [first, second] = [1, 2].map(|id| open_connection(&frontend, SessionId(id)));
+        assert_eq!(frontend.serve(&first, &write, &mut WaitState::default()).wait, None);
+
+        // As with a distant leader, the leases have ended by the time that the write is tried.
+        let end = read_at + Duration::from_millis(5);
+        std::thread::sleep(Duration::from_millis(5));
+        second.lock().session.lease = Lease::Until(end);
+        frontend.answer_until(end);
+        let mut waiting = WaitState { read_at: Some(read_at), ..WaitState::default() };
+        for _ in 0..2 {
+            assert_eq!(frontend.serve(&second, &write, &mut waiting).wait, Some(Wait::Semaphore));
+            waiting.next.ping_due = Some(read_at);
+        }
+        assert_eq!(second.lock().output.unsent_bytes(), 0, "a ping's reply needs a lease");
+
+        drop(first.lock().queue.take_all());
+        assert!(waiting.poll_permits(&mut Context::from_waker(Waker::noop())));
+        let served = frontend.serve(&second, &write, &mut waiting);
+        assert_eq!(served, Served { consumed: write.len(), wait: None });
     }
 
     #[test]

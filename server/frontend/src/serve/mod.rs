@@ -130,7 +130,7 @@ impl<'a> Dispatcher<'a> {
     /// Processes the complete requests of the input, until one has to wait.
     fn serve_input(&mut self, waiting: &mut WaitState) -> Result<(), Wait> {
         let frontend = self.turn.frontend;
-        let read_at = waiting.read_at.unwrap_or(self.turn.now);
+        let read_at = *waiting.read_at.get_or_insert(self.turn.now);
         while self.turn.state.is_open()
             && let Some(request) = self.next_request()
         {
@@ -170,15 +170,20 @@ impl<'a> Dispatcher<'a> {
     /// Keeps the client connected. Its pings wait behind the request, so it gets their replies in advance.
     #[cold]
     fn keep_connected(&mut self, request: ClientRequest<'_>, wait: Wait, waiting: &mut WaitState) {
-        // A client relies on its session after every reply. So each retry needs a lease that is valid then.
-        waiting.read_at = None;
+        if wait == Wait::Rate {
+            // A rate can delay the input for minutes, so its replies need a newer lease than it had.
+            waiting.read_at = None;
+        }
+
         let now = self.turn.now;
         match waiting.next.ping_due {
             None if wait == Wait::Rate => self.turn.record_limited(request.op, request.body),
             None => {}
-            // The reply's zxid must overtake neither other replies nor missed events.
+            // The client relies on its session from now on. The reply's zxid must overtake neither other
+            // replies nor missed events.
             Some(due)
                 if now >= due
+                    && self.turn.frontend.has_lease(self.turn.state, now)
                     && self.turn.state.queue.is_empty()
                     && !is_set_watches(request.op) =>
             {
