@@ -1,7 +1,7 @@
 //! Registers connections, opens their sessions and removes them. Source: `ZooKeeperServer.java`
 //! processConnectRequest, reopenSession and finishSessionInit.
 
-use crate::admission::Stage;
+use crate::admission::{Cause, Stage};
 use crate::audit::{Event, Login, Outcome};
 use crate::connection::{
     Barrier, ClientPort, CloseReason, ConnState, Connection, Phase, Queued, Standing,
@@ -151,16 +151,18 @@ impl Frontend {
             connection.close(CloseReason::ZxidAhead);
             return;
         }
-        if is_known && self.admission.lockouts.lock().contains(session, Instant::now()) {
+        if is_known && let Some(cause) = self.admission.lockouts.cause(session, Instant::now()) {
+            let (problem, reason) = match cause {
+                Cause::Watches => {
+                    ("the client's watches have exceeded a limit", CloseReason::WatchesFull)
+                }
+                Cause::NoLogin => {
+                    ("the client has resumed its session without a login", CloseReason::AuthFailed)
+                }
+            };
             tracing::warn!(peer = %connection.peer, %session,
-                "refusing a client: the client's watches have exceeded a limit for a whole session timeout, so this member lets the session expire");
-            connection.close(CloseReason::WatchesFull);
-            return;
-        }
-        if is_known && self.admission.shares.is_locked_out(session) {
-            tracing::warn!(peer = %connection.peer, %session,
-                "refusing a client: the client has resumed its session without a login for a whole session timeout, so this member lets the session expire");
-            connection.close(CloseReason::AuthFailed);
+                "refusing a client: {problem} for a whole session timeout, so this member lets the session expire");
+            connection.close(reason);
             return;
         }
 
@@ -335,7 +337,8 @@ impl Frontend {
             && state.standing == Standing::Newcomer
             && !is_authenticated(state, &self.config.auth)
         {
-            self.admission.shares.add_resumption_without_login(state);
+            let (session, lockouts) = (&state.session, &self.admission.lockouts);
+            lockouts.add_failure(session.id, Cause::NoLogin, session.timeout(), session.opened_at);
         }
         state.stats.last_op = "SESS";
         if !state.session.is_resumed {

@@ -9,8 +9,7 @@
 //! | failed logins of its address | `failedLoginsPerSecond` | [`crate::LoginLimit`] | it and its logins wait |
 //! | connections before their login, on a shared ensemble | [`newcomers`] | `accept` | it or an idle one is closed |
 //! | the sessions of a login, on a shared ensemble | [`shares`] | `Shares::assign` | closed |
-//! | a session whose watches keep being refused | [`lockouts`] | `handshake.rs` | closed |
-//! | a session that is resumed without a login, on a shared ensemble | [`shares`] | `handshake.rs` | closed |
+//! | a session whose watches keep being refused, or that keeps lacking its login | [`lockouts`] | `handshake.rs` | closed |
 //! | its identities | `identityMaxBytes` | `Identities::try_add` | login refused |
 //! | **each request, before it is processed** | | | |
 //! | its length | `jute.maxbuffer` | `next_frame` | closed |
@@ -74,6 +73,7 @@ pub(crate) mod watches;
 mod write_pool;
 
 pub(crate) use event_work::{EventWork, Work};
+pub(crate) use lockouts::Cause;
 pub(crate) use long_reads::ReadBudget;
 pub use memory::MemoryLimit;
 pub(crate) use memory::{
@@ -130,7 +130,7 @@ pub struct Admission {
     pub(crate) long_reads: LongReads,
     /// Only the thread that applies transactions uses it.
     pub(crate) event_work: Mutex<EventWork>,
-    pub(crate) lockouts: Mutex<Lockouts>,
+    pub(crate) lockouts: Arc<Lockouts>,
     outstanding_writes: CachePadded<AtomicI64>,
     pub(crate) connection_count: ConnectionCountLimit,
     queue_len_max: usize,
@@ -157,14 +157,15 @@ pub(crate) struct FinishedWrites {
 impl Admission {
     pub(crate) fn new(config: &FrontendConfig) -> Self {
         let client = &config.client;
+        let lockouts = Arc::default();
         Admission {
             memory: MemoryLimit::new(client.connection_bytes_max),
             write_pool: CachePadded::default(),
-            shares: Shares::new(client),
+            shares: Shares::new(client, Arc::clone(&lockouts)),
             rates: Arc::new(RateLimits::new(&client.limits)),
             orphaned_writes: OrphanedWrites::default(),
             event_work: Mutex::default(),
-            lockouts: Mutex::default(),
+            lockouts,
             outstanding_writes: CachePadded::default(),
             long_reads: LongReads::default(),
             connection_count: ConnectionCountLimit::new(client),

@@ -5,6 +5,7 @@
 //! login or first request, its session is admitted to a share, and counts there until it ends.
 
 use super::FAILOVER_FACTOR;
+use super::lockouts::{Cause, Lockouts};
 use super::log_use::LogUse;
 use super::newcomers::{Newcomers, Stage};
 use crate::connection::{
@@ -16,7 +17,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use zk_config::ClientConfig;
 use zk_metrics::METRICS;
 use zk_protocol::client::{Id, OpCode};
@@ -30,11 +31,6 @@ const BYTES_PER_SESSION: usize = 16 << 10;
 const NEWCOMERS_MAX: usize = 768;
 /// All clients without a login. No real namespace has a dot.
 const ANONYMOUS: Tenant<'_> = Tenant { namespace: ".anonymous", name: "" };
-/// Fewer resumptions without a login may be those of a client whose connections broke.
-const RESUMPTIONS_WITHOUT_LOGIN_MAX: u32 = 3;
-/// How long they count: longer than a client can keep a session by going round all members. A client that has
-/// logged in elsewhere may then return.
-const TIMEOUTS_REMEMBERED: u32 = 60;
 /// The namespace of the users that are no tenants.
 const OWNER: &str = ".owner";
 
@@ -46,6 +42,7 @@ pub(crate) struct Shares {
     /// See `Admission::set_member_missing`.
     pub(super) is_member_missing: AtomicBool,
     pub(crate) log_use: LogUse,
+    lockouts: Arc<Lockouts>,
     /// No other lock of the frontend is taken while this one is held.
     table: Mutex<Table>,
 }
@@ -59,22 +56,7 @@ struct Table {
     sessions: BTreeMap<SessionId, CountedSession>,
     /// The logins that each session has had on this member.
     owners: BTreeMap<SessionId, Vec<Owner>>,
-    /// The sessions that were resumed here, without the required login since.
-    lacking_login: BTreeMap<SessionId, Resumptions>,
     newcomers: Newcomers,
-}
-
-struct Resumptions {
-    count: u32,
-    first_at: Instant,
-    last_at: Instant,
-    timeout: Duration,
-}
-
-impl Resumptions {
-    fn is_over(&self, now: Instant) -> bool {
-        now >= self.last_at + self.timeout * TIMEOUTS_REMEMBERED
-    }
 }
 
 /// The login that a session belongs to.
@@ -95,8 +77,8 @@ impl Drop for CountedSession {
 }
 
 impl Shares {
-    pub(super) fn new(config: &ClientConfig) -> Self {
-        let shares = Self::default();
+    pub(super) fn new(config: &ClientConfig, lockouts: Arc<Lockouts>) -> Self {
+        let shares = Self { lockouts, ..Self::default() };
         shares.set_limits(config);
         shares
     }
@@ -165,35 +147,6 @@ impl Shares {
         if self.is_shared() {
             self.table.lock().newcomers.set_stage((connection.peer.ip(), connection.id), stage);
         }
-    }
-
-    /// Records that a session was resumed by a client that has yet to log in.
-    ///
-    /// Each resumption renews the session. So a revoked client could keep its locks for ever, once the
-    /// members that saw its login have restarted. Closing the session would be unsafe, because its client may
-    /// rely on them for another timeout.
-    pub(crate) fn add_resumption_without_login(&self, state: &ConnState) {
-        let now = state.session.opened_at;
-        let mut table = self.table.lock();
-        let first =
-            Resumptions { count: 1, first_at: now, last_at: now, timeout: state.session.timeout() };
-        let seen = match table.lacking_login.remove(&state.session.id) {
-            Some(seen) if !seen.is_over(now) => {
-                Resumptions { count: seen.count.saturating_add(1), last_at: now, ..seen }
-            }
-            _ => first,
-        };
-        table.lacking_login.insert(state.session.id, seen);
-    }
-
-    /// Whether the session has lacked its login for too long to be resumed here.
-    pub(crate) fn is_locked_out(&self, session: SessionId) -> bool {
-        self.is_shared()
-            && self.table.lock().lacking_login.get(&session).is_some_and(|seen| {
-                seen.count >= RESUMPTIONS_WITHOUT_LOGIN_MAX
-                    && seen.last_at >= seen.first_at + seen.timeout
-                    && !seen.is_over(Instant::now())
-            })
     }
 
     /// Whether [`Shares::assign`] is due, although the connection's identities are unchanged.
@@ -281,9 +234,6 @@ impl Shares {
         }
 
         table.newcomers.remove((connection.peer.ip(), connection.id));
-        if Principal::of(state.identities.all()) != Principal::Anonymous {
-            table.lacking_login.remove(&state.session.id);
-        }
         if let Some(id) = login_of(state.identities.all()) {
             let owners = table.owners.entry(state.session.id).or_default();
             let principal = state.identities.principal_of(id).map(Box::from);
@@ -294,6 +244,11 @@ impl Shares {
                     generation: state.identities.first_generation,
                 });
             }
+        }
+        drop(table);
+
+        if Principal::of(state.identities.all()) != Principal::Anonymous {
+            self.lockouts.forget(state.session.id, Cause::NoLogin);
         }
         state.standing = Standing::Admitted;
         true
@@ -323,6 +278,7 @@ impl Shares {
     pub(crate) fn end_session(&self, session: SessionId) {
         if self.is_shared() {
             self.table.lock().remove_session(session);
+            self.lockouts.forget(session, Cause::NoLogin);
         }
     }
 
@@ -331,7 +287,6 @@ impl Shares {
         let mut table = self.table.lock();
         table.sessions.retain(|session, _| db.sessions().contains_key(session));
         table.owners.retain(|session, _| db.sessions().contains_key(session));
-        table.lacking_login.retain(|session, _| db.sessions().contains_key(session));
     }
 
     /// The sessions of revoked logins, except those that were checked against the credentials of `generation`.
@@ -436,7 +391,6 @@ impl Table {
     fn remove_session(&mut self, session: SessionId) {
         self.sessions.remove(&session);
         self.owners.remove(&session);
-        self.lacking_login.remove(&session);
     }
 
     /// Returns false, and changes nothing, if the share has too many sessions.

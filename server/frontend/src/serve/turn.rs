@@ -1,7 +1,7 @@
 //! The work that is done for a connection while its lock is held once.
 
-use crate::admission::ReadBudget;
 use crate::admission::watches::WatchesFull;
+use crate::admission::{Cause, ReadBudget};
 use crate::connection::{CloseReason, ConnState, Connection, Queued};
 use crate::frontend::Frontend;
 use crate::load::LoadSample;
@@ -86,13 +86,13 @@ impl<'a> Turn<'a> {
         tracing::warn!(peer = %self.connection.peer, session = %self.state.session.id,
             "closing a client's connection: the client's watches exceed {limit}");
         self.state.close(CloseReason::WatchesFull);
-        let session = &self.state.session;
-        self.frontend.admission.lockouts.lock().add_refusal(
-            session.id,
-            session.timeout(),
-            session.opened_at,
-            self.now,
-        );
+
+        let (session, lockouts) = (&self.state.session, &self.frontend.admission.lockouts);
+        let has_worked = self.now >= session.opened_at + session.timeout() / 2;
+        if has_worked {
+            lockouts.forget(session.id, Cause::Watches);
+        }
+        lockouts.add_failure(session.id, Cause::Watches, session.timeout(), self.now);
     }
 
     /// Reports to `top` and `doctor` that a limit has delayed or refused a request.
