@@ -38,8 +38,7 @@ use zk_protocol::server_list::Role;
 use zk_tree::sessions::SessionPasswords;
 use zk_zab::Batch;
 
-/// Memory for delivered transactions that are not applied.
-const DEFERRED_BYTES_MAX: usize = 32 << 20;
+/// Memory of a delivered batch besides its payloads.
 const BATCH_OVERHEAD_BYTES: usize = 192;
 
 /// How this member's requests reach a leader that logs the moves of sessions.
@@ -135,7 +134,11 @@ impl Engine {
         if disk_wait > Some(self.sessions.sync_limit() / 2) {
             return Some("this member's disk is slow or hangs");
         }
-        if hold.deferred_bytes > DEFERRED_BYTES_MAX {
+        if self
+            .mode
+            .zab()
+            .is_some_and(|zab| hold.deferred_bytes > zab.history().backlog_bytes_max())
+        {
             return Some("this member has missed too many transactions");
         }
         // Only now, so that the history has answered what it can.

@@ -305,8 +305,8 @@ impl Session<'_> {
     }
 
     fn histories(&self, log: &Path) -> Result<Vec<Command>> {
-        /// Slow disks beside a missing member, and a burst between distant ones.
-        const GENERATED_DAYS: &str = "0,28,44";
+        /// Slow disks beside a missing member, a burst between distant ones, and one during an election.
+        const GENERATED_DAYS: &str = "0,28,44,76";
         self.ensure_installed(&[
             debian("ip", "iproute2"),
             debian("iptables-restore", "iptables"),

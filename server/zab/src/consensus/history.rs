@@ -5,8 +5,8 @@ use super::settings::DurableState;
 use std::collections::VecDeque;
 use zk_protocol::ids::Zxid;
 
-/// Bytes of committed transactions that may wait for our disk even if `recent_bytes_max` is lower.
-const UNDURABLE_BYTES_MIN: usize = 16 << 20;
+/// The least [`History::backlog_bytes_max`].
+const BACKLOG_BYTES_MIN: usize = 16 << 20;
 
 /// Estimated memory of a transaction that waits for our disk, besides its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 192;
@@ -104,6 +104,12 @@ impl History {
         self.recent_bytes + self.recent.len() * BATCH_OVERHEAD_BYTES
     }
 
+    /// How many bytes of committed transactions may wait in memory: for our disk, or to be applied.
+    #[must_use]
+    pub fn backlog_bytes_max(&self) -> usize {
+        self.recent_bytes_max.max(BACKLOG_BYTES_MIN)
+    }
+
     /// Whether too many committed transactions in memory wait for our disk.
     pub(super) fn disk_lags(&self) -> bool {
         // A durable transaction is kept only while `recent` is within its limits.
@@ -112,7 +118,7 @@ impl History {
             return false;
         }
         let bytes = self.recent_memory_bytes() + self.recent_count * ENTRY_OVERHEAD_BYTES;
-        let bytes_max = self.recent_bytes_max.max(UNDURABLE_BYTES_MIN);
+        let bytes_max = self.backlog_bytes_max();
         let payloads = self.recent.iter().flat_map(Batch::payloads);
         let lengths = payloads.map(|(_, payload)| payload.len());
         // A single transaction may be larger than the limit, even with a fast disk.
@@ -303,7 +309,7 @@ mod tests {
             recent: Vec::new(),
             log_from: Zxid::ZERO,
         };
-        let mut history = History::new(durable, recent_max, UNDURABLE_BYTES_MIN);
+        let mut history = History::new(durable, recent_max, BACKLOG_BYTES_MIN);
         for zxid in (1..=100_000).map(Zxid) {
             let payload = Bytes::from_static(&[0; 60]);
             history.append(Entry { zxid, payload }.into());
@@ -318,7 +324,7 @@ mod tests {
         assert!(history.disk_lags());
         history.persisted(Zxid(99_000));
         assert!(!history.disk_lags());
-        let kept = UNDURABLE_BYTES_MIN / (60 + BATCH_OVERHEAD_BYTES);
+        let kept = BACKLOG_BYTES_MIN / (60 + BATCH_OVERHEAD_BYTES);
         assert_eq!(history.recent_bytes(), kept * 60);
     }
 
