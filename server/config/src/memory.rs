@@ -28,13 +28,14 @@ impl Cgroup {
         cgroup.filter(|cgroup| cgroup.limit_bytes < zk_os::memory_bytes())
     }
 
-    /// The memory of its processes that the kernel can't reclaim.
+    /// What the kernel can't reclaim: the memory of its processes, and files in memory.
     pub fn used_bytes(&self) -> Option<u64> {
         let statistics = fs::read_to_string(self.dir.join("memory.stat")).ok()?;
-        let mut entries = statistics.lines().filter_map(|line| line.split_once(' '));
-        // The names of version 2 and of version 1.
-        let (_, bytes) = entries.find(|(name, _)| ["anon", "total_rss"].contains(name))?;
-        bytes.parse().ok()
+        let entries = statistics.lines().filter_map(|line| line.split_once(' '));
+        let is_version_1 = statistics.contains("total_rss");
+        let names = if is_version_1 { ["total_rss", "total_shmem"] } else { ["anon", "shmem"] };
+        let used = entries.filter(|(name, _)| names.contains(name));
+        used.map(|(_, bytes)| bytes.parse::<u64>().ok()).sum()
     }
 }
 

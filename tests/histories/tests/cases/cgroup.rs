@@ -51,8 +51,9 @@ impl Cgroup {
         fs::write(self.dir.join(self.limit_file), limit.to_string())
     }
 
-    pub(super) fn cpu_statistic(&self, key: &str) -> Option<u64> {
-        let stat = fs::read_to_string(self.dir.join("cpu.stat")).ok()?;
+    /// A value of a file such as `cpu.stat`.
+    pub(super) fn statistic(&self, file: &str, key: &str) -> Option<u64> {
+        let stat = fs::read_to_string(self.dir.join(file)).ok()?;
         stat.lines().find_map(|line| line.strip_prefix(key)?.trim().parse().ok())
     }
 }

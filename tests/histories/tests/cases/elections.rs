@@ -47,7 +47,10 @@ fn cpu_limit(environment: &Environment) -> Outcome<String> {
     }
     let (report, _) = measure(environment, &ensemble, FULL, |_| Ok(()))?;
     let read = |key| {
-        limits.iter().map(|cgroup| cgroup.cpu_statistic(key).unwrap_or(0)).collect::<Vec<_>>()
+        limits
+            .iter()
+            .map(|cgroup| cgroup.statistic("cpu.stat", key).unwrap_or(0))
+            .collect::<Vec<_>>()
     };
     let (throttled, all) = (read("nr_throttled"), read("nr_periods"));
     let report = format!("{report}; throttled in {throttled:?} of {all:?} periods");

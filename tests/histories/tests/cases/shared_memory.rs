@@ -2,7 +2,7 @@
 
 use super::cgroup::{self, Cgroup};
 use harness::wire::{code, create_mode};
-use harness::{Client, Connect, Context as _, Outcome, Server};
+use harness::{Client, Connect, Context as _, Memory, Outcome, Server};
 use histories::ensemble::Ensemble;
 use histories::environment::Environment;
 
@@ -30,7 +30,9 @@ fn examine(member: &Server, cgroup: &Cgroup, environment: &Environment) -> Outco
     };
     (0..2 * DATA_MIB).try_for_each(|number| create(&format!("/{number}"), 1 << 19))?;
 
-    let used_bytes = member.memory_bytes(harness::Memory::Anonymous)? as i64;
+    // The member's files may be in memory.
+    let files_bytes = cgroup.statistic("memory.stat", "shmem").ok_or("no statistics")?;
+    let used_bytes = (member.memory_bytes(Memory::Anonymous)? + files_bytes) as i64;
     let doctor = |free_mib: usize| {
         cgroup.set_limit(used_bytes + (free_mib << 20) as i64).context("limit the memory")?;
         let mut doctor = cgroup.command(&environment.programs.server);
