@@ -151,7 +151,10 @@ impl Frontend {
             connection.close(CloseReason::ZxidAhead);
             return;
         }
-        if is_known && let Some(cause) = self.admission.lockouts.cause(session, Instant::now()) {
+        if is_known
+            && let Some(cause) = self.admission.lockouts.cause(session, Instant::now())
+            && (cause != Cause::NoLogin || self.admission.shares.is_shared())
+        {
             let (problem, reason) = match cause {
                 Cause::Watches => {
                     ("the client's watches have exceeded a limit", CloseReason::WatchesFull)

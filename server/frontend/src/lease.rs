@@ -160,13 +160,16 @@ mod tests {
         let (mut write, read_at) = (Vec::new(), Instant::now());
         write.extend([700_022, 1, OpCode::SET_DATA.0, 2].map(i32::to_be_bytes).as_flattened());
         write.extend([&b"/a"[..], &700_000_i32.to_be_bytes(), &vec![0; 700_000], &[0; 4]].concat());
-        let [first, second] = [1, 2].map(|id| open_connection(&frontend, SessionId(id)));
+        let [first, second, third] = [1, 2, 3].map(|id| open_connection(&frontend, SessionId(id)));
+        second.lock().session.timeout_ms = 600_000;
+        third.lock().session.timeout_ms = 3;
         assert_eq!(frontend.serve(&first, &write, &mut WaitState::default()).wait, None);
 
         // As with a distant leader, the leases have ended by the time that the write is tried.
         let end = read_at + Duration::from_millis(5);
-        std::thread::sleep(Duration::from_millis(5));
+        std::thread::sleep(Duration::from_millis(10));
         second.lock().session.lease = Lease::Until(end);
+        third.lock().session.lease = Lease::Until(end);
         frontend.answer_until(end);
         let mut waiting = WaitState { read_at: Some(read_at), ..WaitState::default() };
         for _ in 0..2 {
@@ -174,6 +177,10 @@ mod tests {
             waiting.next.ping_due = Some(read_at);
         }
         assert_eq!(second.lock().output.unsent_bytes(), 0, "a ping's reply needs a lease");
+
+        let mut outdated = WaitState { read_at: Some(read_at), ..WaitState::default() };
+        let waits = [(); 2].map(|()| frontend.serve(&third, &write, &mut outdated).wait);
+        assert_eq!(waits, [Wait::Semaphore, Wait::Lease].map(Some), "after a third of the timeout");
 
         drop(first.lock().queue.take_all());
         assert!(waiting.poll_permits(&mut Context::from_waker(Waker::noop())));

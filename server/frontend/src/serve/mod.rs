@@ -170,12 +170,15 @@ impl<'a> Dispatcher<'a> {
     /// Keeps the client connected. Its pings wait behind the request, so it gets their replies in advance.
     #[cold]
     fn keep_connected(&mut self, request: ClientRequest<'_>, wait: Wait, waiting: &mut WaitState) {
-        if wait == Wait::Rate {
-            // A rate can delay the input for minutes, so its replies need a newer lease than it had.
-            waiting.read_at = None;
-        }
+        let (now, timeout) = (self.turn.now, self.turn.state.session.timeout());
+        waiting.read_at = match wait {
+            // A rate can delay the input for minutes, so each retry needs a lease of its own.
+            Wait::Rate => None,
+            // A distant member's leases arrive late, and waiting for one would cost the turn. A client
+            // that gets a reply so late still gives up before its session can expire.
+            _ => waiting.read_at.max(now.checked_sub(timeout / 3)),
+        };
 
-        let now = self.turn.now;
         match waiting.next.ping_due {
             None if wait == Wait::Rate => self.turn.record_limited(request.op, request.body),
             None => {}
@@ -192,7 +195,7 @@ impl<'a> Dispatcher<'a> {
             Some(_) => return,
         }
         // The client may have been idle for a third of its timeout, and gives up after two thirds.
-        waiting.next.ping_due = Some(now + self.turn.state.session.timeout() / 6);
+        waiting.next.ping_due = Some(now + timeout / 6);
     }
 
     #[inline]
