@@ -50,8 +50,10 @@ pub(super) fn record_first_quorum(
 ) -> Option<DesiredObject> {
     let files = observed.objects.config.unformed_files.as_ref()?;
     let existing = observed.objects.version(Kind::ConfigMap);
-    let has_formed = observed.cluster_id.is_some();
-    has_formed.then(|| DesiredObject { existing, ..formed_config_map(cluster, files.clone()) })
+    // Without a volume, a single member needs the vote of its empty disk at each start.
+    let is_alone = observed.stored_membership().is_some_and(|stored| stored.roles.len() == 1);
+    let is_due = observed.cluster_id.is_some() && !(cluster.is_ephemeral() && is_alone);
+    is_due.then(|| DesiredObject { existing, ..formed_config_map(cluster, files.clone()) })
 }
 
 /// Whether the spec lets a new ensemble start with the data of an archive.

@@ -491,13 +491,18 @@ impl ClaimView {
         self.metadata.annotations.as_ref()?.get(key)
     }
 
+    /// Whether a StatefulSet's template was the claim's origin, and not a person.
+    pub(crate) fn is_from_template(&self) -> bool {
+        self.annotation(ANNOTATION_TEMPLATE_HASH).is_some()
+    }
+
     /// Whether the claim's data may be older than the ZooKeeperCluster resource. That includes a claim
     /// which no StatefulSet has created: it may have been applied together with the resource.
     pub(crate) fn is_older_than(&self, cluster: &ValidCluster) -> bool {
         let created = self.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let times = created.zip(cluster.created);
         self.has_data_source
-            || self.annotation(ANNOTATION_TEMPLATE_HASH).is_none()
+            || !self.is_from_template()
             || times.is_some_and(|(claim, cluster)| claim < cluster)
     }
 }

@@ -326,7 +326,10 @@ impl<'a> RestartContext<'a> {
         let has_space = |id: &&ServerId| observed.disk(**id).is_none_or(|disk| !disk.low);
         let with_space = Vec::from_iter(ensemble.synced_voters.iter().filter(has_space));
         let is_needed = with_space.len() == ensemble.majority() && with_space.contains(&&member.id);
-        if !is_needed {
+        let memory = ensemble.leader.and_then(|leader| observed.report(leader)?.memory.as_ref());
+        let refuses_anyway = memory.is_some_and(|memory| memory.refusing_writes);
+        // Apache's leader refuses no write, and a return to it must not wait.
+        if !is_needed || refuses_anyway || self.cluster.constraints.may_run_apache {
             return Ok(());
         }
 

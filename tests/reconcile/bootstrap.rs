@@ -38,6 +38,16 @@ async fn a_pause_before_the_first_quorum_does_not_keep_the_votes_of_empty_disks(
     assert!(cluster.config_file("zoo.cfg").contains("maxClientCnxns=9"));
 }
 
+#[tokio::test]
+async fn a_paused_member_without_a_volume_or_other_members_keeps_the_vote_of_its_empty_disk() {
+    let cluster = TestCluster::new(json!({"replicas": 1, "storage": {"type": "Ephemeral"}}));
+    cluster.run(3).await;
+    cluster.set("paused", json!(true));
+    cluster.run(4).await;
+    assert!(cluster.is_true("QuorumAvailable"));
+    assert_eq!(cluster.empty_disk_voters(), "true");
+}
+
 /// A cluster of three with a volume of an earlier cluster of the same name.
 fn with_older_volume() -> TestCluster {
     let cluster = TestCluster::new(size(3, 0));
@@ -78,6 +88,17 @@ async fn a_volume_that_is_applied_together_with_the_resource_forbids_empty_disks
     cluster.annotate("bootstrap", "true");
     cluster.run(3).await;
     assert_eq!(cluster.empty_disk_voters(), "true");
+}
+
+#[tokio::test]
+async fn a_claim_of_a_person_is_not_deleted_while_it_waits_for_its_volume() {
+    let cluster = with_older_volume();
+    cluster.edit_object(&claim_path(1), |claim| {
+        claim["metadata"]["labels"]["team"] = json!("a");
+        claim["status"] = json!({"phase": "Pending"});
+    });
+    cluster.run(5).await;
+    assert_eq!(cluster.object(&claim_path(1))["metadata"]["labels"]["team"], "a");
 }
 
 #[tokio::test]
