@@ -141,7 +141,11 @@ impl Run {
                 let days = output.lines().filter(|line| line.contains(" | Zabra | ")).count();
                 return (days > 0).then(|| format!("{days} days, three times with each server"));
             }
-            Run::GeneratedDays => " tests run: ",
+            Run::GeneratedDays => {
+                let (_, counts) =
+                    output.lines().rev().find_map(|line| line.split_once(" tests run: "))?;
+                return Some(counts.to_owned());
+            }
             Run::Full => "tests passed; ",
             Run::Simulation => " simulated hours and ",
             Run::Benchmark => " measurements in ",
