@@ -230,11 +230,18 @@ fn has_outdated_times(
     const TOLERANCE: SignedDuration = SignedDuration::from_hours(1);
     // The time from now, which is zero for a range that has not begun.
     let offset = |time: &Option<Time>| time.as_ref().map_or(now, |time| time.0).duration_since(now);
-    let change = |old, new| (offset(old) - offset(new)).abs();
+    let change = |old: &_, new: &_| (offset(old) - offset(new)).abs();
     let archive_grew = old.backup.as_ref().zip(new.backup.as_ref()).is_some_and(|(old, new)| {
         old.last_zxid != new.last_zxid && change(&old.restorable_to, &new.restorable_to) > TOLERANCE
     });
+    // While a cluster is not ready, these times tell for how long its members have been silent.
+    let last_answer = |status: &ZooKeeperClusterStatus| {
+        status.members.iter().flatten().filter_map(|member| member.last_seen.clone()).max()
+    };
+    let has_answered = new.false_since("Ready").is_some()
+        && change(&last_answer(old), &last_answer(new)) > SignedDuration::from_secs(15);
     archive_grew
+        || has_answered
         || (old.undo_from.is_none() && new.undo_from.is_some())
         || change(&old.undo_from, &new.undo_from) > TOLERANCE
         || change(&old.disk_full_at, &new.disk_full_at)

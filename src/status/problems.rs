@@ -611,13 +611,17 @@ fn members_unreachable(
     observed: &Observed,
     plan: &Plan,
 ) -> Option<Explanation> {
+    let members = plan.roster.members.iter();
+    let answers =
+        members.clone().filter_map(|member| last_known(observed, member)?.last_seen.as_ref());
+    let silent_since = answers.map(|time| time.0).fold(observed.false_since("Ready")?, Ord::max);
     // If other members answer, the cause may be a single node that is cut off.
     if observed.reports.values().any(Result::is_ok)
-        || observed.now.duration_since(observed.false_since("Ready")?) < UNREACHABLE_TIMEOUT
+        || observed.now.duration_since(silent_since) < UNREACHABLE_TIMEOUT
     {
         return None;
     }
-    let members = plan.roster.members.iter();
+
     let pods: Vec<&str> = members
         .filter(|member| is_ready_but_unreachable(observed, member))
         .map(|member| member.pod.as_str())

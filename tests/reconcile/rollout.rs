@@ -476,3 +476,17 @@ async fn a_pod_with_damaged_data_and_no_volume_is_not_replaced() {
     cluster.assert_restarts(0);
     assert_eq!(cluster.blocked_by(), ["DataSurvives"]);
 }
+
+#[tokio::test]
+async fn members_count_as_unreachable_by_their_own_silence_and_not_by_anothers_absence() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.state().ensemble.lagging = [1].into();
+    cluster.run(100).await;
+    assert!(!cluster.is_true("Ready"));
+
+    cluster.state().unreachable = [1, 2, 3].into();
+    cluster.run(30).await;
+    assert!(!cluster.is_true("Degraded"), "{:?}", cluster.condition("Degraded"));
+    cluster.run(35).await;
+    cluster.assert_degraded("MembersUnreachable");
+}
