@@ -79,7 +79,7 @@ pub(super) fn releases_restore_volume(cluster: &EffectiveCluster, observed: &Obs
 /// longer has are included, since they may hold data, too.
 pub(crate) fn older_claims(cluster: &ValidCluster, observed: &Observed) -> Vec<String> {
     let claims = observed.claims.iter().filter(|(_, claim)| !claim.was_never_bound());
-    claims.filter(|(_, claim)| claim.is_older_than(cluster)).map(|(name, _)| name.clone()).collect()
+    claims.filter(|(_, claim)| claim.may_predate(cluster)).map(|(name, _)| name.clone()).collect()
 }
 
 /// The steps in which an ensemble that never had a quorum gets another size.

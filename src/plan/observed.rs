@@ -498,7 +498,7 @@ impl ClaimView {
 
     /// Whether the claim's data may be older than the ZooKeeperCluster resource. That includes a claim
     /// which no StatefulSet has created: it may have been applied together with the resource.
-    pub(crate) fn is_older_than(&self, cluster: &ValidCluster) -> bool {
+    pub(crate) fn may_predate(&self, cluster: &ValidCluster) -> bool {
         let created = self.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let times = created.zip(cluster.created);
         self.has_data_source

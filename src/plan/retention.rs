@@ -133,7 +133,7 @@ fn missing_metadata(
     let mut patch = Value::Null;
     // A claim that is older than the resource belongs to it only after the first quorum. So a resource
     // that finds the volumes of an earlier one and never serves does not delete them.
-    if observed.cluster_id.is_none() && claim.is_older_than(cluster) {
+    if observed.cluster_id.is_none() && claim.may_predate(cluster) {
         return patch;
     }
 

@@ -226,9 +226,8 @@ pub(super) fn unbound_replacements(
             None => difference(claim, wanted).is_some(),
         };
         // Once bound, it would count as a volume that may have data.
-        let is_left_over = observed.cluster_id.is_none()
-            && claim.is_from_template()
-            && claim.is_older_than(cluster);
+        let is_left_over =
+            observed.cluster_id.is_none() && claim.is_from_template() && claim.may_predate(cluster);
 
         let is_due =
             (differs || is_left_over) && !has_outdated_templates(cluster, observed, member.role);

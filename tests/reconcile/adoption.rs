@@ -628,6 +628,15 @@ async fn no_member_is_replaced_while_apaches_leader_lacks_a_follower() {
 }
 
 #[tokio::test]
+async fn a_low_disk_does_not_delay_the_return_to_apaches_server() {
+    let cluster = planned(BITNAMI).await;
+    cluster.approve();
+    cluster.reach("Hold", AdoptionPhase::Holding).await;
+    cluster.state().disks.insert(3, json!({"low": true}));
+    cluster.reach("Revert", AdoptionPhase::Reverted).await;
+}
+
+#[tokio::test]
 async fn an_empty_pod_of_pravega_returns_only_501_transactions_after_a_reconfiguration() {
     let cluster = planned_with(PRAVEGA, remove_volumes).await;
     cluster.approve();

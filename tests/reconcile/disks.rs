@@ -59,6 +59,12 @@ async fn a_restart_waits_if_the_others_lack_the_disk_space_to_accept_writes() {
     refusing.settle().await;
     refusing.assert_restarts(3);
 
+    let mut without_memory = cluster.fork();
+    let refusal = json!({"refusingWrites": true});
+    without_memory.state().memories.extend([1, 2, 3].map(|id| (id, refusal.clone())));
+    without_memory.settle().await;
+    without_memory.assert_restarts(3);
+
     cluster.state().disks.clear();
     cluster.settle_ready().await;
     cluster.assert_restarts(3);

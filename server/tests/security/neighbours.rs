@@ -106,6 +106,22 @@ fn a_revoked_tenant_loses_its_session_after_its_timeout_although_it_resumes_with
 }
 
 #[test]
+fn a_session_that_was_locked_out_for_its_missing_login_returns_when_sharing_ends() {
+    let ensemble = start_by_default("S", "minSessionTimeout=4000", |_| ());
+    let member = &ensemble.members[0];
+    let mut owner = superuser(member);
+    let early = Client::connect(member.client, &Connect::new_session(Duration::from_secs(4)));
+    let session = early.unwrap().session;
+    owner.share_ensemble().unwrap();
+    let is_refused = || Client::connect(member.client, &Connect::resume(&session)).is_err();
+    wait_until("the lockout", PATIENCE, is_refused).unwrap();
+
+    let request = Encoder::default().string("/zookeeper/config/tenants").int(-1).0.clone();
+    assert_eq!(owner.ask(op::DELETE, &request).unwrap().error, code::OK);
+    assert!(resumes(member, &session));
+}
+
+#[test]
 fn sharing_requires_a_login() {
     let ensemble = start_by_default("S", "", |_| ());
     let mut early = anonymous(&ensemble.members[0]);
