@@ -353,7 +353,7 @@ impl Frontend {
         connection.mark_active(state.session.opened_at);
         if self.needs_leases() {
             // Now, so that the lease arrives while the response is on its way.
-            self.request_lease(connection, state);
+            self.request_lease(connection, state, connection.accepted_at);
         }
         respond(state, &response);
     }

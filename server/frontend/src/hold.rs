@@ -86,8 +86,8 @@ impl Frontend {
                 connection.wake();
                 continue;
             }
-            if let Lease::Requested = state.session.lease {
-                self.request_lease(&connection, &mut state);
+            if let Lease::Until { end, is_requested: true } = state.session.lease {
+                self.request_lease(&connection, &mut state, end);
             }
             let conn = connection.id;
             unanswered.last_numbers.insert(conn, state.queue.next_number());
@@ -102,7 +102,7 @@ impl Frontend {
     /// answered. Returns whether the connection has ended. Call it again until it returns true.
     pub fn drain(&self, connection: &Connection) -> bool {
         let mut state = connection.lock();
-        state.session.lease = Lease::Revoked;
+        state.session.is_draining = true;
         if state.is_open() && state.queue.is_empty() {
             state.close(CloseReason::NotServing);
             connection.wake();

@@ -50,7 +50,7 @@ fn assert_open_connection(state: &ConnState, database: &Database, expected: Expe
 
     match (state.session.lease, expected.lease_end_max) {
         (Lease::Unlimited, Some(_)) => panic!("session {session} is answered without a lease"),
-        (Lease::Until(end), Some(end_max)) => {
+        (Lease::Until { end, .. }, Some(end_max)) => {
             let end_max = end_max + state.session.timeout() / 3;
             assert!(
                 end <= end_max,

@@ -5,7 +5,7 @@
 use crate::ClientPort;
 use crate::admission::WaitState;
 use crate::config::FrontendConfig;
-use crate::connection::{CloseReason, Connection, Phase, Wait};
+use crate::connection::{CloseReason, Connection, Phase};
 use crate::consensus::Activity;
 use crate::consensus::{Consensus, WriteRequest};
 use crate::frontend::{Backends, Frontend};
@@ -117,13 +117,8 @@ impl Client {
             request.raw(body);
             input.buffer(request.as_slice());
         }
-        let serve =
-            || self.frontend.serve(&self.connection, input.as_slice(), &mut WaitState::default());
-        let (mut served, deadline) = (serve(), Instant::now() + TIMEOUT);
-        while served.wait == Some(Wait::Lease) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(1));
-            served = serve();
-        }
+        let served =
+            self.frontend.serve(&self.connection, input.as_slice(), &mut WaitState::default());
         assert_eq!(served.consumed, input.len());
     }
 

@@ -18,8 +18,6 @@ pub struct WaitState {
     pub(crate) long_read: PermitSlot,
     pub(crate) large_write: PermitSlot,
     pub(crate) next: NextRequest,
-    /// When the newest bytes of the input were read. `None` stands for the next attempt to serve them.
-    pub(crate) read_at: Option<Instant>,
 }
 
 /// What is known about the first request of the input. A retry must not decode it again: it may have a

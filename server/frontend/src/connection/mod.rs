@@ -62,7 +62,7 @@ pub struct Connection {
     was_active: AtomicBool,
     /// The session's last activity, in microseconds since `accepted_at`.
     active_at_us: AtomicU64,
-    accepted_at: Instant,
+    pub(crate) accepted_at: Instant,
     /// The connection waits for a long read or a permit. It is not read from meanwhile, so the
     /// client's silence does not count.
     waits_for_server: AtomicBool,

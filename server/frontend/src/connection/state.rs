@@ -65,8 +65,8 @@ pub enum Wait {
     NextTurn,
     /// In the queue for the permit of a long read or a large write.
     Semaphore,
-    /// For the leader to grant a lease.
-    Lease,
+    /// For ever, because the member stops.
+    Drain,
     /// For some time: there are too many orphaned writes or failed logins.
     Pause,
     /// For the tokens of a rate.
@@ -151,20 +151,21 @@ pub(crate) struct Session {
     /// Whether the client knows of read-only servers: the connect response then has the flag.
     pub supports_read_only: bool,
     pub lease: Lease,
+    /// The next output waits for a lease that covers this time, at which the client was active.
+    pub uncovered: Option<Instant>,
+    /// The member stops, and accepts no more requests.
+    pub is_draining: bool,
     /// The `session_resumed` of this connection, if it was opened before that was applied.
     pub marker: Zxid,
 }
 
-/// Until when a connection may accept requests. See [`crate::lease`].
+/// Until when a connection may answer requests. See [`crate::lease`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Lease {
     /// No other server can expire the session.
     Unlimited,
-    Until(Instant),
-    /// Requests wait for the leader.
-    Requested,
-    /// The member stops.
-    Revoked,
+    /// With `is_requested`, the next grant wakes the connection.
+    Until { end: Instant, is_requested: bool },
 }
 
 impl Session {
@@ -227,6 +228,8 @@ impl ConnState {
                 requested_timeout_ms: 0,
                 supports_read_only: false,
                 lease: Lease::Unlimited,
+                uncovered: None,
+                is_draining: false,
                 marker: Zxid::ZERO,
             },
             identities: Identities::new(ip),
@@ -333,6 +336,7 @@ impl ConnState {
     /// continue.
     pub(crate) fn try_send(&mut self) -> Option<u64> {
         let is_only_output = self.is_open()
+            && self.session.uncovered.is_none()
             && self.input.held_bytes == 0
             && self.input.wait.is_none()
             && self.queue.is_empty()

@@ -90,6 +90,8 @@ pub(super) struct Task<S> {
     /// Output that was taken from the connection. Its first `sent` bytes are written to the socket.
     sending: Vec<u8>,
     sent: usize,
+    /// `sending` waits for a lease that covers this time. Later requests do not delay it further.
+    uncovered: Option<std::time::Instant>,
     /// When the timeout last restarted. See [`Task::restart_timeout`].
     last_activity: Instant,
     /// When input was last passed on to be served.
@@ -128,6 +130,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             slow_word: None,
             sending: Vec::new(),
             sent: 0,
+            uncovered: None,
             last_activity: Instant::now(),
             last_read: Instant::now(),
             last_sent: Instant::now(),
@@ -313,8 +316,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     /// Serves newly read bytes after any buffered input, and buffers what can't be served yet.
     fn receive(&mut self, bytes: &[u8]) {
         METRICS.bytes_received_count.add(bytes.len());
-        // The frontend uses the standard library's clock, the timers here Tokio's.
-        self.waiting.read_at = Some(self.last_activity.into_std());
         self.last_read = self.last_activity;
         if self.input.is_empty() {
             let consumed = self.serve(bytes);
@@ -392,7 +393,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     fn poll_send(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
         let mut written_bytes = 0;
         loop {
-            if self.sent == self.sending.len() && !self.take_output() {
+            let has_output = self.sent < self.sending.len() || self.take_output();
+            if !has_output || !self.has_lease() {
                 return self.poll_flush(cx).map(|()| written_bytes > 0);
             }
             let rest = &self.sending[self.sent..];
@@ -414,6 +416,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         }
     }
 
+    /// Whether a lease permits to write `sending`. If not, the next grant wakes this task.
+    fn has_lease(&mut self) -> bool {
+        let Self { frontend, connection, uncovered, .. } = self;
+        uncovered.take_if(|at| frontend.check_lease(connection, &mut connection.lock(), *at));
+        uncovered.is_none()
+    }
+
     /// Replaces `sending`, which is completely written, by the connection's next output. Returns
     /// false if no output is ready.
     fn take_output(&mut self) -> bool {
@@ -427,7 +436,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         let Some(output) = state.take_output(mem::take(&mut self.sending)) else {
             return false;
         };
-        self.sending = output;
+        (self.sending, self.uncovered) = (output, state.session.uncovered.take());
         state.output.sending_bytes = self.sending.len();
         if state.close_reason() != Some(CloseReason::FourLetterWord) {
             METRICS.response_bytes.add(self.sending.len());
@@ -475,6 +484,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                     // client gets its full time afterwards.
                     self.timeout = Timeout::Suspended;
                     return Poll::Pending;
+                }
+                // Without a leader no lease follows, and the client should move at once.
+                Ok(false) if self.uncovered.is_some() && self.frontend.serving().is_none() => {
+                    return Poll::Ready(End::Abrupt);
                 }
                 Ok(false) => break,
                 Err(_) => return Poll::Ready(End::Abrupt),

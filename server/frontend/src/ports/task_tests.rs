@@ -3,7 +3,6 @@
 use super::super::words::{WordHandler, no_words};
 use super::*;
 use crate::ClientPort;
-use crate::admission::OUTPUT_HIGH_WATER;
 use crate::connection::Lease;
 use crate::replica::WATCHES_AT_ONCE;
 use crate::testing::{new_frontend, open_connection};
@@ -146,28 +145,73 @@ async fn a_closed_connection_sends_its_last_output_although_its_idle_timer_has_e
     assert_eq!(&reply, b"the last reply");
 }
 
-/// Its client may be frozen, and a new lease would extend the session.
-#[tokio::test]
-async fn a_request_that_waits_beyond_its_lease_asks_for_no_other() {
-    let frontend = new_frontend(FrontendConfig::default());
-    let connection = open_connection(&frontend, SessionId(1));
+/// A task without a lease, which has read a ping, and its client.
+async fn pinged_without_lease(frontend: &Arc<Frontend>) -> (Task<DuplexStream>, DuplexStream) {
+    frontend.start_serving(Serving::Follower);
+    let connection = open_connection(frontend, SessionId(1));
     {
         let mut state = connection.lock();
         state.session.timeout_ms = 600_000;
-        state.session.lease = Lease::Until(std::time::Instant::now() + Duration::from_secs(600));
-        state.output.buffer.raw(&vec![0; 2 * OUTPUT_HIGH_WATER]);
+        state.session.lease = Lease::Until { end: connection.accepted_at, is_requested: false };
     }
-    let (mut client, stream) = tokio::io::duplex(64);
-    let ping = [8, -2, OpCode::PING.0].map(i32::to_be_bytes);
-    client.write_all(ping.as_flattened()).await.unwrap();
-    let guard = ConnectionGuard::new(Arc::clone(&frontend), no_words(), Arc::clone(&connection));
+    let (mut client, stream) = tokio::io::duplex(1_000);
+    client.write_all(PING.as_flattened()).await.unwrap();
+    let guard = ConnectionGuard::new(Arc::clone(frontend), no_words(), connection);
     let mut task = Task::new(guard, stream);
+    assert_eq!(exchange(&mut task, &mut client), (false, 0));
+    (task, client)
+}
+
+/// Runs the task once. Returns whether it has ended, and the number of replies to pings.
+fn exchange(task: &mut Task<DuplexStream>, client: &mut DuplexStream) -> (bool, usize) {
     let mut timer = Box::pin(sleep(LINGER));
-    assert!(poll_fn(|cx| task.poll(cx, timer.as_mut())).now_or_never().is_none());
-    assert_eq!(task.wait, Some(Wait::Backlog));
-    frontend.connections.end_lease(connection.id);
-    task.serve_buffered();
-    assert_eq!(task.wait, Some(Wait::Backlog));
+    let end = poll_fn(|cx| task.poll(cx, timer.as_mut())).now_or_never();
+    let bytes = client.read(&mut [0; 1_000]).now_or_never().map_or(0, Result::unwrap);
+    (end.is_some(), bytes / 20)
+}
+
+const PING: [[u8; 4]; 3] =
+    [8_i32.to_be_bytes(), (-2_i32).to_be_bytes(), OpCode::PING.0.to_be_bytes()];
+
+#[tokio::test]
+async fn a_reply_waits_for_a_lease_that_covers_its_request_but_not_for_that_of_a_later_one() {
+    let frontend = new_frontend(FrontendConfig::default());
+    let (mut task, mut client) = pinged_without_lease(&frontend).await;
+    let (conn, first) = (task.connection.id, task.connection.active_at());
+    sleep(Duration::from_millis(5)).await;
+    client.write_all(PING.as_flattened()).await.unwrap();
+    assert_eq!(exchange(&mut task, &mut client), (false, 0));
+
+    let (second, tick) = (task.connection.active_at(), Duration::from_micros(1));
+    for (end, replies) in [(first, 0), (first + tick, 1), (second, 0), (second + tick, 1)] {
+        frontend.connections.grant_leases([(conn, end)]);
+        assert!(task.connection.take_wake_up(), "it has asked again");
+        assert_eq!(exchange(&mut task, &mut client), (false, replies));
+    }
+}
+
+#[tokio::test]
+async fn a_closed_connection_sends_nothing_without_a_lease_unless_its_client_has_ended_the_session()
+{
+    for (reason, has_leader, expected) in [
+        (CloseReason::SessionClosed, true, (true, 1)),
+        (CloseReason::AuthFailed, true, (false, 0)),
+        (CloseReason::NotServing, false, (true, 0)),
+    ] {
+        let frontend = new_frontend(FrontendConfig::default());
+        let (mut task, mut client) = pinged_without_lease(&frontend).await;
+        task.connection.close(reason);
+        if !has_leader {
+            frontend.stop_serving();
+        }
+        assert_eq!(exchange(&mut task, &mut client), expected, "{reason:?}");
+
+        if reason == CloseReason::AuthFailed {
+            let end = std::time::Instant::now() + LINGER;
+            frontend.connections.grant_leases([(task.connection.id, end)]);
+            assert_eq!(exchange(&mut task, &mut client), (true, 1));
+        }
+    }
 }
 
 const SLOW_ANSWER: &str = "more than four bytes";

@@ -94,6 +94,9 @@ impl Frontend {
         let input_wait = dispatcher.serve_input(waiting).err();
         let wait = dispatcher.begin_wait(input_wait, waiting);
         dispatcher.turn.finish();
+        if !input.is_empty() {
+            self.cover_requests(connection, dispatcher.turn.state);
+        }
 
         // The engine needs these locks for the writes. The connection's lock stays: a connection
         // that takes over the session closes this one first, and so submits its writes later.
@@ -130,14 +133,15 @@ impl<'a> Dispatcher<'a> {
     /// Processes the complete requests of the input, until one has to wait.
     fn serve_input(&mut self, waiting: &mut WaitState) -> Result<(), Wait> {
         let frontend = self.turn.frontend;
-        let read_at = *waiting.read_at.get_or_insert(self.turn.now);
         while self.turn.state.is_open()
             && let Some(request) = self.next_request()
         {
             if is_set_watches(request.op) && self.waits_for_login(waiting)? {
                 break;
             }
-            frontend.check_lease(self.turn.connection, self.turn.state, read_at)?;
+            if self.turn.state.session.is_draining {
+                return Err(Wait::Drain);
+            }
             let Turn { connection, state, .. } = &mut self.turn;
             if state.standing == Standing::Newcomer
                 && !frontend.admission.shares.admit_newcomer(connection, state, request.op)
@@ -171,14 +175,6 @@ impl<'a> Dispatcher<'a> {
     #[cold]
     fn keep_connected(&mut self, request: ClientRequest<'_>, wait: Wait, waiting: &mut WaitState) {
         let (now, timeout) = (self.turn.now, self.turn.state.session.timeout());
-        waiting.read_at = match wait {
-            // A rate can delay the input for minutes, so each retry needs a lease of its own.
-            Wait::Rate => None,
-            // A distant member's leases arrive late, and waiting for one would cost the turn. A client
-            // that gets a reply so late still gives up before its session can expire.
-            _ => waiting.read_at.max(now.checked_sub(timeout / 3)),
-        };
-
         match waiting.next.ping_due {
             None if wait == Wait::Rate => self.turn.record_limited(request.op, request.body),
             None => {}
