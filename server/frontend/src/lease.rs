@@ -75,6 +75,18 @@ impl Frontend {
     }
 }
 
+impl ConnState {
+    /// Whether a closed connection's last output is worth waiting for a lease. Otherwise the leader grants
+    /// none, and the client should move at once.
+    pub(crate) fn expects_lease(&self) -> bool {
+        match self.close_reason() {
+            Some(CloseReason::NotServing) => self.session.is_draining,
+            Some(CloseReason::SessionExpired | CloseReason::SessionMoved) => false,
+            _ => true,
+        }
+    }
+}
+
 impl Connections {
     /// Lets each of these connections answer the requests that it reads before the given time.
     /// Wakes the connections that have asked for a lease. A lease is never shortened.

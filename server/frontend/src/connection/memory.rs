@@ -1,5 +1,6 @@
 //! Counts the memory that connections hold. `admission/memory.rs` limits it.
 
+use super::Lease;
 use super::share::{Budget, Share};
 use super::state::{ConnState, Wait};
 use parking_lot::MutexGuard;
@@ -161,7 +162,10 @@ impl ConnState {
             _ if self.input.is_partial => self.input.held_bytes,
             _ => 0,
         };
-        self.output.unsent_bytes() + unfinished
+        match self.session.lease {
+            Lease::Until { is_requested: true, .. } => unfinished,
+            _ => self.output.unsent_bytes() + unfinished,
+        }
     }
 
     /// Adds bytes that the client has read, or sent of an incomplete request. Only a whole part

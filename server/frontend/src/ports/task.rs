@@ -297,7 +297,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
 
     /// Whether the socket has not accepted all output.
     fn is_output_blocked(&self) -> bool {
-        self.sent < self.sending.len() || self.unflushed
+        (self.sent < self.sending.len() && self.uncovered.is_none()) || self.unflushed
     }
 
     /// Whether the server can neither send nor receive.
@@ -361,6 +361,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             Phase::New => self.serve_first(input),
             Phase::Opening | Phase::Closed(_) => 0,
             Phase::Open => {
+                // The connect response needs no lease, unlike the replies that would follow it.
+                if self.timeout == Timeout::Handshake && self.sending.is_empty() {
+                    self.take_output();
+                }
                 let sample = input.first().and_then(|_| sample(Site::Input));
                 let Served { consumed, wait } =
                     self.frontend.serve(&self.connection, input, &mut self.waiting);
@@ -485,8 +489,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                     self.timeout = Timeout::Suspended;
                     return Poll::Pending;
                 }
-                // Without a leader no lease follows, and the client should move at once.
-                Ok(false) if self.uncovered.is_some() && self.frontend.serving().is_none() => {
+                Ok(false)
+                    if self.uncovered.is_some() && !self.connection.lock().expects_lease() =>
+                {
                     return Poll::Ready(End::Abrupt);
                 }
                 Ok(false) => break,
@@ -587,7 +592,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         // This task does not read, so it would not notice a disconnect. Clients disconnect if they
         // receive nothing for two thirds of their timeout. Source: `ClientCnxn.java` readTimeout.
         is_active |= self.must_retry() && self.last_read.max(self.last_sent).elapsed() < timeout;
-        // With unsent output, the server waits for the client, which may be frozen.
+        // With unsent output, the server waits for a lease, or for the client, which may be frozen.
         let waits = has_work && self.sent == self.sending.len();
         is_active |= waits != self.connection.waits_for_server();
         if is_active {

@@ -191,27 +191,52 @@ async fn a_reply_waits_for_a_lease_that_covers_its_request_but_not_for_that_of_a
 }
 
 #[tokio::test]
-async fn a_closed_connection_sends_nothing_without_a_lease_unless_its_client_has_ended_the_session()
-{
-    for (reason, has_leader, expected) in [
-        (CloseReason::SessionClosed, true, (true, 1)),
-        (CloseReason::AuthFailed, true, (false, 0)),
+async fn a_closed_connection_waits_for_a_lease_only_if_it_needs_one_and_may_get_it() {
+    for (reason, is_draining, expected) in [
+        (CloseReason::SessionClosed, false, (true, 1)),
+        (CloseReason::AuthFailed, false, (false, 0)),
+        (CloseReason::NotServing, true, (false, 0)),
         (CloseReason::NotServing, false, (true, 0)),
+        (CloseReason::SessionExpired, false, (true, 0)),
     ] {
         let frontend = new_frontend(FrontendConfig::default());
         let (mut task, mut client) = pinged_without_lease(&frontend).await;
-        task.connection.close(reason);
-        if !has_leader {
-            frontend.stop_serving();
+        if is_draining {
+            frontend.stop_accepting();
+            frontend.drain(&task.connection);
         }
+        task.connection.close(reason);
         assert_eq!(exchange(&mut task, &mut client), expected, "{reason:?}");
 
-        if reason == CloseReason::AuthFailed {
+        if expected == (false, 0) {
             let end = std::time::Instant::now() + LINGER;
             frontend.connections.grant_leases([(task.connection.id, end)]);
             assert_eq!(exchange(&mut task, &mut client), (true, 1));
         }
     }
+}
+
+#[tokio::test]
+async fn output_that_waits_for_a_lease_does_not_make_its_client_a_slow_one() {
+    let (task, _client) = pinged_without_lease(&new_frontend(FrontendConfig::default())).await;
+    assert_eq!(task.connection.lock().stalled_bytes(), 0);
+    assert!(!task.is_output_blocked());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_connect_response_does_not_wait_with_the_requests_that_were_sent_behind_it() {
+    let frontend = new_frontend(FrontendConfig::default());
+    frontend.start_serving(Serving::Follower);
+    frontend.open_sessions_until(std::time::Instant::now() + Duration::from_secs(600));
+    let (connection, mut client) = request_session(&frontend, Zxid::ZERO).await;
+    client.write_all(PING.as_flattened()).await.unwrap();
+    sleep(CONNECT_WAIT).await;
+    frontend.open_session(&connection, &mut connection.lock(), Default::default());
+    connection.wake();
+    sleep(CONNECT_WAIT).await;
+
+    let response_bytes = client.read_u32().now_or_never().unwrap().unwrap();
+    assert_eq!(client.read(&mut [0; 1_000]).await.unwrap(), response_bytes as usize);
 }
 
 const SLOW_ANSWER: &str = "more than four bytes";

@@ -94,7 +94,7 @@ impl Frontend {
         let input_wait = dispatcher.serve_input(waiting).err();
         let wait = dispatcher.begin_wait(input_wait, waiting);
         dispatcher.turn.finish();
-        if !input.is_empty() {
+        if dispatcher.consumed > 0 {
             self.cover_requests(connection, dispatcher.turn.state);
         }
 
