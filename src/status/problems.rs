@@ -605,6 +605,16 @@ fn older_volumes(
     })
 }
 
+/// Whether the member has not answered for [`UNREACHABLE_TIMEOUT`]. The status has the time of its last
+/// answer only while the cluster is not ready, and it was ready until the first missing one.
+fn has_long_been_silent(observed: &Observed, member: &ClusterMember) -> bool {
+    let last_answer = last_known(observed, member).and_then(|known| known.last_seen.as_ref());
+    observed.false_since("Ready").is_some_and(|unready| {
+        let since = last_answer.map_or(unready, |answer| answer.0.max(unready));
+        observed.now.duration_since(since) >= UNREACHABLE_TIMEOUT
+    })
+}
+
 /// Members pass their readiness probes, but the operator cannot connect to any.
 fn members_unreachable(
     cluster: &RequestedCluster,
@@ -612,12 +622,9 @@ fn members_unreachable(
     plan: &Plan,
 ) -> Option<Explanation> {
     let members = plan.roster.members.iter();
-    let answers =
-        members.clone().filter_map(|member| last_known(observed, member)?.last_seen.as_ref());
-    let silent_since = answers.map(|time| time.0).fold(observed.false_since("Ready")?, Ord::max);
     // If other members answer, the cause may be a single node that is cut off.
     if observed.reports.values().any(Result::is_ok)
-        || observed.now.duration_since(silent_since) < UNREACHABLE_TIMEOUT
+        || !members.clone().all(|member| has_long_been_silent(observed, member))
     {
         return None;
     }
@@ -653,7 +660,9 @@ fn members_unreachable(
 /// Without another problem, the cluster stays unready because the operator cannot connect to a member.
 fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     let mut members = plan.roster.members.iter();
-    let member = members.find(|member| is_ready_but_unreachable(observed, member))?;
+    let member = members.find(|member| {
+        is_ready_but_unreachable(observed, member) && has_long_been_silent(observed, member)
+    })?;
     let message = format!(
         "the operator cannot connect to {}, although its pod is ready. Restarts of other members wait. \
          Check the network of its node",

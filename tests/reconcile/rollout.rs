@@ -484,6 +484,13 @@ async fn members_count_as_unreachable_by_their_own_silence_and_not_by_anothers_a
     cluster.run(100).await;
     assert!(!cluster.is_true("Ready"));
 
+    let later = cluster.fork();
+    later.state().now += SignedDuration::from_mins(6);
+    later.run(1).await;
+    later.state().unreachable = [1, 2, 3].into();
+    later.run(1).await;
+    assert_ne!(later.condition("Degraded").reason, "MembersUnreachable");
+
     cluster.state().unreachable = [1, 2, 3].into();
     cluster.run(30).await;
     assert!(!cluster.is_true("Degraded"), "{:?}", cluster.condition("Degraded"));
