@@ -67,7 +67,7 @@ enum Run {
     MixedHistories,
     /// Each scripted fault, three times with Zabra and with Apache's server
     BadDays,
-    /// Each pair of bad conditions, compared with Apache's server
+    /// Each pair of bad conditions twice, compared with Apache's server
     GeneratedDays,
     /// The benchmark beside Apache's server and etcd
     Benchmark,
@@ -123,7 +123,7 @@ impl Run {
             Run::Histories => xtask.args(histories),
             Run::MixedHistories => xtask.args(histories).env("HISTORIES_MIXED", "1"),
             Run::BadDays => xtask.args(histories).env("HISTORIES_BAD_DAYS", "3"),
-            Run::GeneratedDays => xtask.args(histories).env("HISTORIES_SEARCH", "0..78"),
+            Run::GeneratedDays => xtask.args(histories).env("HISTORIES_SEARCH", "0..156"),
             Run::Benchmark => xtask.arg("bench"),
             Run::Soak => xtask.args(["bench", "soak"]),
         };
