@@ -166,7 +166,7 @@ impl Writer {
         let objects = async {
             let superuser = &observed.secrets.superuser;
             let action =
-                self.execute(resource, &plan.effective, superuser, tls, &plan.action).await;
+                self.execute(resource, &plan.facts.effective, superuser, tls, &plan.action).await;
             // Afterwards, because a restart fails if its pod has changed.
             (action, self.refresh_users(&cluster.namespace, &plan.users).await)
         };

@@ -180,7 +180,7 @@ impl Operator {
             || archiver.is_some_and(|report| report.error.is_some() || report.lags());
         // These are reported after some time, without any change of an object.
         let awaits_timeout = observed.pods.values().any(|pod| !pod.ready)
-            || pending_expansions(observed, &plan.roster).any(|expansion| !expansion.is_late);
+            || pending_expansions(observed, &plan.facts.roster).any(|expansion| !expansion.is_late);
         // No report shows that a restore has changed the nodes of ZooKeeperUsers.
         let checks_nodes = plan.shared_nodes.is_shared || plan.shared_nodes.problem.is_some();
         if degraded
@@ -192,9 +192,13 @@ impl Operator {
             lock(&self.idle).remove(&key);
             return;
         }
-        let leads = |member: &ClusterMember| plan.ensemble.leader == Some(member.id);
-        let watched =
-            plan.roster.members.iter().filter(|member| leads(member) || cluster.backup.is_some());
+        let leads = |member: &ClusterMember| plan.facts.ensemble.leader == Some(member.id);
+        let watched = plan
+            .facts
+            .roster
+            .members
+            .iter()
+            .filter(|member| leads(member) || cluster.backup.is_some());
         let members = watched.filter_map(|member| {
             let address = observed.pods.get(&member.pod)?.ip.clone()?;
             let report = observed.report(member.id)?;

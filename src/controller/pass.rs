@@ -4,7 +4,7 @@ use super::{LastReport, Operator, POLL_INTERVAL, ReconcileError, SLOW_POLL_INTER
 use crate::apply::{ApplyError, WriteOutcome};
 use crate::crd::ZooKeeperCluster;
 use crate::observe::{Observation, observe};
-use crate::plan::bootstrap::is_restoring;
+use crate::plan::life::Life;
 use crate::plan::questions::{Answers, Question};
 use crate::plan::{Action, Decision, Observed, Plan, Waiting, Write, plan};
 use crate::spec::RequestedCluster;
@@ -120,14 +120,21 @@ impl Operator {
     fn record_state(&self, cluster: &RequestedCluster, observed: &Observed, plan: &Plan) {
         let (namespace, name) = (&cluster.namespace, &cluster.name);
         let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
-        let (serving, wanted) = (count(plan.ensemble.serving.len()), count(cluster.members.len()));
-        self.metrics.set_serving_state(namespace, name, plan.ensemble.serves(), serving, wanted);
+        let (serving, wanted) =
+            (count(plan.facts.ensemble.serving.len()), count(cluster.members.len()));
+        self.metrics.set_serving_state(
+            namespace,
+            name,
+            plan.facts.ensemble.serves(),
+            serving,
+            wanted,
+        );
         let lacks_archiver = cluster.backup.is_some() && plan.archiving.member.is_none();
         let runs = !cluster.is_stopped();
         self.metrics.set_archive_state(
             namespace,
             name,
-            is_restoring(cluster, observed),
+            observed.life == Life::Restoring,
             lacks_archiver && runs,
         );
         // The source's own alerts watch an ensemble that is not adopted yet.

@@ -39,7 +39,7 @@ use crate::members::tls::OperatorTls;
 use crate::members::zookeeper::EnsembleAdmin;
 use crate::objects::{Kind, member_of_claim};
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
-use crate::plan::bootstrap::{has_formed, may_bootstrap};
+use crate::plan::life::Evidence;
 use crate::plan::observed::{CertManager, ClaimView, Observed, PodView, ReportError};
 use crate::plan::own_objects::{LiveObject, OwnObjects};
 use crate::plan::ownership::{
@@ -144,7 +144,7 @@ pub(crate) async fn observe(
         Box::pin(read_request(client, settings, resource)).await?;
     let (cluster, status) = (&requested.valid, resource.status.as_ref());
 
-    let recorded_cluster_id = status.and_then(|status| status.cluster_id.clone());
+    let has_recorded_id = status.is_some_and(|status| status.cluster_id.is_some());
     let sets = ROLES.map(|role| read_object(client, cluster, Kind::StatefulSet(role)));
     let sets: Vec<_> = try_join_all(sets).await?.into_iter().flatten().collect();
     let own_sets = sets
@@ -169,7 +169,7 @@ pub(crate) async fn observe(
         try_join_all(others.map(|kind| read_object(client, cluster, kind))),
         read_services(client, cluster),
         read_pods(client, cluster, &set_uids, leaderless_since),
-        read_claims(client, cluster, recorded_cluster_id.is_none() && set_uids.is_empty()),
+        read_claims(client, cluster, !has_recorded_id && set_uids.is_empty()),
         read_secrets(client, cluster),
         read_certificate(client, cluster),
         read_policies(client, cluster),
@@ -205,9 +205,18 @@ pub(crate) async fn observe(
         ObservedNodes::NotRead
     };
 
-    let mut observed = Observed {
+    let evidence = Evidence {
+        cluster: &requested,
+        status,
+        objects: &objects,
+        pods: &pods,
+        claims: &claims,
+        reports: &reports,
+    };
+    let observed = Observed {
         now,
-        cluster_id: recorded_cluster_id,
+        life: evidence.life(),
+        older_claims: evidence.older_claims(),
         status: status.cloned(),
         objects,
         foreign,
@@ -226,11 +235,8 @@ pub(crate) async fn observe(
         zones,
         adoption,
     };
-    if observed.cluster_id.is_none() && has_formed(cluster, &observed) {
-        observed.cluster_id = Some(cluster.cluster_id.clone());
-    }
     // The backup of an ensemble that has data may be deleted.
-    let cluster = if may_bootstrap(&requested, &observed) {
+    let cluster = if observed.life.may_bootstrap() {
         resolve_backup(client, requested).await?
     } else {
         requested

@@ -65,7 +65,7 @@ pub(crate) fn domain_of(host: &str) -> Option<&str> {
 pub(crate) fn domain(cluster: &ValidCluster, observed: &Observed) -> String {
     let wanted = &cluster.settings.cluster_domain;
     let reported = reported_membership(observed.reports.values().flatten());
-    let may_keep_old_domain = observed.cluster_id.is_some() && observed.resolved.is_empty();
+    let may_keep_old_domain = observed.life.has_formed() && observed.resolved.is_empty();
     let known =
         if may_keep_old_domain { reported.as_ref().or(observed.stored_membership()) } else { None };
 

@@ -5,11 +5,9 @@
 //! old pod still counts, so quotas are computed here.
 
 use super::observed::{ClaimView, Observed};
-use super::{Action, Plan};
-use crate::crd::names::claim_name;
-use crate::crd::names::{LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_REVISION};
-use crate::crd::quantity::parse_quantity;
-use crate::crd::quantity::requested_size;
+use super::{Action, Facts, Plan};
+use crate::crd::names::{LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_REVISION, claim_name};
+use crate::crd::quantity::{parse_quantity, requested_size};
 use crate::crd::spec::DryRunPolicy;
 use crate::spec::{ClusterMember, group_name};
 use k8s_openapi::api::core::v1::{
@@ -43,7 +41,7 @@ pub(crate) struct NextPod {
 
 /// The pods to try: that of the next restart, and the first missing one of each StatefulSet.
 pub(super) fn pods_to_try(observed: &Observed, plan: &Plan) -> Vec<NextPod> {
-    let members = || plan.roster.members.iter();
+    let members = || plan.facts.roster.members.iter();
     // A member that cannot return need not hand over, or leave the Services.
     let restarted = members().find(|member| Some(member.id) == plan.restarting);
     let missing = observed.objects.stateful_sets.iter().filter_map(|(role, set)| {
@@ -56,13 +54,14 @@ pub(super) fn pods_to_try(observed: &Observed, plan: &Plan) -> Vec<NextPod> {
         candidates.extend(missing);
     }
 
-    let is_wanted = plan.effective.spec.dry_run_policy != Some(DryRunPolicy::Never);
-    let all =
-        candidates.into_iter().filter(|member| is_wanted || is_skipped(observed, plan, member));
-    let untried = all.filter(|member| !plan.answers.admissions.contains_key(&member.pod));
-    let is_replaced = |pod| observed.pods.contains_key(pod) && plan.replaced.contains(pod);
+    let is_wanted = plan.facts.effective.spec.dry_run_policy != Some(DryRunPolicy::Never);
+    let all = candidates
+        .into_iter()
+        .filter(|member| is_wanted || is_skipped(observed, &plan.facts, member));
+    let untried = all.filter(|member| !plan.facts.answers.admissions.contains_key(&member.pod));
+    let is_replaced = |pod| observed.pods.contains_key(pod) && plan.facts.replaced.contains(pod);
     untried
-        .filter_map(|member| next_pod(observed, plan, member, is_replaced(&member.pod)))
+        .filter_map(|member| next_pod(observed, &plan.facts, member, is_replaced(&member.pod)))
         .collect()
 }
 
@@ -77,23 +76,23 @@ fn lacks_volume(observed: &Observed, member: &ClusterMember) -> bool {
 /// The StatefulSet controller fails at each pod that lacks a volume of the claim templates, and then
 /// skips higher ordinals. So while a log volume is added, a deleted pod would not return.
 /// Source: `UpdateStatefulPod` and `slowStartBatch` in Kubernetes' StatefulSet controller.
-fn is_skipped(observed: &Observed, plan: &Plan, member: &ClusterMember) -> bool {
-    let mut earlier = plan.effective.first_members(member.role, member.ordinal);
+fn is_skipped(observed: &Observed, facts: &Facts, member: &ClusterMember) -> bool {
+    let mut earlier = facts.effective.first_members(member.role, member.ordinal);
     earlier.any(|other| lacks_volume(observed, &other))
 }
 
 /// A pod, or the claims of a waiting one, that the StatefulSet controller does not get to.
-pub(super) fn skipped_pod(observed: &Observed, plan: &Plan) -> Option<NextPod> {
-    plan.roster.members.iter().find_map(|member| {
+pub(super) fn skipped_pod(observed: &Observed, facts: &Facts) -> Option<NextPod> {
+    facts.roster.members.iter().find_map(|member| {
         let pod = observed.pods.get(&member.pod);
         let waits = pod.is_none_or(|pod| pod.node.is_none() && !lacks_volume(observed, member));
         let is_possible = observed.terminating_claim(&member.pod).is_none()
-            && plan.answers.refusal(&member.pod).is_none();
-        if !is_skipped(observed, plan, member) || !waits || !is_possible {
+            && facts.answers.refusal(&member.pod).is_none();
+        if !is_skipped(observed, facts, member) || !waits || !is_possible {
             return None;
         }
 
-        let next = next_pod(observed, plan, member, false)?;
+        let next = next_pod(observed, facts, member, false)?;
         (pod.is_none() || !next.claims.is_empty()).then_some(next)
     })
 }
@@ -103,11 +102,11 @@ pub(super) fn skipped_pod(observed: &Observed, plan: &Plan) -> Option<NextPod> {
 /// Source: `newStatefulSetPod` and `getPersistentVolumeClaims` in Kubernetes' StatefulSet controller.
 fn next_pod(
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
     member: &ClusterMember,
     is_replaced: bool,
 ) -> Option<NextPod> {
-    let (cluster, name) = (&plan.effective, &member.pod);
+    let (cluster, name) = (&facts.effective, &member.pod);
     let set = observed.objects.stateful_sets.get(&member.role)?;
     let template = set.pod_template.clone();
     let (mut metadata, mut spec) = (template.metadata?, template.spec?);

@@ -1,46 +1,12 @@
-//! Decides whether members with empty disks may vote. DNS plays no part in this: a name that does
-//! not resolve does not prove that there is no ensemble.
+//! What an ensemble needs before its first quorum, and which members may vote with empty disks.
 
 use super::membership::{self, Roster};
 use super::observed::{ContainerView, Observed, ReportError, RestoreView};
 use super::quorum::{Ensemble, majority};
 use super::recovery::Recovery;
 use crate::objects::{DesiredObject, EmptyDiskVoters, Kind, formed_config_map};
-use crate::spec::{EffectiveCluster, RequestedCluster, ServerId, ValidCluster};
+use crate::spec::{EffectiveCluster, RequestedCluster, ServerId};
 use zk_protocol::server_list::Role;
-
-/// Whether a quorum has ever served. Status does not count: it may be lost or not written yet.
-///
-/// One serving member is proof, since members serve only with a quorum. If the operator cannot
-/// reach the members, their readiness probe is proof, too: it passes only while they serve.
-pub(crate) fn has_formed(cluster: &ValidCluster, observed: &Observed) -> bool {
-    observed.objects.config.had_quorum
-        || cluster.constraints.may_run_apache
-        || observed.objects.stateful_sets.values().any(|set| {
-            observed.pods.iter().any(|(name, pod)| {
-                let is_ready = pod.container == ContainerView::Running { ready: true };
-                pod.controller.as_ref() == Some(&set.uid)
-                    && (reports_serving(cluster, observed, name)
-                        || (is_ready && set.has_operator_probe))
-            })
-        })
-}
-
-fn reports_serving(cluster: &ValidCluster, observed: &Observed, pod: &str) -> bool {
-    let member = cluster.member_of_pod(pod);
-    let report = member.and_then(|member| observed.report(member.id));
-    report.is_some_and(|report| report.serving)
-}
-
-/// Whether members with empty disks may vote to form a new ensemble.
-///
-/// They may only before the first quorum, and only if no volume is older than the resource: it may
-/// hold data that a majority of empty disks would outvote. An annotation skips the second check,
-/// except for a restore: members with old volumes could form a quorum beside the restored member.
-pub(crate) fn may_bootstrap(cluster: &RequestedCluster, observed: &Observed) -> bool {
-    let ignores_volumes = cluster.bootstrap_allowed && !may_restore(cluster);
-    observed.cluster_id.is_none() && (ignores_volumes || older_claims(cluster, observed).is_empty())
-}
 
 /// The write that records the first quorum and nothing else, if it is due. A pause must not delay it:
 /// until then, members that lose their disks could outvote the data.
@@ -52,18 +18,8 @@ pub(super) fn record_first_quorum(
     let existing = observed.objects.version(Kind::ConfigMap);
     // Without a volume, a single member needs the vote of its empty disk at each start.
     let is_alone = observed.stored_membership().is_some_and(|stored| stored.roles.len() == 1);
-    let is_due = observed.cluster_id.is_some() && !(cluster.is_ephemeral() && is_alone);
+    let is_due = observed.life.has_formed() && !(cluster.is_ephemeral() && is_alone);
     is_due.then(|| DesiredObject { existing, ..formed_config_map(cluster, files.clone()) })
-}
-
-/// Whether the spec lets a new ensemble start with the data of an archive.
-pub(crate) fn may_restore(cluster: &RequestedCluster) -> bool {
-    cluster.spec.restore_from.is_some() || cluster.restores_if_present()
-}
-
-/// Whether the first member may have to restore an archive, and has yet to serve.
-pub(crate) fn is_restoring(cluster: &RequestedCluster, observed: &Observed) -> bool {
-    may_restore(cluster) && may_bootstrap(cluster, observed)
 }
 
 /// Whether a restored archive's volume is removed from the pods: further members may be unable to
@@ -72,14 +28,7 @@ pub(crate) fn is_restoring(cluster: &RequestedCluster, observed: &Observed) -> b
 pub(super) fn releases_restore_volume(cluster: &EffectiveCluster, observed: &Observed) -> bool {
     let restore = cluster.restore_from.as_ref();
     let has_volume = restore.is_some_and(|restore| restore.archive.volume_claim_ref.is_some());
-    has_volume && observed.cluster_id.is_some() && !cluster.is_ephemeral()
-}
-
-/// The cluster's volume claims that are older than the resource. Claims of members that the spec no
-/// longer has are included, since they may hold data, too.
-pub(crate) fn older_claims(cluster: &ValidCluster, observed: &Observed) -> Vec<String> {
-    let claims = observed.claims.iter().filter(|(_, claim)| !claim.was_never_bound());
-    claims.filter(|(_, claim)| claim.may_predate(cluster)).map(|(name, _)| name.clone()).collect()
+    has_volume && observed.life.has_formed() && !cluster.is_ephemeral()
 }
 
 /// The steps in which an ensemble that never had a quorum gets another size.
@@ -107,7 +56,7 @@ pub(crate) fn rebootstrap(
     if ensemble.leader.is_some()
         || is_as_wanted
         || cluster.is_stopped()
-        || !may_bootstrap(cluster, observed)
+        || !observed.life.may_bootstrap()
     {
         return None;
     }
@@ -152,7 +101,7 @@ pub(crate) fn disks_to_initialize(
 ) -> EmptyDiskVoters {
     // Without a volume, a single member starts with an empty disk every time.
     let alone = matches!(roster.server_list[..], [(_, Role::Participant)]);
-    if may_bootstrap(cluster, observed) || (cluster.is_ephemeral() && alone) {
+    if observed.life.may_bootstrap() || (cluster.is_ephemeral() && alone) {
         return EmptyDiskVoters::All;
     }
     match recovery {

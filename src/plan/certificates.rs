@@ -3,7 +3,7 @@
 //! An authority is replaced in steps. Each step waits until all members report that they use the
 //! result of the step before, so no connection is refused and no member restarts.
 
-use super::Plan;
+use super::Facts;
 use super::addresses::reported_membership;
 use super::client_certificate::ProvidedCertificate;
 use super::inherited_certificates::InheritedCertificates;
@@ -21,8 +21,7 @@ use k8s_openapi::jiff::Timestamp;
 use rustls::pki_types::ServerName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use zk_admin_api::member::CertificateReport;
-use zk_admin_api::member::ProtectionLevel;
+use zk_admin_api::member::{CertificateReport, ProtectionLevel};
 use zk_protocol::server_list::Role;
 
 /// Certificates to renew.
@@ -72,9 +71,12 @@ impl CertificateChange {
 }
 
 /// The certificates to renew now. Returns also the members that a renewal waits for.
-pub(super) fn change(plan: &Plan, observed: &Observed) -> (Option<CertificateChange>, Vec<String>) {
-    let Plan { effective: cluster, ensemble, roster, client_addresses, .. } = plan;
-    let provided = plan.client_certificate.as_ref();
+pub(super) fn change(
+    facts: &Facts,
+    observed: &Observed,
+) -> (Option<CertificateChange>, Vec<String>) {
+    let Facts { effective: cluster, ensemble, roster, client_addresses, .. } = facts;
+    let provided = facts.client_certificate.as_ref();
     let subject = Subject {
         cluster: format!("{}/{}", cluster.namespace, cluster.name),
         lifetime: cluster.certificate_lifetime,
@@ -119,7 +121,7 @@ pub(super) fn change(plan: &Plan, observed: &Observed) -> (Option<CertificateCha
     }
 
     let mut inherited = Vec::new();
-    for wanted in plan.inherited_certificates.iter().flatten() {
+    for wanted in facts.inherited_certificates.iter().flatten() {
         let mut next = wanted.clone();
         // Members present a renewed certificate only once all trust it, and trust the old one until then.
         // Apache's members report no trust, so this also waits for their replacement.

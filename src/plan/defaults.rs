@@ -2,7 +2,7 @@
 //! an adoption closes a running ensemble. Its status asks for a decision instead.
 
 use super::observed::{Observed, PodView};
-use super::{Plan, network};
+use super::{Facts, network};
 use crate::crd::names::ANNOTATION_SAFE_DEFAULTS;
 use crate::objects::{Kind, RenderedConfig};
 use crate::spec::{RequestedCluster, SafeDefaults};
@@ -13,7 +13,7 @@ use zk_protocol::server_list::Role;
 
 /// The safe defaults for this pass. One that has applied, or that would have changed nothing, stays.
 pub(super) fn choose(requested: &RequestedCluster, observed: &Observed) -> SafeDefaults {
-    if observed.cluster_id.is_none() && requested.spec.adopt.is_none() {
+    if !observed.life.has_formed() && requested.spec.adopt.is_none() {
         return SafeDefaults::ALL;
     }
     let stored = observed.objects.config.rendered.as_ref();
@@ -54,9 +54,9 @@ pub(crate) enum Opening {
 }
 
 /// The openings that the ensemble's owner has to decide about.
-pub(crate) fn openings(observed: &Observed, plan: &Plan) -> Vec<Opening> {
-    let cluster = &plan.effective;
-    if observed.cluster_id.is_none()
+pub(crate) fn openings(observed: &Observed, facts: &Facts) -> Vec<Opening> {
+    let cluster = &facts.effective;
+    if !observed.life.has_formed()
         || cluster.is_stopped()
         || observed.is_adoption_only_planned()
         || observed.pods.values().any(PodView::runs_apache)
@@ -67,7 +67,7 @@ pub(crate) fn openings(observed: &Observed, plan: &Plan) -> Vec<Opening> {
     let is_network_open = !cluster.defaults.limits
         && !cluster.authentication_required
         && cluster.network_policy.as_ref().is_some_and(|policy| policy.clients.is_none())
-        && !network::access(cluster, observed, plan).is_isolated;
+        && !network::access(cluster, observed, facts).is_isolated;
     let all = [
         (Opening::Network, is_network_open),
         (Opening::Anonymous, !cluster.defaults.login && !harmless.login),
@@ -88,8 +88,8 @@ pub(crate) fn clients(observed: &Observed) -> Option<ClientsReport> {
 }
 
 /// The addresses whose namespaces the status has to name.
-pub(super) fn addresses_to_locate(observed: &Observed, plan: &Plan) -> BTreeSet<IpAddr> {
-    let (openings, clients) = (openings(observed, plan), clients(observed).unwrap_or_default());
+pub(super) fn addresses_to_locate(observed: &Observed, facts: &Facts) -> BTreeSet<IpAddr> {
+    let (openings, clients) = (openings(observed, facts), clients(observed).unwrap_or_default());
     let mut addresses = match openings.first() {
         Some(Opening::Network) => clients.addresses,
         Some(Opening::Anonymous) => clients.anonymous,

@@ -11,7 +11,7 @@ use super::memory::{memory_limit_bytes, shortfall};
 use super::observed::{ContainerView, Observed, PodView, ResizeMark};
 use super::own_objects::StatefulSetView;
 use super::questions::Answers;
-use super::{Plan, RestartReason, Waiting, is_ready};
+use super::{Facts, RestartReason, Waiting, is_ready};
 use crate::crd::effects::{is_guaranteed, needs_new_pod};
 use crate::crd::names::{ANNOTATION_RESIZING, LABEL_REVISION, SERVER_CONTAINER};
 use crate::crd::quantity::parse_quantity;
@@ -244,20 +244,20 @@ impl Resize {
 
 /// The next write to a running pod, the leader's last. A change that harms a member should not reach the
 /// next one, so an update begins only while all members of its role serve.
-pub(super) fn next(observed: &Observed, plan: &Plan) -> Option<PodPatch> {
+pub(super) fn next(observed: &Observed, facts: &Facts) -> Option<PodPatch> {
     let may_begin = |role| {
-        plan.roster.listed_members().filter(|other| other.role == role).all(|other| {
+        facts.roster.listed_members().filter(|other| other.role == role).all(|other| {
             let is_marked =
                 observed.pods.get(&other.pod).is_some_and(|pod| pod.resize.mark.is_some());
-            let is_joining = plan.membership_changes.iter().any(|(member, _)| member == other);
+            let is_joining = facts.membership_changes.iter().any(|(member, _)| member == other);
             let serves =
-                plan.ensemble.serving.contains(&other.id) && is_ready(observed, &other.pod);
+                facts.ensemble.serving.contains(&other.id) && is_ready(observed, &other.pod);
             !is_marked && (serves || is_joining)
         })
     };
-    let mut updates: Vec<&PodUpdate> = plan.in_place.iter().collect();
-    updates.retain(|update| !plan.answers.is_patch_undecided(&update.member.pod));
-    updates.sort_by_key(|update| plan.ensemble.leader == Some(update.member.id));
+    let mut updates: Vec<&PodUpdate> = facts.in_place.iter().collect();
+    updates.retain(|update| !facts.answers.is_patch_undecided(&update.member.pod));
+    updates.sort_by_key(|update| facts.ensemble.leader == Some(update.member.id));
     updates
         .into_iter()
         .find_map(|update| update.next_patch(observed, may_begin(update.member.role)))
@@ -279,8 +279,8 @@ pub(super) fn waiting(observed: &Observed, updates: &[PodUpdate]) -> Waiting {
 }
 
 /// Whether a resize has begun, and may still succeed. No serving member restarts meanwhile.
-pub(super) fn is_resizing(observed: &Observed, plan: &Plan) -> bool {
-    let mut pods = plan.in_place.iter().filter_map(|update| observed.pods.get(&update.member.pod));
+pub(super) fn is_resizing(observed: &Observed, facts: &Facts) -> bool {
+    let mut pods = facts.in_place.iter().filter_map(|update| observed.pods.get(&update.member.pod));
     pods.any(|pod| pod.resize.mark.is_some())
 }
 

@@ -4,7 +4,8 @@
 //! stored membership stays as it is: missing members never scale the ensemble in.
 
 use super::addresses::reported_membership;
-use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, may_restore, rebootstrap};
+use super::bootstrap::{Rebootstrap, rebootstrap};
+use super::life::Life;
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
 use crate::spec::{ClusterMember, ROLES, RequestedCluster, ServerId, ValidCluster};
@@ -63,7 +64,7 @@ pub(super) fn initial_roles(
     cluster: &RequestedCluster,
     observed: &Observed,
 ) -> BTreeMap<ServerId, Role> {
-    let is_restoring = is_restoring(cluster, observed);
+    let is_restoring = observed.life == Life::Restoring;
     let members =
         cluster.members.iter().filter(|m| m.id == cluster.first_server_id || !is_restoring);
     members.map(|m| (m.id, m.role)).collect()
@@ -140,7 +141,9 @@ impl Roster {
         let answers = |id| observed.reports.get(id).is_some_and(Result::is_ok);
         let lists_no_quorum = written.keys().all(answers)
             && written.keys().filter(|id| voters.contains(id)).count() < majority(voters.len());
-        if (observed.cluster_id.is_none() || lists_no_quorum) && !may_bootstrap(cluster, observed) {
+        if observed.life == Life::OnOlderVolumes
+            || (observed.life == Life::Formed && lists_no_quorum)
+        {
             for (id, role) in reported.roles {
                 // One report proves nothing, and only a member with a volume helps the quorum.
                 if cluster
@@ -153,7 +156,7 @@ impl Roster {
         }
         // A restore begins with one member. Its new claim can be bound to an old volume, whose data
         // needs the other voters. By then, no empty disk may vote.
-        if lists_no_quorum && may_restore(cluster) && !may_bootstrap(cluster, observed) {
+        if lists_no_quorum && cluster.may_restore() && !observed.life.may_bootstrap() {
             let needed = cluster.members.iter().filter(|member| voters.contains(&member.id));
             written.extend(needed.map(|member| (member.id, member.role)));
         }

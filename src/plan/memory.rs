@@ -57,7 +57,7 @@ fn too_low(
         |cluster: &ValidCluster| memory_limit_bytes(cluster.group(role).pod.resources.as_ref()?);
     let limit_bytes = limit_of(wanted)?;
     let is_lower = limit_of(before).is_none_or(|bytes| limit_bytes < bytes);
-    let has_data = observed.cluster_id.is_some()
+    let has_data = observed.life.has_formed()
         && (role == Role::Participant || observed.objects.pod_count(role).is_some());
     if !is_lower || !has_data {
         return None;

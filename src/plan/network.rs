@@ -2,7 +2,7 @@
 //! members' configuration.
 
 use super::observed::Observed;
-use super::{Plan, runs_newest_template};
+use super::{Facts, runs_newest_template};
 use crate::crd::names::LABEL_POD_NAME;
 use crate::objects::{Kind, NetworkAccess};
 use crate::spec::{ClusterMember, ValidCluster};
@@ -10,20 +10,20 @@ use kube::core::SelectorExt;
 use std::collections::BTreeMap;
 
 /// How others can reach the members without a policy of the operator.
-pub(super) fn access(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> NetworkAccess {
-    let requires_certificates = plan.rendered.requires_certificates();
+pub(super) fn access(cluster: &ValidCluster, observed: &Observed, facts: &Facts) -> NetworkAccess {
+    let requires_certificates = facts.rendered.requires_certificates();
     // Members that still run with an older configuration need a policy that exists.
     let is_changing =
-        observed.objects.contains(Kind::NetworkPolicy) && !runs_newest_template(observed, plan);
+        observed.objects.contains(Kind::NetworkPolicy) && !runs_newest_template(observed, facts);
     NetworkAccess {
-        is_isolated: cluster.members.iter().any(|member| is_isolated(observed, plan, member)),
+        is_isolated: cluster.members.iter().any(|member| is_isolated(observed, facts, member)),
         needs_protection: !requires_certificates || is_changing,
     }
 }
 
 /// Whether another policy selects the member's pod.
-fn is_isolated(observed: &Observed, plan: &Plan, member: &ClusterMember) -> bool {
-    let labels = plan.rendered.pod_labels(member.role).into_iter().flatten();
+fn is_isolated(observed: &Observed, facts: &Facts, member: &ClusterMember) -> bool {
+    let labels = facts.rendered.pod_labels(member.role).into_iter().flatten();
     let mut labels: BTreeMap<String, String> =
         labels.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect();
     labels.insert(LABEL_POD_NAME.to_owned(), member.pod.clone());

@@ -4,6 +4,7 @@
 
 use super::admission::Usage;
 use super::adoption::ObservedAdoption;
+use super::life::Life;
 use super::membership::Membership;
 use super::own_objects::OwnObjects;
 use super::ownership::ForeignOwner;
@@ -34,9 +35,10 @@ use zk_protocol::ids::WallMs;
 pub(crate) struct Observed {
     /// When the observation was made.
     pub now: Timestamp,
-    /// The ensemble's id, once a quorum has served according to status or
-    /// [`has_formed`](super::bootstrap::has_formed).
-    pub cluster_id: Option<String>,
+    /// Whether a quorum has served, or how the first one forms.
+    pub life: Life,
+    /// The volume claims that may have data from before the resource.
+    pub older_claims: Vec<String>,
     /// The resource's last status.
     pub status: Option<ZooKeeperClusterStatus>,
     /// The cluster's own objects that exist.

@@ -23,7 +23,7 @@ pub(super) fn levels(
     roster: &Roster,
 ) -> Levels {
     // A new ensemble has no earlier level. Beside Apache's members, the requested levels are theirs.
-    if observed.cluster_id.is_none() || requested.constraints.may_run_apache {
+    if !observed.life.has_formed() || requested.constraints.may_run_apache {
         return Levels { tls: requested.peer_tls, login: requested.peer_login };
     }
 

@@ -92,8 +92,8 @@ pub(super) fn open_questions(observed: &Observed, draft: &Plan) -> Vec<Question>
     }
     let pods = admission::pods_to_try(observed, draft).into_iter();
     let mut questions = Vec::from_iter(pods.map(|pod| Question::Admission(Box::new(pod))));
-    let addresses = defaults::addresses_to_locate(observed, draft);
-    if draft.answers.namespaces.is_none() && !addresses.is_empty() {
+    let addresses = defaults::addresses_to_locate(observed, &draft.facts);
+    if draft.facts.answers.namespaces.is_none() && !addresses.is_empty() {
         questions.push(Question::Namespaces(addresses));
     }
     questions
@@ -108,7 +108,7 @@ fn dry_runs(observed: &Observed, draft: &Plan) -> Vec<Question> {
         both.is_some_and(|(body, live)| drift::has_drifted(body, &live.json))
     };
     let untried =
-        objects.iter().filter(|object| !draft.answers.dry_runs.contains_key(&object.kind));
+        objects.iter().filter(|object| !draft.facts.answers.dry_runs.contains_key(&object.kind));
     untried.filter(has_drifted).map(|object| Question::DryRun(Box::new(object.clone()))).collect()
 }
 
@@ -117,13 +117,15 @@ fn dry_runs(observed: &Observed, draft: &Plan) -> Vec<Question> {
 /// All resizes are tried before the first begins, so that the status counts the restarts.
 fn patches(observed: &Observed, draft: &Plan) -> Vec<Question> {
     let mut patches: Vec<PodPatch> =
-        draft.in_place.iter().filter_map(|update| update.resize_request(observed)).collect();
+        draft.facts.in_place.iter().filter_map(|update| update.resize_request(observed)).collect();
     if let Action::PatchPod(next) = &draft.action
         && next.part == PodPart::Metadata
     {
         patches.push(next.clone());
     }
-    patches.retain(|patch| !draft.answers.patches.contains_key(&(patch.pod.clone(), patch.part)));
+    patches.retain(|patch| {
+        !draft.facts.answers.patches.contains_key(&(patch.pod.clone(), patch.part))
+    });
     patches.into_iter().map(Question::PodPatch).collect()
 }
 
@@ -131,7 +133,7 @@ fn patches(observed: &Observed, draft: &Plan) -> Vec<Question> {
 ///
 /// An update waits until nothing else is to be done, so that a failing ensemble does not occupy a slot.
 fn needs_update_slot(draft: &Plan) -> bool {
-    draft.answers.has_update_slot.is_none()
-        && draft.update.as_ref().is_some_and(|update| update.stage == Stage::Waiting)
+    draft.facts.answers.has_update_slot.is_none()
+        && draft.facts.update.as_ref().is_some_and(|update| update.stage == Stage::Waiting)
         && matches!(draft.action, Action::Nothing | Action::Wait(Waiting::Certificates(_)))
 }

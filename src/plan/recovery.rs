@@ -2,7 +2,7 @@
 //! of no volumes is the consent to start empty after the loss of all pods.
 
 use super::addresses::reported_membership;
-use super::bootstrap::may_bootstrap;
+use super::life::Life;
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
@@ -58,11 +58,11 @@ pub(crate) fn loss(
     observed: &Observed,
     ensemble: &Ensemble,
 ) -> Option<Loss> {
-    if ensemble.leader.is_some() || may_bootstrap(cluster, observed) {
+    if ensemble.leader.is_some() || observed.life.may_bootstrap() {
         return None;
     }
     // The disks of an earlier cluster may have fewer voters, of which the empty ones are a majority.
-    if observed.cluster_id.is_none()
+    if observed.life == Life::OnOlderVolumes
         && reported_membership(observed.reports.values().flatten())?.voters() != ensemble.voters
     {
         return None;
@@ -209,7 +209,7 @@ fn has_all_data_ended(
 
     cluster.is_ephemeral()
         && !has_archive(cluster)
-        && observed.cluster_id.is_some()
+        && observed.life.has_formed()
         && !ensemble.voters.is_empty()
         && members.all(is_empty)
 }

@@ -188,10 +188,8 @@ impl<'a> RestartContext<'a> {
         // A damaged disk has no vote either, but still has most of its data.
         let report = self.observed.report(member.id);
         let is_empty = report.is_some_and(|report| report.has_no_vote() && report.fault.is_none());
-        let may_have_data = self.observed.cluster_id.is_some()
-            && pod.has_server_run
-            && !pod.has_finished
-            && !is_empty;
+        let may_have_data =
+            self.observed.life.has_formed() && pod.has_server_run && !pod.has_finished && !is_empty;
         if !self.cluster.is_ephemeral()
             || !may_have_data
             // A person has consented to this loss.
@@ -255,7 +253,7 @@ impl<'a> RestartContext<'a> {
             _ => {}
         }
         let has_not_started = idle.pod.container == ContainerView::Starting;
-        if has_not_started && idle.pod.restore.is_some() && observed.cluster_id.is_none() {
+        if has_not_started && idle.pod.restore.is_some() && !observed.life.has_formed() {
             return Ok("it would restore the archive with outdated settings");
         }
         // There is no leader. Members that run with the old template may still elect one. If the

@@ -77,7 +77,7 @@ fn members_claims<'a>(
 /// Whether the member is outside the spec of an ensemble that never had a quorum. No member can be
 /// removed before the first quorum, so such a member's claims are kept.
 fn is_left_over(cluster: &ValidCluster, observed: &Observed, member: &ClusterMember) -> bool {
-    observed.cluster_id.is_none() && !cluster.members.contains(member)
+    !observed.life.has_formed() && !cluster.members.contains(member)
 }
 
 /// Removes the resource from the owners of the claims that must outlast it.
@@ -133,7 +133,7 @@ fn missing_metadata(
     let mut patch = Value::Null;
     // A claim that is older than the resource belongs to it only after the first quorum. So a resource
     // that finds the volumes of an earlier one and never serves does not delete them.
-    if observed.cluster_id.is_none() && claim.may_predate(cluster) {
+    if !observed.life.has_formed() && claim.may_predate(cluster) {
         return patch;
     }
 

@@ -44,7 +44,7 @@ fn is_undecided(cluster: &ValidCluster, observed: &Observed) -> bool {
 pub(super) fn are_withheld(cluster: &ValidCluster, observed: &Observed) -> bool {
     cluster.sealing_key().is_some()
         && cluster.restores_if_present()
-        && observed.cluster_id.is_none()
+        && !observed.life.has_formed()
         && is_undecided(cluster, observed)
 }
 

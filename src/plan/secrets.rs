@@ -1,6 +1,6 @@
 //! Passwords that are missing in the Secrets that the spec names, or invalid; and the keytab to use.
 
-use super::Plan;
+use super::Facts;
 use super::observed::{Observed, SuperuserPassword, UserPassword};
 use crate::objects::{stored_keytab, stored_member_logins};
 use crate::spec::{ClusterMember, Keytab, PasswordSource, ValidCluster};
@@ -72,8 +72,8 @@ pub(super) fn keytab(observed: &Observed) -> Option<Keytab> {
 
 /// The JAAS file for logins between members, until they have ended. While a password is missing, the
 /// file that the members have.
-pub(super) fn member_logins(observed: &Observed, plan: &Plan) -> Option<String> {
-    if plan.effective.peer_login == ProtectionLevel::Off {
+pub(super) fn member_logins(observed: &Observed, facts: &Facts) -> Option<String> {
+    if facts.effective.peer_login == ProtectionLevel::Off {
         return None;
     }
     let inherited = observed.secrets.inherited.member_logins.as_ref().map(|file| file.0.clone());
@@ -81,8 +81,8 @@ pub(super) fn member_logins(observed: &Observed, plan: &Plan) -> Option<String> 
 }
 
 /// The pods whose members have not read the keytab yet, if there are any.
-pub(super) fn pods_with_old_keytab(observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
-    let wanted = &plan.keytab.as_ref()?.versions;
+pub(super) fn pods_with_old_keytab(observed: &Observed, facts: &Facts) -> Option<Vec<String>> {
+    let wanted = &facts.keytab.as_ref()?.versions;
     let is_outdated = |member: &&ClusterMember| {
         observed.report(member.id).is_some_and(|report| {
             let keys = report.kerberos.iter().flat_map(|keytab| &keytab.keys);
@@ -90,7 +90,7 @@ pub(super) fn pods_with_old_keytab(observed: &Observed, plan: &Plan) -> Option<V
         })
     };
     let pods = Vec::from_iter(
-        plan.roster.members.iter().filter(is_outdated).map(|member| member.pod.clone()),
+        facts.roster.members.iter().filter(is_outdated).map(|member| member.pod.clone()),
     );
     (!pods.is_empty()).then_some(pods)
 }

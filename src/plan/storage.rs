@@ -127,7 +127,7 @@ pub(crate) fn may_replace(
     let voters = ensemble.voters.len().min(cluster.voters.count.into());
     cluster.volume_mismatch == VolumeMismatchPolicy::Replace
         // Before the first quorum, an empty disk could vote.
-        && observed.cluster_id.is_some()
+        && observed.life.has_formed()
         && (role == Role::Observer || voters >= VOTERS_TO_REPLACE_MIN)
 }
 
@@ -227,7 +227,7 @@ pub(super) fn unbound_replacements(
         };
         // Once bound, it would count as a volume that may have data.
         let is_left_over =
-            observed.cluster_id.is_none() && claim.is_from_template() && claim.may_predate(cluster);
+            !observed.life.has_formed() && claim.is_from_template() && claim.may_predate(cluster);
 
         let is_due =
             (differs || is_left_over) && !has_outdated_templates(cluster, observed, member.role);

@@ -55,7 +55,7 @@ pub(super) fn choose(
         RenderedConfig::new(effective)
     };
     // Before the first quorum an update cannot interrupt clients, and may be what the quorum needs.
-    if observed.cluster_id.is_none() {
+    if !observed.life.has_formed() {
         return (RenderedConfig::new(effective), None);
     }
 

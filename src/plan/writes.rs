@@ -60,8 +60,9 @@ impl Plan {
     }
 
     fn writes_of_action(&self) -> Vec<Write> {
-        let own =
-            |kind: Kind| Write::object(kind.resource().plural, kind.name(&self.effective.name));
+        let own = |kind: Kind| {
+            Write::object(kind.resource().plural, kind.name(&self.facts.effective.name))
+        };
         let announcement = || own(Kind::StatefulSet(Role::Participant));
         let changed_claim = |change: &ClaimChange| Write::claim(&change.claim);
         match &self.action {

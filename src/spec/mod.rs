@@ -196,6 +196,13 @@ pub struct RequestedCluster {
     pub restore_from: Option<ValidRestore>,
 }
 
+impl RequestedCluster {
+    /// Whether a new ensemble may start with the data of an archive.
+    pub(crate) fn may_restore(&self) -> bool {
+        self.spec.restore_from.is_some() || self.restores_if_present()
+    }
+}
+
 impl Deref for RequestedCluster {
     type Target = ValidCluster;
 

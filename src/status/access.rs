@@ -2,19 +2,19 @@
 
 use super::problems::NAMED_OBJECTS_MAX;
 use crate::plan::defaults::{Opening, clients, openings};
-use crate::plan::{Observed, Plan};
+use crate::plan::{Facts, Observed};
 use crate::reasons::{Explanation, Reason};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use zk_admin_api::member::ClientsReport;
 
 /// A Service has not got its type, because it would admit everybody.
-pub(super) fn refused_exposure(plan: &Plan) -> Option<Explanation> {
+pub(super) fn refused_exposure(facts: &Facts) -> Option<Explanation> {
     // Otherwise it only waits for the members' restart.
-    if plan.effective.authentication_required {
+    if facts.effective.authentication_required {
         return None;
     }
-    let field = plan.effective.unexposed.first()?;
+    let field = facts.effective.unexposed.first()?;
     Some(Reason::ExposureRefused.with(format!(
         "services.{field}.type would let everybody read and delete all data, so the Service stays inside of \
          Kubernetes. Set auth.requireAuthentication, networkPolicy.clients, or for a load balancer \
@@ -23,7 +23,7 @@ pub(super) fn refused_exposure(plan: &Plan) -> Option<Explanation> {
 }
 
 /// The ensemble is more open than a new one with its spec would be.
-pub(super) fn undecided(observed: &Observed, plan: &Plan) -> Option<Explanation> {
+pub(super) fn undecided(observed: &Observed, facts: &Facts) -> Option<Explanation> {
     let clients = clients(observed);
     let describe = |opening| {
         let problem = match opening {
@@ -40,7 +40,7 @@ pub(super) fn undecided(observed: &Observed, plan: &Plan) -> Option<Explanation>
                  auth.kerberos.ownerPrincipals. If it were empty"
             }
         };
-        let losers = clients.as_ref().map(|clients| losers(opening, clients, plan));
+        let losers = clients.as_ref().map(|clients| losers(opening, clients, facts));
         match losers.map(|losers| list(&losers)) {
             None => format!(
                 "{problem}, unknown clients might lose access: no member reports its clients"
@@ -51,14 +51,14 @@ pub(super) fn undecided(observed: &Observed, plan: &Plan) -> Option<Explanation>
             Some(list) => format!("{problem}, these would lose access: {list}"),
         }
     };
-    let problems: Vec<String> = openings(observed, plan).into_iter().map(describe).collect();
+    let problems: Vec<String> = openings(observed, facts).into_iter().map(describe).collect();
     (!problems.is_empty()).then(|| Reason::AccessUndecided.with(problems.join(". Also, ")))
 }
 
 /// The connected clients that need this opening.
-fn losers(opening: Opening, clients: &ClientsReport, plan: &Plan) -> BTreeSet<String> {
-    let cluster = &plan.effective;
-    let namespace_of = |address| plan.answers.namespaces.as_ref()?.get(address);
+fn losers(opening: Opening, clients: &ClientsReport, facts: &Facts) -> BTreeSet<String> {
+    let cluster = &facts.effective;
+    let namespace_of = |address| facts.answers.namespaces.as_ref()?.get(address);
     let name = |address: &IpAddr, namespace: Option<&String>| match namespace {
         Some(namespace) => format!("pods in {namespace}"),
         None if address.is_loopback() => {

@@ -10,13 +10,13 @@ pub(super) fn problem(plan: &Plan) -> Option<Explanation> {
     let obstacles = plan.adoption.as_ref()?.obstacles.as_ref()?;
     let messages =
         Vec::from_iter(obstacles.iter().map(|obstacle| obstacle.message.as_str())).join("; ");
-    let name = &plan.effective.name;
+    let name = &plan.facts.effective.name;
     Some(Reason::AdoptionRefused.with(format!("the adoption of {name} cannot go on: {messages}")))
 }
 
 /// What a person has to do next.
 pub(super) fn advice(plan: &Plan) -> Explanation {
-    let (namespace, name) = (&plan.effective.namespace, &plan.effective.name);
+    let (namespace, name) = (&plan.facts.effective.namespace, &plan.facts.effective.name);
     let status = plan.adoption.as_ref();
     let waiting = status.filter(|status| status.phase == AdoptionPhase::AwaitingApproval);
     problem(plan).unwrap_or_else(|| match waiting.and_then(|status| status.plan_id.as_ref()) {

@@ -84,8 +84,7 @@ pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
 /// `status.restoredFrom`: the result of the restore that the first member's pod reports, once the
 /// ensemble has formed. The last known result stays, because later pods may not report it.
 pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Option<RestoredFrom> {
-    let has_formed = observed.cluster_id.is_some();
-    if !has_formed {
+    if !observed.life.has_formed() {
         return None;
     }
 

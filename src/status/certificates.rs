@@ -5,7 +5,7 @@ use crate::certificates::{CertificateFacts, CertificateUse, PROVIDED_AUTHORITY_F
 use crate::crd::compatibility::Store;
 use crate::crd::names::ANNOTATION_ROTATE_AUTHORITIES;
 use crate::objects::Kind;
-use crate::plan::Plan;
+use crate::plan::Facts;
 use crate::plan::observed::Observed;
 use crate::spec::{ClientCertificateSource, InvalidTime, ValidCluster};
 use rustls::client::verify_server_name;
@@ -15,7 +15,7 @@ use rustls::server::ParsedCertificate;
 use std::collections::BTreeSet;
 
 /// Certificates that are not used, replaced or renewed, and hosts that the certificate for clients lacks.
-pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Vec<String> {
+pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, facts: &Facts) -> Vec<String> {
     let files = &observed.objects.certificates;
     let is_provided = files.members.contains_key(PROVIDED_AUTHORITY_FILE);
     let mut warnings = Vec::new();
@@ -40,12 +40,12 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
         };
         let is_provided = is_provided && usage == CertificateUse::Clients;
         let inherited = inherited_key_store(cluster, usage);
-        let facts = CertificateFacts::of(pem);
-        if let Some(facts) = facts.filter(|facts| facts.expires_soon(observed.now)) {
+        let certificate = CertificateFacts::of(pem);
+        if let Some(certificate) = certificate.filter(|found| found.expires_soon(observed.now)) {
             warnings.push(format!(
                 "the members' certificate for connections of {} expires at {}: {}",
                 usage.as_str(),
-                facts.not_after,
+                certificate.not_after,
                 match inherited {
                     Some(store) =>
                         format!("put a new one into the Secret {}", store.secret_ref.name),
@@ -55,7 +55,7 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
         }
         // The clients of an adopted ensemble use the names that they have always used.
         let missing = if is_provided && inherited.is_none() {
-            hosts_not_covered(plan, pem)
+            hosts_not_covered(facts, pem)
         } else {
             Vec::new()
         };
@@ -103,8 +103,8 @@ fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {
 
 /// The hosts in the binding and in status that the certificate `pem` does not name. A long list is
 /// shortened, and ends with the number of the others.
-fn hosts_not_covered(plan: &Plan, pem: &str) -> Vec<String> {
-    let effective = &plan.effective;
+fn hosts_not_covered(facts: &Facts, pem: &str) -> Vec<String> {
+    let effective = &facts.effective;
     let der = CertificateDer::from_pem_slice(pem.as_bytes());
     let Some(certificate) = der.as_ref().ok().and_then(|der| ParsedCertificate::try_from(der).ok())
     else {
@@ -116,7 +116,7 @@ fn hosts_not_covered(plan: &Plan, pem: &str) -> Vec<String> {
         Some(host.trim_matches(['[', ']']).to_owned())
     };
     let members = effective.members.iter().map(|member| effective.service_host(member));
-    let hosts: BTreeSet<String> = plan
+    let hosts: BTreeSet<String> = facts
         .client_addresses
         .values()
         .chain([&endpoint])

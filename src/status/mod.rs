@@ -26,11 +26,12 @@ use crate::crd::status::{
 };
 use crate::objects::Kind;
 use crate::plan::archive::CONDITION as ARCHIVING;
-use crate::plan::bootstrap::is_restoring;
+use crate::plan::life::Life;
 use crate::plan::observed::Observed;
 use crate::plan::ownership::ForeignOwner;
 use crate::plan::{
-    Action, Plan, Stage, Update, Waiting, is_ready, pods_with_old_settings, runs_newest_template,
+    Action, Facts, Plan, Stage, Update, Waiting, is_ready, pods_with_old_settings,
+    runs_newest_template,
 };
 use crate::reasons::{Explanation, Reason};
 use crate::spec::{ClusterMember, InvalidSpec, RequestedCluster, ServerId, role_label};
@@ -271,9 +272,9 @@ fn observed_fields(
     plan: &Plan,
 ) -> ZooKeeperClusterStatus {
     let name_of = |id: ServerId| cluster.member_with_id(id).map(|member| member.pod);
-    let leader_report = plan.ensemble.leader.and_then(|id| observed.report(id));
+    let leader_report = plan.facts.ensemble.leader.and_then(|id| observed.report(id));
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
-    let members = all_members(cluster, plan);
+    let members = all_members(cluster, &plan.facts);
     let count_pods = |role: Role, holds: &dyn Fn(&ClusterMember) -> bool| {
         let all = members
             .iter()
@@ -281,20 +282,21 @@ fn observed_fields(
         Some(count(all.filter(|member| holds(member)).count()))
     };
     let is_updated = |member: &ClusterMember| {
-        !plan.is_stale(member) && plan.in_place.iter().all(|update| update.member != *member)
+        !plan.facts.is_stale(member)
+            && plan.facts.in_place.iter().all(|update| update.member != *member)
     };
-    let voters = &plan.ensemble.voters;
-    let ready_voters = voters.iter().filter(|id| serves(cluster, observed, plan, **id));
+    let voters = &plan.facts.ensemble.voters;
+    let ready_voters = voters.iter().filter(|id| serves(cluster, observed, &plan.facts, **id));
     ZooKeeperClusterStatus {
         ready_replicas: Some(count(ready_voters.count())),
-        replicas: match plan.ensemble.membership {
+        replicas: match plan.facts.ensemble.membership {
             Some(_) => Some(count(voters.len())),
             None => count_pods(Role::Participant, &|_| true),
         },
         updated_replicas: count_pods(Role::Participant, &is_updated),
         observers: count_pods(Role::Observer, &|_| true),
         ready_observers: count_pods(Role::Observer, &|member| {
-            serves(cluster, observed, plan, member.id)
+            serves(cluster, observed, &plan.facts, member.id)
         }),
         updated_observers: count_pods(Role::Observer, &is_updated),
         selector: Some(format!(
@@ -302,24 +304,30 @@ fn observed_fields(
             cluster.selector(),
             role_label(Role::Participant)
         )),
-        leader: plan.ensemble.leader.and_then(name_of),
+        leader: plan.facts.ensemble.leader.and_then(name_of),
         version: oldest_version(observed),
-        members: Some(members.iter().map(|member| member_status(observed, plan, member)).collect()),
-        client_endpoint: Some(plan.effective.client_endpoint()),
-        kerberos_principals: kerberos::principals(observed, plan),
-        plaintext_clients: plaintext_clients(observed, plan),
+        members: Some(
+            members.iter().map(|member| member_status(observed, &plan.facts, member)).collect(),
+        ),
+        client_endpoint: Some(plan.facts.effective.client_endpoint()),
+        kerberos_principals: kerberos::principals(observed, &plan.facts),
+        plaintext_clients: plaintext_clients(observed, &plan.facts),
         binding: observed
             .objects
             .contains(Kind::BindingSecret)
             .then(|| Binding { name: Kind::BindingSecret.name(&cluster.name) }),
         config_version: leader_report.map(|report| report.config_version.to_string()),
-        cluster_id: observed.cluster_id.clone(),
-        undo_from: disks::undo_from(observed, plan),
-        disk_full_at: disks::full_at(observed, plan),
+        cluster_id: observed.life.has_formed().then(|| cluster.cluster_id.clone()),
+        undo_from: disks::undo_from(observed, &plan.facts),
+        disk_full_at: disks::full_at(observed, &plan.facts),
         backup: cluster.backup.is_some().then(|| archive::archive_status(cluster, observed, plan)),
         restored_from: archive::restored_from(cluster, observed),
         adoption: plan.adoption.clone(),
-        update: plan.update.as_ref().map(|update| update_status(cluster, plan, update)),
+        update: plan
+            .facts
+            .update
+            .as_ref()
+            .map(|update| update_status(cluster, &plan.facts, update)),
         warnings: Some(warnings::warnings(cluster, observed, plan)).filter(|all| !all.is_empty()),
         blocked_by: (!plan.blocked_by.is_empty()).then(|| {
             plan.blocked_by
@@ -335,7 +343,7 @@ fn observed_fields(
 }
 
 /// Describes an update. It names no other cluster, as the status would change with that cluster.
-fn update_status(cluster: &RequestedCluster, plan: &Plan, update: &Update) -> UpdateStatus {
+fn update_status(cluster: &RequestedCluster, facts: &Facts, update: &Update) -> UpdateStatus {
     let what = match &update.images {
         Some((old, new)) => format!("the members' image changes from {old} to {new}"),
         None => "the members' pod template or zoo.cfg changes".to_owned(),
@@ -365,7 +373,7 @@ fn update_status(cluster: &RequestedCluster, plan: &Plan, update: &Update) -> Up
             ),
         ),
         Stage::Unsupported => {
-            (UpdateState::Held, plan.unsupported.as_ref().map_or(what, ToString::to_string))
+            (UpdateState::Held, facts.unsupported.as_ref().map_or(what, ToString::to_string))
         }
         Stage::RollingOut => {
             (UpdateState::RollingOut, "the members are being restarted one at a time".to_owned())
@@ -375,33 +383,33 @@ fn update_status(cluster: &RequestedCluster, plan: &Plan, update: &Update) -> Up
 }
 
 /// The members that the spec asks for, and those that are not removed yet.
-fn all_members(cluster: &RequestedCluster, plan: &Plan) -> Vec<ClusterMember> {
+fn all_members(cluster: &RequestedCluster, facts: &Facts) -> Vec<ClusterMember> {
     let mut all = cluster.members.clone();
-    all.extend(plan.roster.members.iter().cloned());
-    all.extend(plan.roster.server_list.iter().map(|(member, _)| member.clone()));
+    all.extend(facts.roster.members.iter().cloned());
+    all.extend(facts.roster.server_list.iter().map(|(member, _)| member.clone()));
     all.sort_by_key(|member| member.id);
     all.dedup();
     all
 }
 
 /// Whether the member serves in the ensemble, and also passes its readiness probe.
-fn serves(cluster: &RequestedCluster, observed: &Observed, plan: &Plan, id: ServerId) -> bool {
-    plan.ensemble.serving.contains(&id)
+fn serves(cluster: &RequestedCluster, observed: &Observed, facts: &Facts, id: ServerId) -> bool {
+    facts.ensemble.serving.contains(&id)
         && cluster.member_with_id(id).is_some_and(|member| is_ready(observed, &member.pod))
 }
 
 /// The number of serving members and of all members that the spec asks for.
-fn count_serving(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> (usize, usize) {
+fn count_serving(cluster: &RequestedCluster, observed: &Observed, facts: &Facts) -> (usize, usize) {
     let members = &cluster.members;
-    let ready = members.iter().filter(|member| serves(cluster, observed, plan, member.id));
+    let ready = members.iter().filter(|member| serves(cluster, observed, facts, member.id));
     (ready.count(), members.len())
 }
 
 /// The members that do not serve, in parentheses. The rest of the message may be about others.
-fn list_not_serving(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> String {
+fn list_not_serving(cluster: &RequestedCluster, observed: &Observed, facts: &Facts) -> String {
     let members = cluster.members.iter();
     let absent: Vec<&str> = members
-        .filter(|member| !serves(cluster, observed, plan, member.id))
+        .filter(|member| !serves(cluster, observed, facts, member.id))
         .map(|member| member.pod.as_str())
         .collect();
     match absent.as_slice() {
@@ -418,15 +426,15 @@ fn last_known<'a>(observed: &'a Observed, member: &ClusterMember) -> Option<&'a 
 }
 
 /// The member's entry in `status.members`.
-fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> MemberStatus {
+fn member_status(observed: &Observed, facts: &Facts, member: &ClusterMember) -> MemberStatus {
     let report = observed.report(member.id);
     let known = last_known(observed, member);
-    let role = match &plan.ensemble.membership {
+    let role = match &facts.ensemble.membership {
         Some(membership) => membership.roles.get(&member.id).copied(),
         None => Some(report.and_then(|report| report.role.known()).unwrap_or(member.role)),
     };
     let node =
-        if plan.effective.is_stopped() { None } else { observed.node_of(&member.pod).cloned() };
+        if facts.effective.is_stopped() { None } else { observed.node_of(&member.pod).cloned() };
     MemberStatus {
         pod: member.pod.clone(),
         id: i32::from(member.id.0),
@@ -455,17 +463,17 @@ fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> Me
             |_| Some(Time(whole_seconds(observed.now))),
         ),
         version: report.map(|report| report.version.clone()),
-        client_address: plan.client_addresses.get(&member.id).cloned(),
+        client_address: facts.client_addresses.get(&member.id).cloned(),
     }
 }
 
 /// The number of clients without TLS. Without a report of each member, the last known number.
-fn plaintext_clients(observed: &Observed, plan: &Plan) -> Option<i32> {
+fn plaintext_clients(observed: &Observed, facts: &Facts) -> Option<i32> {
     let count = |member: &ClusterMember| {
         let report = observed.report(member.id)?;
         i32::try_from(report.plaintext_clients).ok()
     };
-    let counts: Option<Vec<i32>> = plan.roster.members.iter().map(count).collect();
+    let counts: Option<Vec<i32>> = facts.roster.members.iter().map(count).collect();
     match counts {
         Some(counts) => Some(counts.into_iter().fold(0, i32::saturating_add)),
         None => observed.status.as_ref()?.plaintext_clients,
@@ -493,10 +501,10 @@ fn evaluate_conditions(
     observed: &Observed,
     plan: &Plan,
 ) -> Vec<ConditionState> {
-    let (serving, wanted) = count_serving(cluster, observed, plan);
+    let (serving, wanted) = count_serving(cluster, observed, &plan.facts);
     let degraded = worst_problem(cluster, observed, plan);
     let progress = match &plan.action {
-        Action::Wait(Waiting::Members(pods)) if is_restoring(cluster, observed) => {
+        Action::Wait(Waiting::Members(pods)) if observed.life == Life::Restoring => {
             let pods = pods.join(", ");
             Reason::Restoring.with(format!(
                 "{pods} reads the archive and restores its data; then the other members join"
@@ -510,9 +518,9 @@ fn evaluate_conditions(
     let is_steady = match plan.action {
         Action::Nothing | Action::Wait(Waiting::Certificates(_)) => true,
         Action::Paused => {
-            runs_newest_template(observed, plan)
-                && pods_with_old_settings(observed, plan).is_empty()
-                && plan.membership_changes.is_empty()
+            runs_newest_template(observed, &plan.facts)
+                && pods_with_old_settings(observed, &plan.facts).is_empty()
+                && plan.facts.membership_changes.is_empty()
                 && (!cluster.is_stopped() || observed.pods.is_empty())
         }
         _ => false,
@@ -524,9 +532,11 @@ fn evaluate_conditions(
         None if is_ready && cluster.is_stopped() => Reason::Stopped.with(STOPPED),
         None if is_ready => Reason::AllMembersServing.with(count),
         None => {
-            let others = list_not_serving(cluster, observed, plan);
-            let causes =
-                cluster.members.iter().filter_map(|member| describe_cause(observed, plan, member));
+            let others = list_not_serving(cluster, observed, &plan.facts);
+            let causes = cluster
+                .members
+                .iter()
+                .filter_map(|member| describe_cause(observed, &plan.facts, member));
             let causes: String = causes.take(3).map(|cause| format!("; {cause}")).collect();
             progress.reason.with(format!("{count}{others}: {}{causes}", progress.message))
         }
@@ -536,13 +546,13 @@ fn evaluate_conditions(
     // Such an ensemble serves its clients, so it is neither unready nor stalled.
     let degraded = degraded
         .or_else(|| archive::problem(cluster, observed, plan))
-        .or_else(|| access::undecided(observed, plan));
+        .or_else(|| access::undecided(observed, &plan.facts));
     let as_expected = || Reason::AsExpected.with("no action is needed");
     let mut conditions = vec![
         condition_state("Ready", is_ready, readiness),
         condition_state("Progressing", is_progressing, progress),
         condition_state("Degraded", degraded.is_some(), degraded.unwrap_or_else(as_expected)),
-        quorum_condition(cluster, observed, plan),
+        quorum_condition(cluster, observed, &plan.facts),
         if cluster.paused {
             condition_state(
                 "Paused",
@@ -566,9 +576,9 @@ fn evaluate_conditions(
 fn quorum_condition(
     cluster: &RequestedCluster,
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
 ) -> ConditionState {
-    let ensemble = &plan.ensemble;
+    let ensemble = &facts.ensemble;
     let (synced, voters, majority) =
         (ensemble.synced_voters.len(), ensemble.voters.len(), ensemble.majority());
     if cluster.is_stopped() && !ensemble.serves() {
@@ -622,18 +632,18 @@ fn quorum_condition(
         let message = "the operator can't read the state of each of the source's members";
         return condition_state("QuorumAvailable", None, Reason::AdoptionRefused.with(message));
     }
-    let reason = match (ensemble.leader, &observed.cluster_id) {
+    let reason = match (ensemble.leader, observed.life) {
         (Some(_), _) => Reason::NoSyncedMajority,
-        (None, Some(_)) if observed.was_stopped() => Reason::Stopped,
-        (None, Some(_)) => Reason::NoLeader,
-        (None, None) => Reason::FirstQuorumPending,
+        (None, Life::Formed) if observed.was_stopped() => Reason::Stopped,
+        (None, Life::Formed) => Reason::NoLeader,
+        (None, Life::New | Life::Restoring | Life::OnOlderVolumes) => Reason::FirstQuorumPending,
     };
     condition_state(
         "QuorumAvailable",
         false,
         reason.with(format!(
             "{synced} of {voters} voters serve in sync, {majority} are needed. {}",
-            describe_voters_not_serving(cluster, observed, plan).join("; ")
+            describe_voters_not_serving(cluster, observed, facts).join("; ")
         )),
     )
 }

@@ -7,13 +7,13 @@ use crate::crd::names::{
 use crate::crd::spec::VolumeMismatchPolicy;
 use crate::objects::Kind;
 use crate::plan::addresses::{domain_of, renamed_members, reported_membership};
-use crate::plan::bootstrap::{is_restoring, may_bootstrap, may_restore, older_claims};
+use crate::plan::life::Life;
 use crate::plan::observed::{ContainerView, Observed, ReportError, RestoreView};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner};
 use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
 use crate::plan::recovery::{Loss, has_archive};
 use crate::plan::storage::VOTERS_TO_REPLACE_MIN;
-use crate::plan::{Plan, Stage, is_ready};
+use crate::plan::{Facts, Plan, Stage, is_ready};
 use crate::reasons::{Explanation, Predicate, Reason};
 use crate::spec::{ClusterMember, RequestedCluster, ServerId, group_name};
 use k8s_openapi::jiff::SignedDuration;
@@ -37,30 +37,30 @@ pub(super) fn worst_problem(
     plan: &Plan,
 ) -> Option<Explanation> {
     adoption::problem(plan)
-        .or_else(|| object_not_owned(cluster, observed, plan))
+        .or_else(|| object_not_owned(cluster, observed, &plan.facts))
         .or_else(|| quorum_lost(cluster, observed, plan))
-        .or_else(|| node_unresponsive(cluster, observed, plan))
-        .or_else(|| pod_refused(observed, plan))
-        .or_else(|| volume_being_deleted(observed, plan))
+        .or_else(|| node_unresponsive(cluster, observed, &plan.facts))
+        .or_else(|| pod_refused(observed, &plan.facts))
+        .or_else(|| volume_being_deleted(observed, &plan.facts))
         .or_else(|| restart_would_lose_data(cluster, plan))
         .or_else(|| restore_failed(cluster, observed))
-        .or_else(|| member_cannot_run(cluster, observed, plan))
+        .or_else(|| member_cannot_run(cluster, observed, &plan.facts))
         .or_else(|| member_fault(cluster, observed))
-        .or_else(|| disks::problem(observed, plan))
-        .or_else(|| older_volumes(cluster, observed, plan))
-        .or_else(|| members_unreachable(cluster, observed, plan))
-        .or_else(|| start_failed(observed, plan))
-        .or_else(|| member_does_not_serve(cluster, observed, plan))
-        .or_else(|| member_lags(observed, plan))
+        .or_else(|| disks::problem(observed, &plan.facts))
+        .or_else(|| older_volumes(cluster, observed, &plan.facts))
+        .or_else(|| members_unreachable(cluster, observed, &plan.facts))
+        .or_else(|| start_failed(observed, &plan.facts))
+        .or_else(|| member_does_not_serve(observed, &plan.facts))
+        .or_else(|| member_lags(observed, &plan.facts))
         .or_else(|| wrong_member(observed))
-        .or_else(|| sidecar_failed(observed, plan))
-        .or_else(|| pod_stays_unready(observed, plan))
+        .or_else(|| sidecar_failed(observed, &plan.facts))
+        .or_else(|| pod_stays_unready(observed, &plan.facts))
         .or_else(|| wrong_cluster_domain(cluster, observed))
-        .or_else(|| settings_rejected(observed, plan))
-        .or_else(|| spec_not_applied(plan))
-        .or_else(|| access::refused_exposure(plan))
-        .or_else(|| kerberos::problem(observed, plan))
-        .or_else(|| one_member_unreachable(observed, plan))
+        .or_else(|| settings_rejected(observed, &plan.facts))
+        .or_else(|| spec_not_applied(&plan.facts))
+        .or_else(|| access::refused_exposure(&plan.facts))
+        .or_else(|| kerberos::problem(observed, &plan.facts))
+        .or_else(|| one_member_unreachable(observed, &plan.facts))
 }
 
 /// The most objects that a message names, so that it stays readable.
@@ -73,10 +73,10 @@ const OWNED_KINDS: &str =
 fn object_not_owned(
     cluster: &RequestedCluster,
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
 ) -> Option<Explanation> {
     let name = &cluster.name;
-    let mut foreign = plan.foreign.iter();
+    let mut foreign = facts.foreign.iter();
     if let Some(orphan) = foreign.find(|other| other.owner == ForeignOwner::Removed) {
         let message = format!(
             "the operator changes nothing, because objects such as {orphan} have this cluster's label \
@@ -92,7 +92,7 @@ fn object_not_owned(
     let is_late = cluster
         .created
         .is_some_and(|created| observed.now.duration_since(created) > SCHEDULING_TIMEOUT);
-    let mut found: Vec<String> = plan
+    let mut found: Vec<String> = facts
         .foreign
         .iter()
         .filter(|other| other.owner != ForeignOwner::DeletedCluster || is_late)
@@ -143,8 +143,8 @@ fn quorum_lost(
     observed: &Observed,
     plan: &Plan,
 ) -> Option<Explanation> {
-    let ensemble = &plan.ensemble;
-    if ensemble.serves() || observed.cluster_id.is_none() || cluster.is_stopped() {
+    let ensemble = &plan.facts.ensemble;
+    if ensemble.serves() || !observed.life.has_formed() || cluster.is_stopped() {
         return None;
     }
     let (voters, majority) = (ensemble.voters.len(), ensemble.majority());
@@ -159,8 +159,10 @@ fn quorum_lost(
         return None;
     }
 
-    let found = describe_voters_not_serving(cluster, observed, plan).join("; ");
-    if let Some(recovery) = plan.recovery.as_ref().filter(|recovery| !recovery.voting.is_empty()) {
+    let found = describe_voters_not_serving(cluster, observed, &plan.facts).join("; ");
+    if let Some(recovery) =
+        plan.facts.recovery.as_ref().filter(|recovery| !recovery.voting.is_empty())
+    {
         if recovery.starts_empty() {
             let message = format!(
                 "all data was lost with the pods, and the voters restart with empty disks. \
@@ -178,11 +180,11 @@ fn quorum_lost(
         ));
     }
 
-    let message = if let Some(loss) = &plan.loss {
+    let message = if let Some(loss) = &plan.facts.loss {
         describe_loss(cluster, observed, loss)
     } else {
         let serve = ensemble.synced_voters.len();
-        let remedy = quorum_remedy(cluster, observed, plan);
+        let remedy = quorum_remedy(cluster, observed, &plan.facts);
         let names = members_domain(cluster, observed).map_or(String::new(), |old| {
             let new = &cluster.settings.cluster_domain;
             format!(
@@ -224,8 +226,8 @@ fn unavailable_for(
 }
 
 /// What to do about a lost quorum that the annotation for a recovery cannot bring back.
-fn quorum_remedy(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> &'static str {
-    let ensemble = &plan.ensemble;
+fn quorum_remedy(cluster: &RequestedCluster, observed: &Observed, facts: &Facts) -> &'static str {
+    let ensemble = &facts.ensemble;
     let voters = ensemble.voters.len();
     let reports = ensemble.voters.iter().filter_map(|id| observed.report(*id));
     let (damaged, emptied): (Vec<_>, Vec<_>) =
@@ -322,7 +324,7 @@ fn is_undisturbed_and_unready(observed: &Observed) -> bool {
 /// A new ensemble does not start, because of the archive that it is to restore or to write.
 fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Explanation> {
     // A single member without a volume is a new ensemble in each pod.
-    if !may_bootstrap(cluster, observed) && !cluster.is_ephemeral() {
+    if !observed.life.may_bootstrap() && !cluster.is_ephemeral() {
         return None;
     }
     let pod = &cluster.members.first()?.pod;
@@ -338,8 +340,8 @@ fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Exp
 }
 
 /// Kubernetes does not create a missing pod, or would not after a restart.
-fn pod_refused(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    let mut admissions = plan.answers.admissions.iter();
+fn pod_refused(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    let mut admissions = facts.answers.admissions.iter();
     let (pod, refusal) =
         admissions.find_map(|(pod, answer)| Some((pod, answer.as_ref().err()?)))?;
     Some(Reason::PodRefused.with(if observed.pods.contains_key(pod) {
@@ -348,7 +350,7 @@ fn pod_refused(observed: &Observed, plan: &Plan) -> Option<Explanation> {
              Correct the spec or the namespace soon: until then, Kubernetes does not replace a \
              lost pod"
         )
-    } else if observed.cluster_id.is_none() {
+    } else if !observed.life.has_formed() {
         format!(
             "Kubernetes cannot create the pod {pod}: {refusal}. A smaller spec.replicas takes effect at \
              once, as there was no quorum yet"
@@ -361,14 +363,14 @@ fn pod_refused(observed: &Observed, plan: &Plan) -> Option<Explanation> {
 /// Kubernetes' reason why a member's server does not run or answer. None if it knows of none.
 pub(super) fn describe_cause(
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
     member: &ClusterMember,
 ) -> Option<String> {
     let name = &member.pod;
     let Some(pod) = observed.pods.get(name) else {
         return Some(format!(
             "Kubernetes cannot create the pod {name}: {}",
-            plan.answers.refusal(name)?
+            facts.answers.refusal(name)?
         ));
     };
     match &pod.container {
@@ -395,8 +397,8 @@ pub(super) fn describe_cause(
 }
 
 /// A member does not apply the newest zoo.cfg, and may not start with it.
-fn settings_rejected(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    plan.roster.members.iter().find_map(|member| {
+fn settings_rejected(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    facts.roster.members.iter().find_map(|member| {
         let problem = observed.report(member.id)?.settings.problem.as_ref()?;
         Some(Reason::SettingsRejected.with(format!(
             "{} keeps its last settings, and may not start with the new ones: {problem}. Correct \
@@ -410,9 +412,9 @@ fn settings_rejected(observed: &Observed, plan: &Plan) -> Option<Explanation> {
 fn member_cannot_run(
     cluster: &RequestedCluster,
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
 ) -> Option<Explanation> {
-    plan.roster.members.iter().find_map(|member| {
+    facts.roster.members.iter().find_map(|member| {
         let Some(pod) = observed.pods.get(&member.pod) else {
             // Until its StatefulSet asks for the pod, the delay is the operator's own.
             let set = observed.objects.stateful_sets.get(&member.role)?;
@@ -426,7 +428,7 @@ fn member_cannot_run(
                 member.pod,
                 group_name(&cluster.name, member.role)
             );
-            if observed.cluster_id.is_none() {
+            if !observed.life.has_formed() {
                 message += ". A smaller spec.replicas takes effect at once, as there was no quorum yet";
                 return is_late.then_some(Reason::MemberCannotRun.with(message));
             }
@@ -444,13 +446,13 @@ fn member_cannot_run(
         if awaits_node && observed.now.duration_since(pod.created) < SCHEDULING_TIMEOUT {
             return None;
         }
-        Some(Reason::MemberCannotRun.with(describe_cause(observed, plan, member)?))
+        Some(Reason::MemberCannotRun.with(describe_cause(observed, facts, member)?))
     })
 }
 
 /// A member's last start has failed. This reports a crash loop between the kubelet's back-offs.
-fn start_failed(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    plan.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
+fn start_failed(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    facts.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
         let view = observed.pods.get(pod).filter(|view| !view.terminating)?;
         let error = view.failed_start.as_ref()?;
         let message = format!("{pod} does not serve, and its last start failed: {error}");
@@ -466,10 +468,10 @@ const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 fn node_unresponsive(
     cluster: &RequestedCluster,
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
 ) -> Option<Explanation> {
     let is_long_ago = |time| observed.now.duration_since(time) > SERVE_TIMEOUT;
-    let message = plan.roster.members.iter().find_map(|member| {
+    let message = facts.roster.members.iter().find_map(|member| {
         describe_unconfirmed_deletion(cluster, observed, &member.pod).or_else(|| {
             let is_late = node_lost_since(observed, member).is_some_and(is_long_ago);
             if !is_late {
@@ -523,11 +525,11 @@ fn member_fault(cluster: &RequestedCluster, observed: &Observed) -> Option<Expla
 
 /// A member's PVC was deleted, and exists only until its pod ends. PVCs that the operator replaces do
 /// not count.
-fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    let claims: Vec<String> = plan
+fn volume_being_deleted(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    let claims: Vec<String> = facts
         .roster
         .listed_members()
-        .filter(|member| !plan.replaced.contains(&member.pod))
+        .filter(|member| !facts.replaced.contains(&member.pod))
         .filter_map(|member| observed.claim_kept_by(&member.pod))
         .collect();
     (!claims.is_empty()).then(|| {
@@ -544,13 +546,13 @@ fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Explanation>
 /// A restart is due but held back, because the ensemble's data would be lost with the pod.
 fn restart_would_lose_data(cluster: &RequestedCluster, plan: &Plan) -> Option<Explanation> {
     // With more voters, the restart waits for members that join or return.
-    if !cluster.loses_data_in_restart() || !plan.ensemble.serves() {
+    if !cluster.loses_data_in_restart() || !plan.facts.ensemble.serves() {
         return None;
     }
     let mut message =
         format!("{}. To keep the data, set spec.replicas to 3", restart_held_by_data(plan)?);
     // Beside any other member, an empty disk gets no vote.
-    if plan.roster.server_list.len() == 1 {
+    if plan.facts.roster.server_list.len() == 1 {
         message += ". To start empty, delete the pod";
     }
     Some(Reason::RestartWouldLoseData.with(message))
@@ -567,27 +569,24 @@ fn restart_held_by_data(plan: &Plan) -> Option<&String> {
 fn older_volumes(
     cluster: &RequestedCluster,
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
 ) -> Option<Explanation> {
-    if plan.ensemble.has_quorum()
-        || observed.cluster_id.is_some()
-        || may_bootstrap(cluster, observed)
-    {
+    if facts.ensemble.has_quorum() || observed.life != Life::OnOlderVolumes {
         return None;
     }
-    let claims = older_claims(cluster, observed).join(", ");
+    let claims = observed.older_claims.join(", ");
     let waited = observed.pods.values().any(|pod| {
         pod.unready_since
             .is_some_and(|since| observed.now.duration_since(since) > SCHEDULING_TIMEOUT)
     });
     waited.then(|| {
-        if let Some(loss) = &plan.loss {
+        if let Some(loss) = &facts.loss {
             return Reason::PreexistingVolumes.with(format!(
                 "volumes of an earlier cluster exist, but {}",
                 describe_loss(cluster, observed, loss)
             ));
         }
-        let if_empty = if may_restore(cluster) {
+        let if_empty = if cluster.may_restore() {
             "If the volumes are empty, delete the resource and its claims, too: an archive is \
              restored only into new volumes"
                 .to_owned()
@@ -619,9 +618,9 @@ fn has_long_been_silent(observed: &Observed, member: &ClusterMember) -> bool {
 fn members_unreachable(
     cluster: &RequestedCluster,
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
 ) -> Option<Explanation> {
-    let members = plan.roster.members.iter();
+    let members = facts.roster.members.iter();
     // If other members answer, the cause may be a single node that is cut off.
     if observed.reports.values().any(Result::is_ok)
         || !members.clone().all(|member| has_long_been_silent(observed, member))
@@ -658,8 +657,8 @@ fn members_unreachable(
 }
 
 /// Without another problem, the cluster stays unready because the operator cannot connect to a member.
-fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    let mut members = plan.roster.members.iter();
+fn one_member_unreachable(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    let mut members = facts.roster.members.iter();
     let member = members.find(|member| {
         is_ready_but_unreachable(observed, member) && has_long_been_silent(observed, member)
     })?;
@@ -672,12 +671,8 @@ fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Explanatio
 }
 
 /// A member has been unready for longer than [`SERVE_TIMEOUT`], not counting the time of a restore.
-fn member_does_not_serve(
-    cluster: &RequestedCluster,
-    observed: &Observed,
-    plan: &Plan,
-) -> Option<Explanation> {
-    plan.roster.members.iter().find_map(|member| {
+fn member_does_not_serve(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    facts.roster.members.iter().find_map(|member| {
         let pod = observed.pods.get(&member.pod)?;
         let since = pod.unready_since?;
         // If a sidecar is unready, too, Kubernetes does not report since when the server has been.
@@ -688,8 +683,8 @@ fn member_does_not_serve(
             .map_or(since, |(cluster, pod)| since.min(cluster.max(pod)));
         // A large archive takes long to restore, so that time does not count.
         let since = match &pod.restore {
-            Some(RestoreView::Running) if is_restoring(cluster, observed) => observed.now,
-            Some(RestoreView::Finished(Some(end), _)) if is_restoring(cluster, observed) => *end,
+            Some(RestoreView::Running) if observed.life == Life::Restoring => observed.now,
+            Some(RestoreView::Finished(Some(end), _)) if observed.life == Life::Restoring => *end,
             _ => since,
         };
         if observed.now.duration_since(since) <= SERVE_TIMEOUT {
@@ -698,7 +693,7 @@ fn member_does_not_serve(
         let cause = match observed.reports.get(&member.id) {
             Some(Ok(report)) => format!("its state is {}", report.state),
             Some(Err(error)) => {
-                describe_cause(observed, plan, member).unwrap_or_else(|| error.to_string())
+                describe_cause(observed, facts, member).unwrap_or_else(|| error.to_string())
             }
             None => "the operator has not queried the member".to_owned(),
         };
@@ -712,16 +707,16 @@ fn member_does_not_serve(
 }
 
 /// A member serves and its pod is ready, but its leader does not report it as in sync.
-fn member_lags(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    let lagging = plan.roster.listed_members().find(|member| {
+fn member_lags(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    let lagging = facts.roster.listed_members().find(|member| {
         matches!(observed.reports.get(&member.id), Some(Ok(report)) if report.serving)
-            && !plan.ensemble.serving.contains(&member.id)
+            && !facts.ensemble.serving.contains(&member.id)
     })?;
     let message = format!(
         "{} stays behind the leader, so restarts of other members wait. Check its disk, CPU and network",
         lagging.pod
     );
-    (plan.ensemble.leader.is_some() && is_undisturbed_and_unready(observed))
+    (facts.ensemble.leader.is_some() && is_undisturbed_and_unready(observed))
         .then_some(Reason::MemberNotServing.with(message))
 }
 
@@ -737,8 +732,8 @@ fn wrong_member(observed: &Observed) -> Option<Explanation> {
 }
 
 /// A container other than the server fails. The quorum is not affected, but clients may be.
-fn sidecar_failed(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    plan.roster.members.iter().find_map(|member| {
+fn sidecar_failed(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    facts.roster.members.iter().find_map(|member| {
         let pod = observed.pods.get(&member.pod).filter(|pod| !pod.terminating)?;
         let fails = pod.failing_sidecar.as_ref()?;
         Some(Reason::SidecarFailed.with(format!(
@@ -751,8 +746,8 @@ fn sidecar_failed(observed: &Observed, plan: &Plan) -> Option<Explanation> {
 }
 
 /// The server is ready and no container fails, but the client Service does not route to the pod.
-fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Explanation> {
-    plan.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
+fn pod_stays_unready(observed: &Observed, facts: &Facts) -> Option<Explanation> {
+    facts.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
         let since = observed.pods.get(pod)?.partly_unready_since?;
         let message = format!(
             "the server of {pod} is ready, but its pod is not, so the client Service does not \
@@ -789,18 +784,18 @@ fn wrong_cluster_domain(cluster: &RequestedCluster, observed: &Observed) -> Opti
 }
 
 /// The ensemble serves, but a part of the spec cannot be applied.
-fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
-    let is_update = plan.update.as_ref().is_some_and(|update| update.stage == Stage::Unsupported);
+fn spec_not_applied(facts: &Facts) -> Option<Explanation> {
+    let is_update = facts.update.as_ref().is_some_and(|update| update.stage == Stage::Unsupported);
     // An unsupported version of the operator's release is no problem until the cluster is updated.
     if let Some(unsupported) =
-        plan.unsupported.as_ref().filter(|version| version.by_spec || is_update)
+        facts.unsupported.as_ref().filter(|version| version.by_spec || is_update)
     {
         return Some(Reason::UnsupportedVersionChange.with(unsupported.to_string()));
     }
-    if let Some(kept) = plan.kept_claims().next()
-        && plan.effective.volume_mismatch == VolumeMismatchPolicy::Replace
-        && usize::from(plan.effective.voters.count) < VOTERS_TO_REPLACE_MIN
-        && plan.ensemble.has_quorum()
+    if let Some(kept) = facts.kept_claims().next()
+        && facts.effective.volume_mismatch == VolumeMismatchPolicy::Replace
+        && usize::from(facts.effective.voters.count) < VOTERS_TO_REPLACE_MIN
+        && facts.ensemble.has_quorum()
     {
         return Some(Reason::TooFewVoters.with(format!(
             "{kept}. The operator replaces no volume with fewer than {VOTERS_TO_REPLACE_MIN} \
@@ -808,26 +803,26 @@ fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
              {VOTERS_TO_REPLACE_MIN}, or set the spec back"
         )));
     }
-    if let Some(problem) = &plan.low_memory_limit {
+    if let Some(problem) = &facts.low_memory_limit {
         return Some(Reason::MemoryLimitTooLow.with(problem));
     }
-    if let Some(fixed) = plan.not_expandable() {
+    if let Some(fixed) = facts.not_expandable() {
         let message =
             format!("{fixed}, set the size back, or set storage.mismatchPolicy to Replace");
         return Some(Reason::VolumeNotExpandable.with(message));
     }
-    secret_missing(plan).or_else(|| certificate_missing(plan))
+    secret_missing(facts).or_else(|| certificate_missing(facts))
 }
 
 /// The certificate that the spec asks for is missing or broken.
-fn certificate_missing(plan: &Plan) -> Option<Explanation> {
-    let problems = Vec::from_iter(plan.certificate_problems().map(String::as_str));
+fn certificate_missing(facts: &Facts) -> Option<Explanation> {
+    let problems = Vec::from_iter(facts.certificate_problems().map(String::as_str));
     (!problems.is_empty()).then(|| Reason::CertificateUnavailable.with(problems.join("; ")))
 }
 
 /// Missing or invalid passwords.
-fn secret_missing(plan: &Plan) -> Option<Explanation> {
-    let mut found: Vec<String> = plan
+fn secret_missing(facts: &Facts) -> Option<Explanation> {
+    let mut found: Vec<String> = facts
         .unavailable_passwords
         .iter()
         .take(NAMED_OBJECTS_MAX)
@@ -850,7 +845,7 @@ fn secret_missing(plan: &Plan) -> Option<Explanation> {
             ),
         })
         .collect();
-    let more = plan.unavailable_passwords.len().saturating_sub(NAMED_OBJECTS_MAX);
+    let more = facts.unavailable_passwords.len().saturating_sub(NAMED_OBJECTS_MAX);
     if more > 0 {
         found.push(format!("and {more} more"));
     }
@@ -861,17 +856,15 @@ fn secret_missing(plan: &Plan) -> Option<Explanation> {
 pub(super) fn describe_voters_not_serving(
     cluster: &RequestedCluster,
     observed: &Observed,
-    plan: &Plan,
+    facts: &Facts,
 ) -> Vec<String> {
-    let voters = plan.ensemble.voters.iter();
+    let voters = facts.ensemble.voters.iter();
     let members = voters.filter_map(|id| cluster.member_with_id(*id));
     members
         .filter_map(|member| match observed.reports.get(&member.id) {
             Some(Ok(report)) if report.serving => None,
             Some(Ok(report))
-                if report.fault.is_none()
-                    && report.has_no_vote()
-                    && observed.cluster_id.is_some() =>
+                if report.fault.is_none() && report.has_no_vote() && observed.life.has_formed() =>
             {
                 let state = &report.state;
                 Some(format!("{} is {state} with an empty disk", member.pod))
@@ -880,14 +873,14 @@ pub(super) fn describe_voters_not_serving(
                 Some(fault) => format!("{}: {fault}", member.pod),
                 None => {
                     let cause =
-                        describe_cause(observed, plan, &member).map(|cause| format!(" ({cause})"));
+                        describe_cause(observed, facts, &member).map(|cause| format!(" ({cause})"));
                     format!("{} is {}{}", member.pod, report.state, cause.unwrap_or_default())
                 }
             }),
             Some(Err(error)) => Some(
                 describe_unconfirmed_deletion(cluster, observed, &member.pod)
                     .or_else(|| describe_lost_node(observed, &member))
-                    .or_else(|| describe_cause(observed, plan, &member))
+                    .or_else(|| describe_cause(observed, facts, &member))
                     .unwrap_or_else(|| format!("{}: {error}", member.pod)),
             ),
             None => Some(format!("{} has no pod", member.pod)),

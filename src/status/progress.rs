@@ -2,7 +2,7 @@
 
 use crate::plan::adoption::MANAGER_SILENCE;
 use crate::plan::ownership::ForeignOwner;
-use crate::plan::{Action, ClaimAction, ClaimChange, Plan, Waiting};
+use crate::plan::{Action, ClaimAction, ClaimChange, Facts, Plan, Waiting};
 use crate::reasons::{Explanation, Reason};
 use kube::ResourceExt;
 use std::fmt::Display;
@@ -26,7 +26,7 @@ fn tls_step(now: ProtectionLevel, goal: ProtectionLevel) -> String {
 /// What is in progress.
 pub(super) fn progress(plan: &Plan) -> Explanation {
     match &plan.action {
-        Action::Nothing if plan.effective.is_stopped() => Reason::Stopped.with(STOPPED),
+        Action::Nothing if plan.facts.effective.is_stopped() => Reason::Stopped.with(STOPPED),
         Action::Nothing => Reason::UpToDate.with("every member is up to date"),
         Action::Paused => Reason::Paused.with("spec.paused is set"),
         Action::Apply(objects) => {
@@ -60,16 +60,16 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
         }
         Action::HandOver(request) => Reason::HandingOverLeadership
             .with(format!("asking the leader {} to hand over leadership", request.member.pod)),
-        Action::Reconfig(reconfig) if plan.membership_changes.is_empty() => {
+        Action::Reconfig(reconfig) if plan.facts.membership_changes.is_empty() => {
             Reason::ChangingMembership.with(reconfig.to_string())
         }
         Action::Reconfig(reconfig) => {
-            Reason::ChangingMembership.with(format!("{reconfig}; {}", changes_left(plan)))
+            Reason::ChangingMembership.with(format!("{reconfig}; {}", changes_left(&plan.facts)))
         }
         Action::Restart(restart) => {
             let (pod, reason) = (&restart.permit.target().pod, &restart.reason);
             Reason::RollingRestart
-                .with(format!("{pod} restarts because {reason}; {}", restarts_left(plan)))
+                .with(format!("{pod} restarts because {reason}; {}", restarts_left(&plan.facts)))
         }
         Action::Wait(waiting) => waiting_for(plan, waiting),
     }
@@ -81,8 +81,8 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
     let blocked = blocked.join("; ");
     match waiting {
         Waiting::ForeignObjects => {
-            let names = list(&plan.foreign);
-            if plan.foreign.iter().all(|other| other.owner == ForeignOwner::DeletedCluster) {
+            let names = list(&plan.facts.foreign);
+            if plan.facts.foreign.iter().all(|other| other.owner == ForeignOwner::DeletedCluster) {
                 Reason::WaitingForDeletion.with(format!(
                     "waiting for the deletion of {names} of the deleted ZooKeeperCluster with this name"
                 ))
@@ -98,7 +98,7 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
         )),
         Waiting::Drain(pod) => Reason::RollingRestart.with(format!(
             "waiting until the Services send no new clients to {pod}; {}",
-            restarts_left(plan)
+            restarts_left(&plan.facts)
         )),
         Waiting::StatefulSetNotObserved => Reason::WaitingForStatefulSet
             .with("waiting for the StatefulSet controller to observe the newest template"),
@@ -120,12 +120,12 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
              {deadline:.0}, unless you take the change back",
             problem.as_ref().map(|problem| format!(": {problem}")).unwrap_or_default()
         )),
-        Waiting::Members(pods) if plan.stale.is_empty() => {
+        Waiting::Members(pods) if plan.facts.stale.is_empty() => {
             Reason::WaitingForMembers.with(format!("waiting for {} to serve", list(pods)))
         }
         Waiting::Members(_) | Waiting::Rollout => {
-            let mut message = restarts_left(plan);
-            if let Some((pod, reason)) = plan.stale.first() {
+            let mut message = restarts_left(&plan.facts);
+            if let Some((pod, reason)) = plan.facts.stale.first() {
                 message += &format!(". {pod} needs a restart because {reason}");
             }
             if !blocked.is_empty() {
@@ -134,7 +134,7 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
             Reason::RollingRestart.with(message)
         }
         Waiting::Membership(pods) => {
-            let (pods, left) = (list(pods), changes_left(plan));
+            let (pods, left) = (list(pods), changes_left(&plan.facts));
             Reason::ChangingMembership.with(match (pods.is_empty(), blocked.is_empty()) {
                 (true, _) => format!("{left}; {blocked}"),
                 (false, true) => format!("waiting for {pods} to be in sync; {left}"),
@@ -158,20 +158,20 @@ fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-fn restarts_left(plan: &Plan) -> String {
+fn restarts_left(facts: &Facts) -> String {
     format!(
         "{} of {} members still have to restart: {}{}",
-        plan.stale.len(),
-        plan.roster.members.len(),
-        list(plan.stale.iter().map(|(pod, _)| pod)),
-        protection_step(plan)
+        facts.stale.len(),
+        facts.roster.members.len(),
+        list(facts.stale.iter().map(|(pod, _)| pod)),
+        protection_step(facts)
     )
 }
 
 /// The change of the connections between members that the restarts are for, if any.
-fn protection_step(plan: &Plan) -> String {
-    let cluster = &plan.effective;
-    if let Some(goal) = plan.peer_tls_goal {
+fn protection_step(facts: &Facts) -> String {
+    let cluster = &facts.effective;
+    if let Some(goal) = facts.peer_tls_goal {
         return tls_step(cluster.peer_tls, goal);
     }
     let steps_left = match cluster.peer_login {
@@ -183,8 +183,8 @@ fn protection_step(plan: &Plan) -> String {
     format!("; {steps_left} the logins between members")
 }
 
-fn changes_left(plan: &Plan) -> String {
-    let pods = plan.membership_changes.iter().map(|(member, _)| &member.pod);
+fn changes_left(facts: &Facts) -> String {
+    let pods = facts.membership_changes.iter().map(|(member, _)| &member.pod);
     format!("still to change: {}", list(pods))
 }
 

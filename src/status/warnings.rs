@@ -5,10 +5,9 @@ use crate::certificates::{CertificateUse, Renewal};
 use crate::crd::spec::VolumeMismatchPolicy;
 use crate::crd::status::Warning;
 use crate::objects::{Kind, known_users};
-use crate::plan::bootstrap::older_claims;
 use crate::plan::shared_users::SharedUsers;
 use crate::plan::storage::stalled_expansion;
-use crate::plan::{Action, Observed, Plan, has_foreign_discovery};
+use crate::plan::{Action, Facts, Observed, Plan, has_foreign_discovery};
 use crate::reasons::WarningReason;
 use crate::spec::{ClusterMember, RequestedCluster};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -31,19 +30,19 @@ pub(super) fn warnings(
     plan: &Plan,
 ) -> Vec<Warning> {
     let mut lasting = Vec::new();
-    let domain = failure_domain(cluster, observed, plan);
+    let domain = failure_domain(cluster, observed, &plan.facts);
     lasting.extend(domain.map(|message| (WarningReason::SingleFailureDomain, message)));
-    for message in certificates::warnings(cluster, observed, plan) {
+    for message in certificates::warnings(cluster, observed, &plan.facts) {
         lasting.push((WarningReason::CertificateProblem, message));
     }
     for (reason, message) in [
-        (WarningReason::PrincipalsMissing, kerberos::warning(observed, plan)),
-        (WarningReason::ReplayPossible, kerberos::replay_warning(plan)),
-        (WarningReason::DiskFillingUp, disks::warning(observed, plan)),
-        (WarningReason::UndoShortened, disks::undo_warning(observed, plan)),
-        (WarningReason::MemoryLow, disks::memory_warning(observed, plan)),
-        (WarningReason::ExpansionStalled, stalled_expansion(observed, &plan.roster)),
-        (WarningReason::VolumesDiffer, kept_volumes(cluster, plan)),
+        (WarningReason::PrincipalsMissing, kerberos::warning(observed, &plan.facts)),
+        (WarningReason::ReplayPossible, kerberos::replay_warning(&plan.facts)),
+        (WarningReason::DiskFillingUp, disks::warning(observed, &plan.facts)),
+        (WarningReason::UndoShortened, disks::undo_warning(observed, &plan.facts)),
+        (WarningReason::MemoryLow, disks::memory_warning(observed, &plan.facts)),
+        (WarningReason::ExpansionStalled, stalled_expansion(observed, &plan.facts.roster)),
+        (WarningReason::VolumesDiffer, kept_volumes(cluster, &plan.facts)),
         (WarningReason::ArchiveGrowing, archive::warning(observed, plan)),
         (WarningReason::DrillOverdue, archive::overdue_drill(cluster, observed, plan)),
         (
@@ -58,8 +57,10 @@ pub(super) fn warnings(
 
     let mut all: Vec<Warning> =
         lasting.into_iter().map(|(reason, message)| warning(reason, message, None)).collect();
-    all.extend(plan.roster.members.iter().filter_map(|member| recent_failure(observed, member)));
-    all.extend(empty_start(plan));
+    all.extend(
+        plan.facts.roster.members.iter().filter_map(|member| recent_failure(observed, member)),
+    );
+    all.extend(empty_start(&plan.facts));
     all.extend(replaced_credentials(cluster, observed, plan));
     all.extend(archive::new_credentials(cluster, observed).map(|message| {
         let until =
@@ -71,8 +72,12 @@ pub(super) fn warnings(
 }
 
 /// A node, or one of several zones, whose loss would end the quorum.
-fn failure_domain(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<String> {
-    let ensemble = &plan.ensemble;
+fn failure_domain(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    facts: &Facts,
+) -> Option<String> {
+    let ensemble = &facts.ensemble;
     // An ensemble that grows, as after a restore, gets its other voters by itself.
     if cluster.is_stopped() || ensemble.voters.len() < cluster.voters.count.into() {
         return None;
@@ -118,7 +123,7 @@ fn failure_domain(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) 
 /// The ensemble has other data than `spec.restoreFrom` names.
 fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<String> {
     let wanted = cluster.spec.restore_from.as_ref()?;
-    let claims = older_claims(cluster, observed);
+    let claims = &observed.older_claims;
     let cause = if !claims.is_empty() {
         format!("volumes of an earlier cluster exist ({})", claims.join(", "))
     } else if let Some(restored) = archive::restored_from(cluster, observed) {
@@ -129,7 +134,7 @@ fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<St
             return None;
         }
         format!("the ensemble has already {restored}")
-    } else if observed.cluster_id.is_some() {
+    } else if observed.life.has_formed() {
         "the ensemble exists already".to_owned()
     } else {
         return None;
@@ -142,8 +147,8 @@ fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<St
 
 /// Warns, for [`REPLACEMENT_REPORTED`], that the ensemble has lost all data with its pods and starts
 /// empty.
-fn empty_start(plan: &Plan) -> Option<Warning> {
-    let since = plan.recovery.as_ref().filter(|recovery| recovery.starts_empty())?.since;
+fn empty_start(facts: &Facts) -> Option<Warning> {
+    let since = facts.recovery.as_ref().filter(|recovery| recovery.starts_empty())?.since;
     let message = format!(
         "all data had been lost with the pods at {since:.0}, so the ensemble starts empty: \
          restart its clients, and let them write their data again. To prevent this, create a \
@@ -157,12 +162,12 @@ fn empty_start(plan: &Plan) -> Option<Warning> {
 }
 
 /// Warns of a PVC that differs from the spec, and stays because `storage.mismatchPolicy` is `Keep`.
-fn kept_volumes(cluster: &RequestedCluster, plan: &Plan) -> Option<String> {
+fn kept_volumes(cluster: &RequestedCluster, facts: &Facts) -> Option<String> {
     if cluster.volume_mismatch != VolumeMismatchPolicy::Keep {
         return None;
     }
 
-    let kept = plan.kept_claims().next()?;
+    let kept = facts.kept_claims().next()?;
     Some(format!(
         "{kept}: set the spec back, or set storage.mismatchPolicy to Replace to give one member at a \
          time new volumes"
@@ -228,7 +233,7 @@ fn setting_warnings(
     if let Some(problem) = &plan.shared_nodes.problem {
         all.push((WarningReason::SharedNodesUnverified, problem.clone()));
     }
-    if !cluster.user_namespaces.is_empty() && !plan.effective.authentication_required {
+    if !cluster.user_namespaces.is_empty() && !plan.facts.effective.authentication_required {
         let message = "the ensemble is shared, and a team can avoid its limits by connecting without \
                        a login: set auth.requireAuthentication to true";
         all.push((WarningReason::SharedWithoutLogin, message.to_owned()));
@@ -264,7 +269,7 @@ fn replaced_credentials(
     observed: &Observed,
     plan: &Plan,
 ) -> Vec<Warning> {
-    let had_clients = observed.cluster_id.is_some() || !older_claims(cluster, observed).is_empty();
+    let had_clients = observed.life.has_formed() || !observed.older_claims.is_empty();
     // An adopted ensemble is older than its credentials.
     let is_first =
         cluster.constraints.may_run_apache && !observed.objects.contains(Kind::BindingSecret);

@@ -32,12 +32,12 @@ enum Routing {
 
 impl Adoption<'_> {
     /// The step that has to come before `next`. A drained pod returns if `next` is no longer its restart.
-    pub(in crate::plan) fn drain_before(self, next: &Action) -> Option<Action> {
-        if !self.source.has_begun || self.cluster.paused {
+    pub(super) fn drain_before(self, next: &Action) -> Option<Action> {
+        if !self.source.has_begun {
             return None;
         }
         let pods = &self.observed.pods;
-        let runs_apache = |pod: &str| pods.get(pod).is_some_and(PodView::runs_apache);
+        let runs_apache = |pod: &str| self.runs_apache(pod);
         let is_replacing_pods = self.goal != AdoptionGoal::Revert
             && self.has_own_set()
             && pods.values().any(PodView::runs_apache);

@@ -9,11 +9,13 @@ mod patch;
 
 pub(crate) use patch::SourcePatch;
 
+use super::decide::{Next, change_members, reconcile};
 use super::drift::user_secret_differs;
+use super::facts::pods_not_serving;
 use super::observed::{Observed, UserPassword};
 use super::ownership::foreign_owner;
 use super::quorum::Ensemble;
-use super::{Action, Plan, Waiting, change_members, pods_not_serving};
+use super::{Action, Facts, FailedPredicate, Waiting};
 use crate::crd::ZooKeeperClusterSpec;
 use crate::crd::adoption::{AdoptionGoal, AdoptionPhase, AdoptionStatus, Obstacle};
 use crate::crd::common::list_item;
@@ -101,34 +103,52 @@ enum Step {
 pub(super) struct Adoption<'a> {
     cluster: &'a RequestedCluster,
     observed: &'a Observed,
+    facts: &'a Facts,
     source: &'a ObservedAdoption,
     record: &'a Record,
     goal: AdoptionGoal,
 }
 
 impl<'a> Adoption<'a> {
-    pub(super) fn new(cluster: &'a RequestedCluster, observed: &'a Observed) -> Option<Self> {
+    pub(super) fn new(
+        cluster: &'a RequestedCluster,
+        observed: &'a Observed,
+        facts: &'a Facts,
+    ) -> Option<Self> {
         let source = observed.adoption.as_ref()?;
         let goal = cluster.spec.adopt.as_ref()?.goal.unwrap_or_default();
-        Some(Self { cluster, observed, source, record: &source.record, goal })
+        Some(Self { cluster, observed, facts, source, record: &source.record, goal })
     }
 
-    pub(super) fn status(self, plan: &Plan) -> AdoptionStatus {
-        let obstacles = self.obstacles(plan);
-        let plan_id = self.way_back().map(|way_back| way_back.plan_id.clone());
-        let approved =
-            self.cluster.spec.adopt.as_ref().and_then(|adopt| adopt.approved_plan.clone());
-        let previous = self.observed.status.as_ref().and_then(|status| status.adoption.as_ref());
-        let was_holding = previous.is_some_and(|previous| previous.phase == AdoptionPhase::Holding)
-            && self.moved_members() == self.observed.pods.len();
-        let phase = match self.goal {
-            _ if plan_id.is_none() => AdoptionPhase::Finished,
+    fn phase(self, obstacles: &[Obstacle]) -> AdoptionPhase {
+        match self.goal {
+            _ if self.way_back().is_none() => AdoptionPhase::Finished,
             _ if !obstacles.is_empty() => AdoptionPhase::Refused,
             AdoptionGoal::Revert if self.source.has_begun => AdoptionPhase::Reverting,
             AdoptionGoal::Revert => AdoptionPhase::Reverted,
-            _ if approved != plan_id => AdoptionPhase::AwaitingApproval,
-            _ if was_holding || self.has_moved_in(plan) => AdoptionPhase::Holding,
+            _ if !self.is_approved() => AdoptionPhase::AwaitingApproval,
+            _ if self.has_moved_in() => AdoptionPhase::Holding,
             _ => AdoptionPhase::MovingIn,
+        }
+    }
+
+    fn is_approved(self) -> bool {
+        let adopt = self.cluster.spec.adopt.as_ref();
+        let approved = adopt.and_then(|adopt| adopt.approved_plan.as_ref());
+        approved == self.way_back().map(|way_back| &way_back.plan_id)
+    }
+
+    /// `status.adoption`. No decision reads it.
+    pub(super) fn status(self) -> AdoptionStatus {
+        let obstacles = self.obstacles();
+        let plan_id = self.way_back().map(|way_back| way_back.plan_id.clone());
+        let previous = self.observed.status.as_ref().and_then(|status| status.adoption.as_ref());
+        // To a reader, a member that restarts later does not move in again.
+        let was_holding = previous.is_some_and(|previous| previous.phase == AdoptionPhase::Holding)
+            && self.moved_members() == self.observed.pods.len();
+        let phase = match self.phase(&obstacles) {
+            AdoptionPhase::MovingIn if was_holding => AdoptionPhase::Holding,
+            phase => phase,
         };
 
         let members = if plan_id.is_some() { self.describe_serving_members() } else { Vec::new() };
@@ -170,9 +190,27 @@ impl<'a> Adoption<'a> {
             .then(|| to_json(&ZooKeeperClusterSpec { adopt: None, ..self.cluster.spec.clone() }))
     }
 
-    /// The next action. None: it is that of any other cluster.
-    pub(super) fn next(self, plan: &mut Plan) -> Option<Action> {
-        Some(match self.step(plan.adoption.as_ref()?.phase, plan) {
+    /// The one step of this pass.
+    pub(super) fn decide(self) -> Next {
+        let (obstacles, mut blocked_by) = (self.obstacles(), Vec::new());
+        let phase = self.phase(&obstacles);
+        let action = match self.action(self.step(phase, &obstacles), &mut blocked_by) {
+            // The clients of Apache's remaining pods could not log in elsewhere.
+            Action::Restart(restart)
+                if phase == AdoptionPhase::Refused
+                    && self.runs_apache(&restart.permit.target().pod) =>
+            {
+                Action::Wait(Waiting::Person)
+            }
+            action => action,
+        };
+
+        let next = Next::new(action, blocked_by, self.facts);
+        Next { action: self.drain_before(&next.action).unwrap_or(next.action), ..next }
+    }
+
+    fn action(self, step: Step, blocked_by: &mut Vec<FailedPredicate>) -> Action {
+        match step {
             Step::AwaitPerson => Action::Wait(Waiting::Person),
             Step::StoreRecord(secret) | Step::Finish(secret) => Action::Apply(vec![secret]),
             Step::Freeze(patch) => Action::PatchSource(vec![patch]),
@@ -180,28 +218,26 @@ impl<'a> Adoption<'a> {
             Step::PrepareObjects(patches) | Step::LabelPods(patches) | Step::UndoEdits(patches) => {
                 Action::PatchSource(patches)
             }
-            Step::Reconcile => return None,
+            Step::Reconcile => reconcile(self.cluster, self.observed, self.facts, blocked_by),
             Step::OrphanPods => Action::RecreateStatefulSet(self.source_set()),
             Step::CreateSourceSet => Action::Apply(vec![self.source_set()]),
             Step::AwaitSourceSet => Action::Wait(Waiting::StatefulSetNotObserved),
-            Step::ReturnPods => self.return_pods(plan),
+            Step::ReturnPods => self.return_pods(blocked_by),
             Step::DeleteOwnObjects => self.delete_own_objects(),
-        })
+        }
     }
 
-    fn step(self, phase: AdoptionPhase, plan: &Plan) -> Step {
+    fn step(self, phase: AdoptionPhase, obstacles: &[Obstacle]) -> Step {
         match phase {
             // The pods are not left without a StatefulSet.
             AdoptionPhase::AwaitingApproval if self.is_replacing_set() => Step::Reconcile,
             // A corrected password has to reach the members.
-            AdoptionPhase::Refused if self.waits_only_for_logins(plan) => Step::Reconcile,
+            AdoptionPhase::Refused if self.waits_only_for_logins(obstacles) => Step::Reconcile,
             AdoptionPhase::Refused | AdoptionPhase::AwaitingApproval | AdoptionPhase::Reverted => {
                 Step::AwaitPerson
             }
             AdoptionPhase::Reverting => self.step_back(),
-            AdoptionPhase::Holding
-                if self.goal == AdoptionGoal::Finish && self.has_moved_in(plan) =>
-            {
+            AdoptionPhase::Holding if self.goal == AdoptionGoal::Finish => {
                 self.secret_to_write(&self.final_record()).map_or(Step::Reconcile, Step::Finish)
             }
             AdoptionPhase::MovingIn | AdoptionPhase::Holding | AdoptionPhase::Finished => self
@@ -214,26 +250,13 @@ impl<'a> Adoption<'a> {
         }
     }
 
-    fn waits_only_for_logins(self, plan: &Plan) -> bool {
-        let mut obstacles = plan.adoption.iter().flat_map(|status| &status.obstacles).flatten();
-        let approved =
-            self.cluster.spec.adopt.as_ref().and_then(|adopt| adopt.approved_plan.as_ref());
-        approved == self.way_back().map(|way_back| &way_back.plan_id)
-            && obstacles.all(|obstacle| obstacle.reason == ObstacleReason::LoginsFail.name())
+    fn waits_only_for_logins(self, obstacles: &[Obstacle]) -> bool {
+        self.is_approved()
+            && obstacles.iter().all(|obstacle| obstacle.reason == ObstacleReason::LoginsFail.name())
     }
 
-    /// Keeps Apache's remaining pods while the adoption is refused: their clients could not log in elsewhere.
-    pub(super) fn keep_apache_pods(self, next: Action, plan: &Plan) -> Action {
-        let is_refused =
-            plan.adoption.as_ref().is_some_and(|status| status.phase == AdoptionPhase::Refused);
-        let runs_apache =
-            |pod: &String| self.observed.pods.get(pod).is_some_and(|pod| pod.runs_apache());
-        match &next {
-            Action::Restart(restart) if is_refused && runs_apache(&restart.permit.target().pod) => {
-                Action::Wait(Waiting::Person)
-            }
-            _ => next,
-        }
+    fn runs_apache(self, pod: &str) -> bool {
+        self.observed.pods.get(pod).is_some_and(|pod| pod.runs_apache())
     }
 
     /// The users that a member has refused, and that none has accepted.
@@ -291,10 +314,10 @@ impl<'a> Adoption<'a> {
         self.observed.pods.values().filter(|pod| !pod.runs_apache()).count()
     }
 
-    fn has_moved_in(self, plan: &Plan) -> bool {
+    fn has_moved_in(self) -> bool {
         self.moved_members() == self.cluster.members.len()
             && self.has_own_set()
-            && pods_not_serving(self.observed, plan).is_empty()
+            && pods_not_serving(self.observed, self.facts).is_empty()
     }
 
     /// The StatefulSet with the cluster's name: its own, or the source's. Null if there is none.
@@ -352,9 +375,9 @@ impl<'a> Adoption<'a> {
     }
 
     /// What a person has to resolve before the adoption can move towards its goal.
-    fn obstacles(self, plan: &Plan) -> Vec<Obstacle> {
+    fn obstacles(self) -> Vec<Obstacle> {
         use ObstacleReason::*;
-        let Self { cluster, source, record, .. } = self;
+        let Self { cluster, facts, source, record, .. } = self;
         if self.goal == AdoptionGoal::Revert && source.has_begun && record.stateful_set.is_null() {
             let message = format!(
                 "set spec.adopt.goal to Finish: there is no way back after Finish, or after the loss \
@@ -391,10 +414,10 @@ impl<'a> Adoption<'a> {
         }
         // Once the members' Secret has the source's certificates, it keeps them through any problem.
         if self.observed.objects.certificates.members.is_empty() {
-            all.extend(obstacles(CertificateUnavailable, plan.certificate_problems().cloned()));
+            all.extend(obstacles(CertificateUnavailable, facts.certificate_problems().cloned()));
         }
         if !source.has_begun {
-            let taken = plan.foreign.iter().map(|object| {
+            let taken = facts.foreign.iter().map(|object| {
                 format!(
                     "the cluster needs the name of {object} for an object of its own: rename \
                      the existing object"
@@ -402,7 +425,7 @@ impl<'a> Adoption<'a> {
             });
             all.extend(obstacles(NameConflict, taken));
             let missing =
-                plan.unavailable_passwords.iter().map(|password| format!("provide {password}"));
+                facts.unavailable_passwords.iter().map(|password| format!("provide {password}"));
             all.extend(obstacles(PasswordUnavailable, missing));
             let differing = self.users_with_other_passwords().map(|User { name, .. }| {
                 format!(
@@ -412,7 +435,7 @@ impl<'a> Adoption<'a> {
             });
             all.extend(obstacles(SpecConflict, differing));
             let absent =
-                cluster.members.iter().filter_map(|member| self.absence(&plan.ensemble, member));
+                cluster.members.iter().filter_map(|member| self.absence(&facts.ensemble, member));
             all.extend(obstacles(SourceNotReady, absent));
         } else if self.has_source_changed() {
             let message = "the StatefulSet has changed since the approval: set spec.adopt.goal to Revert, and \
@@ -499,13 +522,13 @@ impl<'a> Adoption<'a> {
 
     /// Replaces the next pod by Apache's. After the last one, it replaces the interim StatefulSet by
     /// the original one.
-    fn return_pods(self, plan: &mut Plan) -> Action {
-        let observed = self.observed;
-        let missing = pods_not_serving(observed, plan);
-        match change_members(self.cluster, observed, plan) {
+    fn return_pods(self, blocked_by: &mut Vec<FailedPredicate>) -> Action {
+        let Self { observed, facts, .. } = self;
+        let missing = pods_not_serving(observed, facts);
+        match change_members(self.cluster, observed, facts, blocked_by) {
             Some(restart @ Action::Restart(_)) => self.pad_history().unwrap_or(restart),
             Some(action) => action,
-            None if plan.stale.is_empty() && missing.is_empty() => {
+            None if facts.stale.is_empty() && missing.is_empty() => {
                 Action::RecreateStatefulSet(self.source_set())
             }
             None => Action::Wait(Waiting::Members(missing)),
