@@ -36,7 +36,7 @@ pub(super) enum Expected {
 type Scenario = (&'static str, &'static str, Expected, u64, fn(&[Member]));
 
 /// After 18 s, the shortest sessions of a cut-off member have expired.
-pub(super) const ALL: [Scenario; 33] = [
+pub(super) const ALL: [Scenario; 34] = [
     ("leader-stops", "-++", NewLeader(2_000), 8, |all| stop(all, 0)),
     ("leader-hands-over", "+++", NewLeader(2_000), 3, hand_over_slowly),
     ("leader-killed", "-++", NewLeader(2_000), 3, |all| all[0].process.kill()),
@@ -111,6 +111,12 @@ pub(super) const ALL: [Scenario; 33] = [
     ("all-disks-stall", "+++", SameLeader(3_100), 3, stall),
     ("reader-moves-while-disks-stall", "+++", SameLeader(3_100), 2, move_while_disks_stall),
     ("distant-members", "+++++", SameLeader(1_000), 8, |all| link(all, all, DISTANT)),
+    // No follower has a lease, and a request still takes only two round trips.
+    ("very-distant-leader", "-++", SameLeader(4_400), 60, |all| {
+        let slow = Link { delay: Duration::from_secs(1), ..Link::HEALTHY };
+        link(&all[..1], all, slow);
+        link(all, &all[..1], slow);
+    }),
     // Each lease has ended when it arrives. No time is promised, but requests must not wait for the repair.
     (WITH_LOCAL_SESSIONS, "+++", SameLeader(15_000), 20, |all| {
         link(all, all, Link { delay: Duration::from_secs(1), ..Link::HEALTHY })
