@@ -9,7 +9,7 @@ use std::net::IpAddr;
 /// The Certificate for these hosts. Without a body if the spec names no issuer.
 ///
 /// The key is cert-manager's default, an RSA key of 2048 bits: issuers such as Vault refuse others
-/// unless they are configured for them.
+/// unless they are configured for them. Vault's default role also requires a common name.
 pub(crate) fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> DesiredObject {
     let kind = Kind::Certificate;
     let name = kind.name(&cluster.name);
@@ -26,6 +26,7 @@ pub(crate) fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> D
                     "secretTemplate": cluster.metadata,
                     "secretName": name,
                     "issuerRef": {"name": issuer, "kind": issuer_kind, "group": group},
+                    "commonName": Kind::ClientService.name(&cluster.name),
                     "dnsNames": names,
                     "ipAddresses": addresses,
                     "usages": ["digital signature", "server auth"],

@@ -111,6 +111,7 @@ async fn an_issuer_of_cert_manager_replaces_the_operators_certificate_and_back_w
     let spec = cluster.object(CERTIFICATE)["spec"].clone();
     let issuer = json!({"name": "corp", "kind": "Issuer", "group": "cert-manager.io"});
     assert_eq!(spec["issuerRef"], issuer);
+    assert_eq!(spec["commonName"], "demo-client", "Vault's default role requires one");
     let names = spec["dnsNames"].to_string();
     assert!(names.contains("\"demo-client.default.svc.cluster.local\""), "{names}");
     assert!(!names.contains("\"member\""), "{names}");
