@@ -9,6 +9,7 @@ mod objects;
 mod pods;
 
 use crate::certificates::{CertificateFiles, CertificateUse, issue_for_user};
+use crate::clients::Clients;
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{ANNOTATION_HAND_OVER, ANNOTATION_RESTARTING, OPERATOR};
 use crate::error_text::describe;
@@ -18,7 +19,7 @@ use crate::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange, 
 use crate::objects::{Credentials, DesiredObject, Kind, ObjectVersion, Password, superuser_secret};
 use crate::observe::{Clock, Observation, api};
 use crate::plan::observed::SuperuserPassword;
-use crate::plan::restart_permit::RestartPermit;
+use crate::plan::restart_permit::{PERMIT_TTL, RestartPermit};
 use crate::plan::rollout::HAND_OVER_GRACE;
 use crate::plan::shared_nodes::{NodeWrite, NodesFailure, ObservedNodes};
 use crate::plan::{Action, CertificateChange, CredentialChange, HandOver, Plan, Reconfig, Restart};
@@ -35,6 +36,8 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
 use zk_protocol::server_list::Role;
 
 /// An action that failed.
@@ -83,6 +86,12 @@ impl ApplyError {
         matches!(source.as_ref(), kube::Error::Api(status) if status.code == 422)
     }
 
+    /// Whether the API server has asked for fewer requests (status 429).
+    fn is_throttled(&self) -> bool {
+        matches!(self, Self::Write { source, .. }
+            if matches!(source.as_ref(), kube::Error::Api(status) if status.code == 429))
+    }
+
     /// Whether the API server refused to create an object because the namespace is being deleted.
     /// Source: Kubernetes' admission plugin NamespaceLifecycle, which names the cause.
     pub fn is_namespace_terminating(&self) -> bool {
@@ -106,6 +115,8 @@ pub(crate) enum WriteOutcome {
     Written,
     /// An object changed since the decision, so the action was not carried out.
     Outdated,
+    /// The API server is overloaded, or the decision has become too old.
+    Postponed,
 }
 
 /// The results of a plan's writes.
@@ -120,11 +131,15 @@ pub(crate) struct Applied {
 #[derive(Clone)]
 pub(crate) struct Writer {
     client: Client,
+    /// The client for actions.
+    once: Client,
     reporter: Reporter,
     recorder: Recorder,
     ensemble: Arc<dyn EnsembleAdmin>,
     clock: Clock,
 }
+
+const EXPIRED: &str = "requests have taken so long that the check of the members is outdated";
 
 /// The superuser's password, which the request `what` needs.
 fn required<'a>(superuser: &'a SuperuserPassword, what: &str) -> Result<&'a Password, ApplyError> {
@@ -135,7 +150,7 @@ fn required<'a>(superuser: &'a SuperuserPassword, what: &str) -> Result<&'a Pass
 impl Writer {
     /// A writer that reports its Events as `reporter`.
     pub(crate) fn new(
-        client: Client,
+        Clients { patient: client, once }: Clients,
         reporter: Reporter,
         ensemble: Arc<dyn EnsembleAdmin>,
         clock: Clock,
@@ -143,6 +158,7 @@ impl Writer {
         Self {
             recorder: Recorder::new(client.clone(), reporter.clone()),
             client,
+            once,
             reporter,
             ensemble,
             clock,
@@ -164,9 +180,7 @@ impl Writer {
     ) -> Applied {
         let Observation { cluster, observed, tls } = observation;
         let objects = async {
-            let superuser = &observed.secrets.superuser;
-            let action =
-                self.execute(resource, &plan.facts.effective, superuser, tls, &plan.action).await;
+            let action = self.try_action(resource, observation, plan).await;
             // Afterwards, because a restart fails if its pod has changed.
             (action, self.refresh_users(&cluster.namespace, &plan.users).await)
         };
@@ -205,16 +219,41 @@ impl Writer {
         Ok(WriteOutcome::Written)
     }
 
-    /// Carries out one action, with the superuser's password. `tls` says how to connect to members.
+    /// Carries out the plan's action, and repeats no request. If the API server is overloaded, the next
+    /// pass decides again.
+    async fn try_action(
+        &self,
+        resource: &ZooKeeperCluster,
+        observation: &Observation,
+        plan: &Plan,
+    ) -> Result<WriteOutcome, ApplyError> {
+        let writer = Self { client: self.once.clone(), ..self.clone() };
+        let why = match writer.execute(resource, observation, plan).await {
+            Ok(WriteOutcome::Postponed) => EXPIRED.to_owned(),
+            Err(error) if error.is_throttled() => error.to_string(),
+            outcome => return outcome,
+        };
+
+        let ValidCluster { namespace, name, .. } = &observation.cluster.valid;
+        tracing::warn!(namespace, name, why, "postponing the next step");
+        self.record_normal_event(resource, EventReason::StepPostponed, "Reconcile", why).await;
+        Ok(WriteOutcome::Postponed)
+    }
+
     async fn execute(
         &self,
         resource: &ZooKeeperCluster,
-        cluster: &EffectiveCluster,
-        superuser: &SuperuserPassword,
-        tls: &OperatorTls,
-        action: &Action,
+        Observation { observed, tls, .. }: &Observation,
+        plan: &Plan,
     ) -> Result<WriteOutcome, ApplyError> {
-        match action {
+        let (cluster, superuser) = (&plan.facts.effective, &observed.secrets.superuser);
+        let time_left = (observed.now + PERMIT_TTL).duration_since((self.clock)());
+        match &plan.action {
+            Action::HandOver(_) | Action::Reconfig(_) | Action::Restart(_)
+                if !time_left.is_positive() =>
+            {
+                Ok(WriteOutcome::Postponed)
+            }
             Action::Nothing | Action::Paused | Action::Wait(_) => Ok(WriteOutcome::Nothing),
             Action::GenerateSuperuserPassword => {
                 // A creation never overwrites: of two operators, the first wins.
@@ -239,7 +278,9 @@ impl Writer {
             Action::Reconfig(reconfig) => {
                 self.reconfigure(resource, cluster, tls, superuser, reconfig).await
             }
-            Action::Restart(restart) => self.restart(resource, cluster, restart).await,
+            Action::Restart(restart) => {
+                self.restart(resource, cluster, restart, time_left.unsigned_abs()).await
+            }
         }
     }
 
@@ -459,14 +500,17 @@ impl Writer {
         write_outcome(deleted.map(drop)).map_err(write_error(what))
     }
 
-    /// Deletes a member's pod, so that it restarts from the newest template.
+    /// Deletes a member's pod, so that it restarts from the newest template. A request that is still under
+    /// way after `time_left` is given up.
     async fn restart(
         &self,
         resource: &ZooKeeperCluster,
         cluster: &ValidCluster,
         restart: &Restart,
+        time_left: Duration,
     ) -> Result<WriteOutcome, ApplyError> {
-        let done = self.delete_pod(resource, cluster, &restart.permit).await?;
+        let deletion = timeout(time_left, self.delete_pod(resource, cluster, &restart.permit));
+        let done = deletion.await.unwrap_or(Ok(WriteOutcome::Postponed))?;
         if done == WriteOutcome::Written {
             let Restart { permit, id, role, reason } = restart;
             let (target, because) = (permit.target(), permit.because());

@@ -30,6 +30,7 @@ pub mod members;
 pub mod observe;
 
 // The running program.
+pub mod clients;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod controller;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]

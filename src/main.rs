@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
+use zabra_operator::clients::Clients;
 use zabra_operator::controller::{self, Operator};
 use zabra_operator::lease::Election;
 use zabra_operator::members::zookeeper::EnsembleClient;
@@ -151,19 +152,18 @@ fn init_logging(run: &Run) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A client of the API server with a read timeout. Without one, a request would wait forever for an
-/// API server that has lost power.
-async fn kubernetes_client() -> Result<kube::Client, kube::Error> {
-    let mut config = kube::Config::infer().await.map_err(kube::Error::InferConfig)?;
-    config.read_timeout = Some(controller::READ_TIMEOUT);
-    config.reset_reader_on_write = true;
-    config.try_into()
+async fn kubernetes_clients() -> Result<Clients, kube::Error> {
+    Clients::new(
+        &kube::Config::infer().await.map_err(kube::Error::InferConfig)?,
+        controller::READ_TIMEOUT,
+    )
 }
 
 async fn run_operator(run: Run) -> Result<(), Failure> {
     init_logging(&run)?;
     let stop = stop_signal()?.shared();
-    let client = kubernetes_client().await.map_err(|error| Failure::Cluster(Box::new(error)))?;
+    let clients = kubernetes_clients().await.map_err(|error| Failure::Cluster(Box::new(error)))?;
+    let client = clients.patient.clone();
     let metrics = Arc::new(Metrics::default());
     let listener = health::bind(run.listen)
         .await
@@ -196,7 +196,7 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
     // Each term begins without caches, because another operator may have worked in between.
     let work = async || {
         let operator = Arc::new(Operator::new(
-            client.clone(),
+            clients.clone(),
             settings.clone(),
             Arc::new(HttpMemberReader),
             Arc::new(EnsembleClient),

@@ -221,6 +221,8 @@ named_enum! {
         RestartingMember,
         /// A member's running pod gets new resources.
         ResizingMember,
+        /// A step is left to a later pass, because the API server is overloaded.
+        StepPostponed,
         /// The leader was asked to hand over leadership.
         HandingOverLeadership,
         /// The ensemble changed its membership.

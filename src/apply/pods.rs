@@ -10,8 +10,7 @@ use crate::plan::users::UsersRefresh;
 use crate::reasons::EventReason;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, ResourceQuota};
-use k8s_openapi::api::storage::v1::StorageClass;
-use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
+use kube::api::{Api, ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -130,13 +129,17 @@ impl Writer {
         Ok(())
     }
 
+    fn untyped_pods(&self, namespace: &str) -> Api<DynamicObject> {
+        Api::namespaced_with(self.client.clone(), namespace, &ApiResource::erase::<Pod>(&()))
+    }
+
     /// Creates the claims, and the pod unless it exists.
     pub(super) async fn create_pod(
         &self,
         namespace: &str,
         next: &NextPod,
     ) -> Result<WriteOutcome, ApplyError> {
-        let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
+        let pods = self.untyped_pods(namespace);
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), namespace);
         let params = PostParams::default();
         let created = async {
@@ -170,7 +173,7 @@ impl Writer {
         namespace: &str,
         next: &NextPod,
     ) -> Result<Option<String>, kube::Error> {
-        let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
+        let pods = self.untyped_pods(namespace);
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), namespace);
         let mut refusals =
             try_join_all(next.claims.iter().map(|claim| refusal_of(&claims, claim))).await?;
@@ -184,32 +187,13 @@ impl Writer {
             refusal =
                 next.check_quotas(&refusals, &quotas.list(&ListParams::default()).await?.items);
         }
-        if next.is_restart {
-            return Ok(if refusal.is_some() {
-                refusal
-            } else {
-                self.find_missing_class(next).await
-            });
-        }
         // The pod may have been created meanwhile, and count twice.
-        if refusal.is_some() && pods.get_metadata_opt(&next.pod.name_any()).await?.is_some() {
+        if refusal.is_some()
+            && !next.is_restart
+            && pods.get_metadata_opt(&next.pod.name_any()).await?.is_some()
+        {
             return Ok(None);
         }
         Ok(refusal)
-    }
-
-    /// A message that names a StorageClass which `next` needs and which does not exist. None if all
-    /// exist.
-    ///
-    /// Kubernetes accepts a claim whose class does not exist, and never binds it. An operator that may
-    /// not read classes assumes that they exist.
-    async fn find_missing_class(&self, next: &NextPod) -> Option<String> {
-        let classes: Api<StorageClass> = Api::all(self.client.clone());
-        for name in next.classes.iter().filter(|name| crate::spec::is_object_name(name)) {
-            if let Ok(None) = classes.get_opt(name).await {
-                return Some(format!("the StorageClass {name} does not exist"));
-            }
-        }
-        None
     }
 }

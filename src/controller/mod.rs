@@ -13,6 +13,7 @@ mod watch;
 pub use watch::{READ_TIMEOUT, WatchedCluster, run};
 
 use crate::apply::{ApplyError, Writer};
+use crate::clients::Clients;
 use crate::crd::names::{ANNOTATION_OPERATOR, OPERATOR};
 use crate::crd::status::UpdateState;
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
@@ -119,7 +120,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Operator {
     /// An operator that uses `client`, and `members` to query the members.
     pub fn new(
-        client: Client,
+        clients: Clients,
         settings: OperatorSettings,
         members: Arc<dyn MemberReader>,
         ensemble: Arc<dyn EnsembleAdmin>,
@@ -127,6 +128,7 @@ impl Operator {
         instance: Option<String>,
         clock: Clock,
     ) -> Self {
+        let client = clients.patient.clone();
         let reporter = Reporter { controller: OPERATOR.to_owned(), instance };
         let reader = Reader {
             client: client.clone(),
@@ -136,7 +138,7 @@ impl Operator {
             namespaces: NamespaceCache::default(),
             clock: clock.clone(),
         };
-        let writer = Writer::new(client.clone(), reporter, ensemble, clock.clone());
+        let writer = Writer::new(clients, reporter, ensemble, clock.clone());
         let own_namespace = settings.operator_namespace.clone();
         Self {
             update_limiter: UpdateLimiter::new(

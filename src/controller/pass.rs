@@ -43,12 +43,13 @@ impl Operator {
             self.count_action(cluster, &plan.action);
         }
 
+        let is_postponed = matches!(applied.action, Ok(WriteOutcome::Postponed));
         let written = applied.action.and(applied.logins);
         let has_node_writes = !plan.shared_nodes.writes.is_empty();
         if has_node_writes {
             plan.shared_nodes.record(applied.nodes.as_ref().map(drop));
         }
-        if has_node_writes || (is_retry && written.is_ok()) {
+        if has_node_writes || (is_retry && written.is_ok() && !is_postponed) {
             let outcome = Outcome::of_plan(cluster, observed, &plan, written.is_err());
             self.report_status(resource, last, &outcome).await?;
         }
@@ -61,7 +62,9 @@ impl Operator {
             &plan,
             is_degraded,
         );
-        let delay = action_delay(&plan, is_degraded)
+        let delay = is_postponed
+            .then_some(SLOW_POLL_INTERVAL)
+            .or_else(|| action_delay(&plan, is_degraded))
             .or_else(|| users_delay(&plan, has_node_writes && applied.nodes.is_ok()))
             .or_else(|| archive_delay(observed, &plan, applied.archive.is_ok()));
         Ok(delay.unwrap_or(self.intervals().check))

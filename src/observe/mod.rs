@@ -41,17 +41,18 @@ use crate::objects::{Kind, member_of_claim};
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
 use crate::plan::life::Evidence;
 use crate::plan::observed::{CertManager, ClaimView, Observed, PodView, ReportError};
-use crate::plan::own_objects::{LiveObject, OwnObjects};
+use crate::plan::own_objects::{LiveObject, OwnObjects, PodTemplate};
 use crate::plan::ownership::{
     CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner_of_kind,
 };
+use crate::plan::restart_permit::PERMIT_TTL;
 use crate::plan::shared_nodes::ObservedNodes;
 use crate::spec::{InvalidSpec, OperatorSettings, ROLES, RequestedCluster, ServerId, ValidCluster};
 use futures::TryFutureExt;
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::ControllerRevision;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodTemplateSpec, Service};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicySpec};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::jiff::Timestamp;
@@ -185,17 +186,18 @@ pub(crate) async fn observe(
     }
 
     let revisions = read_revisions(client, cluster, &objects, &pods).await?;
-    let mut tls = operator_tls(cluster, &objects, clock());
-    let reports = read_reports(cluster, members, &pods, &tls).await;
-    tls.accept_reported(reports.values().flatten());
-    let resolved = resolve_names(cluster, members, &pods, &reports).await;
     if let Some(auth_secret) = &objects.auth_secret {
         let former = read_secrets_of_former_users(client, cluster, auth_secret).await?;
         secrets.generated.extend(former);
     }
-    let now = clock();
+    let zones = reader.zones.get(client, &pods, clock()).await;
 
-    let zones = reader.zones.get(client, &pods, now).await;
+    // The members come last, because a permit counts from their reports.
+    let mut tls = operator_tls(cluster, &objects, clock());
+    let mut reports = read_reports(cluster, members, &pods, &tls).await;
+    let mut now = clock();
+    tls.accept_reported(reports.values().flatten());
+    let resolved = resolve_names(cluster, members, &pods, &reports).await;
     let shared_nodes = if shared_nodes::are_due(cluster, status, &objects, &pods) {
         let access =
             |ip| LeaderAccess { ip, tls: tls.clone(), superuser: secrets.superuser.clone() };
@@ -204,6 +206,11 @@ pub(crate) async fn observe(
     } else {
         ObservedNodes::NotRead
     };
+    // Otherwise a slow leader could never be replaced.
+    if clock().duration_since(now) > PERMIT_TTL / 3 {
+        reports = read_reports(cluster, members, &pods, &tls).await;
+        now = clock();
+    }
 
     let evidence = Evidence {
         cluster: &requested,
@@ -251,7 +258,7 @@ async fn read_revisions(
     cluster: &ValidCluster,
     objects: &OwnObjects,
     pods: &BTreeMap<String, PodView>,
-) -> Result<BTreeMap<String, PodTemplateSpec>, ObserveError> {
+) -> Result<BTreeMap<String, PodTemplate>, ObserveError> {
     let sets = || objects.stateful_sets.values();
     let is_outdated = |pod: &&PodView| {
         sets().any(|set| set.config_hash == pod.config_hash)

@@ -12,8 +12,8 @@ use crate::objects::{
 };
 use crate::plan::membership::Membership;
 use crate::plan::own_objects::{
-    Announcement, CertificateView, LiveObject, OwnObjects, ServiceView, StatefulSetView,
-    StoredConfig,
+    Announcement, CertificateView, LiveObject, OwnObjects, PodTemplate, ServiceView,
+    StatefulSetView, StoredConfig,
 };
 use crate::plan::ownership::{ForeignOwner, foreign_owner_of_kind};
 use crate::plan::recovery::Recovery;
@@ -56,7 +56,9 @@ fn add(own: &mut OwnObjects, kind: Kind, object: LiveObject) -> Result<(), Unrea
     }
     match kind {
         Kind::StatefulSet(role) => {
-            own.stateful_sets.insert(role, stateful_set(StatefulSet::deserialize(json)?)?);
+            let template = Option::deserialize(&json["spec"]["template"])?.unwrap_or_default();
+            own.stateful_sets
+                .insert(role, stateful_set(StatefulSet::deserialize(json)?, template)?);
         }
         Kind::ConfigMap => own.config = stored_config(ConfigMap::deserialize(json)?)?,
         Kind::AuthoritySecret => own.certificates.authorities = stored::authorities(&secret()?)?,
@@ -88,9 +90,9 @@ fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a String> {
 
 fn stateful_set(
     StatefulSet { metadata, spec, status }: StatefulSet,
+    pod_template: PodTemplate,
 ) -> Result<StatefulSetView, Unreadable> {
     let (spec, status) = (spec.unwrap_or_default(), status.unwrap_or_default());
-    let pod_template = spec.template.clone();
     let pod_metadata = spec.template.metadata.unwrap_or_default();
     let mut containers = spec.template.spec.unwrap_or_default().containers.into_iter();
     let server =

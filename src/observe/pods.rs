@@ -72,6 +72,9 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
         users_version: annotation(ANNOTATION_USERS_VERSION).and_then(|text| text.parse().ok()),
         restart_requested: annotation(ANNOTATION_RESTART_POD).is_some(),
         created,
+        scheduled: condition(pod, "PodScheduled")
+            .filter(|scheduled| scheduled.status == "True")
+            .and_then(|scheduled| Some(scheduled.last_transition_time.as_ref()?.0)),
         terminating: pod.metadata.deletion_timestamp.is_some(),
         has_server_run: pod.status.iter().any(has_server_run),
         has_finished,

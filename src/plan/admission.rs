@@ -5,18 +5,20 @@
 //! old pod still counts, so quotas are computed here.
 
 use super::observed::{ClaimView, Observed};
+use super::own_objects::PodTemplate;
 use super::{Action, Facts, Plan};
 use crate::crd::names::{LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_REVISION, claim_name};
 use crate::crd::quantity::{parse_quantity, requested_size};
 use crate::crd::spec::DryRunPolicy;
 use crate::spec::{ClusterMember, group_name};
 use k8s_openapi::api::core::v1::{
-    Container, PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, PodSpec,
-    ResourceQuota, ResourceRequirements, Volume,
+    Container, PersistentVolumeClaim, Pod, PodSpec, ResourceQuota, ResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
+use kube::core::{DynamicObject, TypeMeta};
+use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Thousandths of resources, by their names in a ResourceQuota.
@@ -26,13 +28,13 @@ pub(crate) type Usage = BTreeMap<String, i128>;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct NextPod {
     /// The pod.
-    pub pod: Pod,
+    pub pod: DynamicObject,
     /// The claims that are missing or replaced.
     pub claims: Vec<PersistentVolumeClaim>,
-    /// The classes of the claims that need a new volume.
-    pub classes: Vec<String>,
     /// Whether a pod of this name exists.
     pub is_restart: bool,
+    /// What the pod counts towards quotas.
+    usage: Usage,
     /// What is deleted before.
     freed: Usage,
     /// Whether quotas with a scope select the old and the new pod alike.
@@ -108,10 +110,10 @@ fn next_pod(
 ) -> Option<NextPod> {
     let (cluster, name) = (&facts.effective, &member.pod);
     let set = observed.objects.stateful_sets.get(&member.role)?;
-    let template = set.pod_template.clone();
-    let (mut metadata, mut spec) = (template.metadata?, template.spec?);
-    (metadata.name, spec.hostname) = (Some(name.clone()), Some(name.clone()));
-    spec.subdomain = Some(cluster.headless_service());
+    let PodTemplate { mut metadata, mut spec } = set.pod_template.clone();
+    let known = set.pod_template.known_spec();
+    let mut volumes = spec["volumes"].as_array().cloned().unwrap_or_default();
+    metadata.name = Some(name.clone());
     let labels = metadata.labels.get_or_insert_default();
     labels.insert(LABEL_POD_NAME.to_owned(), name.clone());
     labels.insert(LABEL_POD_INDEX.to_owned(), member.ordinal.to_string());
@@ -135,34 +137,37 @@ fn next_pod(
         }
     }
 
-    let (mut claims, mut classes) = (Vec::new(), Vec::new());
+    let mut claims = Vec::new();
     for template in &set.claim_templates {
         let volume = template.name_any();
         let claim_name = claim_name(&volume, name);
-        let kept = if is_replaced { None } else { observed.claims.get(&claim_name) };
-        if kept.is_none() {
+        if is_replaced || !observed.claims.contains_key(&claim_name) {
             let mut claim = template.clone();
             claim.metadata.name = Some(claim_name.clone());
             claims.push(claim);
         }
-        if kept.is_none_or(ClaimView::was_never_bound) {
-            classes.extend(template.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()));
-        }
-        let source = PersistentVolumeClaimVolumeSource { claim_name, read_only: None };
-        let volumes = spec.volumes.get_or_insert_default();
-        volumes.retain(|other| other.name != volume);
-        volumes.push(Volume {
-            name: volume,
-            persistent_volume_claim: Some(source),
-            ..Volume::default()
-        });
+        volumes.retain(|other| other["name"] != volume);
+        volumes.push(json!({"name": volume, "persistentVolumeClaim": {"claimName": claim_name}}));
     }
+    spec["volumes"] = volumes.into();
+    (spec["hostname"], spec["subdomain"]) = (json!(name), json!(cluster.headless_service()));
 
     // Admission gives a pod without a class the default one.
-    let class = &spec.priority_class_name;
+    let class = &known.priority_class_name;
     let keeps_scope = old.is_some_and(|old| class.is_none() || old.priority_class == *class);
-    let pod = Pod { metadata, spec: Some(spec), status: None };
-    Some(NextPod { pod, claims, classes, is_restart: old.is_some(), freed, keeps_scope })
+    let pod = DynamicObject {
+        types: Some(TypeMeta::resource::<Pod>()),
+        metadata,
+        data: json!({"spec": spec}),
+    };
+    Some(NextPod {
+        pod,
+        claims,
+        is_restart: old.is_some(),
+        usage: pod_usage(&known),
+        freed,
+        keeps_scope,
+    })
 }
 
 /// The name of the quota and the requested amounts in a refusal. None if no quota is exceeded.
@@ -184,7 +189,7 @@ impl NextPod {
         refusals: &[String],
         quotas: &[ResourceQuota],
     ) -> Option<String> {
-        let mut needed = self.pod.spec.as_ref().map(pod_usage).unwrap_or_default();
+        let mut needed = self.usage.clone();
         for claim in &self.claims {
             let class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref());
             add(&mut needed, claim_usage(requested_size(claim), class));

@@ -97,8 +97,7 @@ impl Facts {
     /// The claims that differ from the spec, and are neither expanded nor replaced.
     pub(crate) fn kept_claims(&self) -> impl Iterator<Item = &storage::DifferingClaim> {
         self.differing_claims.iter().filter(|claim| {
-            claim.difference != storage::Difference::Expandable
-                && !self.replaced.contains(&claim.member.pod)
+            !claim.difference.is_resizable() && !self.replaced.contains(&claim.member.pod)
         })
     }
 }

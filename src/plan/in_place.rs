@@ -9,7 +9,7 @@
 
 use super::memory::{memory_limit_bytes, shortfall};
 use super::observed::{ContainerView, Observed, PodView, ResizeMark};
-use super::own_objects::StatefulSetView;
+use super::own_objects::{PodTemplate, StatefulSetView};
 use super::questions::Answers;
 use super::{Facts, RestartReason, Waiting, is_ready};
 use crate::crd::effects::{is_guaranteed, needs_new_pod};
@@ -90,13 +90,14 @@ impl PodUpdate {
         };
         let templates = [old, &set.pod_template];
 
-        let [(old_spec, old_resources), (new_spec, new_resources)] =
-            templates.map(|template| split_resources(template.spec.clone().unwrap_or_default()));
+        let [old_spec, new_spec] = templates.map(|template| without_amounts(template.spec.clone()));
         if old_spec != new_spec {
             return Err(RestartReason::TemplateChanged);
         }
 
-        let [old, new] = templates.map(|template| template.metadata.clone().unwrap_or_default());
+        let [old_spec, new_spec] = templates.map(PodTemplate::known_spec);
+        let [old_resources, new_resources] = [&old_spec, &new_spec].map(server_amounts);
+        let [old, new] = templates.map(|template| template.metadata.clone());
         let mut labels = difference(old.labels, new.labels);
         let mut annotations = difference(old.annotations, new.annotations);
         let mut keys = labels.keys().chain(annotations.keys());
@@ -284,26 +285,30 @@ pub(super) fn is_resizing(observed: &Observed, facts: &Facts) -> bool {
     pods.any(|pod| pod.resize.mark.is_some())
 }
 
-/// Takes the amounts of the operator's containers out of a spec, and returns the server's. `init` has
-/// ended, and Kubernetes can't resize it.
-fn split_resources(mut spec: PodSpec) -> (PodSpec, ResourceRequirements) {
-    let mut server = ResourceRequirements::default();
-    for container in spec.init_containers.iter_mut().flatten().chain(&mut spec.containers) {
-        let resources = container.resources.get_or_insert_default();
-        match container.name.as_str() {
-            SERVER_CONTAINER => {
-                (server.requests, server.limits) =
-                    (resources.requests.take(), resources.limits.take())
+/// A pod's spec without the requests and limits of the operator's containers. `init` has ended, and
+/// Kubernetes can't resize it.
+fn without_amounts(mut spec: Value) -> Value {
+    for (list, name) in [("initContainers", INIT_CONTAINER), ("containers", SERVER_CONTAINER)] {
+        let containers = spec.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
+        for container in containers.filter(|container| container["name"] == name) {
+            for key in ["requests", "limits"] {
+                container["resources"][key] = Value::Null;
             }
-            INIT_CONTAINER => (resources.requests, resources.limits) = (None, None),
-            _ => {}
         }
     }
+    spec
+}
+
+/// The requests and limits of the server's container.
+fn server_amounts(spec: &PodSpec) -> ResourceRequirements {
+    let server = spec.containers.iter().find(|container| container.name == SERVER_CONTAINER);
+    let resources = server.and_then(|server| server.resources.clone()).unwrap_or_default();
+    let mut server = ResourceRequirements { claims: None, ..resources };
     // In a new pod, a limit without a request is also the request.
     for (name, limit) in server.limits.iter().flatten() {
         server.requests.get_or_insert_default().entry(name.clone()).or_insert(limit.clone());
     }
-    (spec, server)
+    server
 }
 
 /// Whether a container has the label or annotation in a variable, which is set only at its start.

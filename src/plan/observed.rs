@@ -6,7 +6,7 @@ use super::admission::Usage;
 use super::adoption::ObservedAdoption;
 use super::life::Life;
 use super::membership::Membership;
-use super::own_objects::OwnObjects;
+use super::own_objects::{OwnObjects, PodTemplate};
 use super::ownership::ForeignOwner;
 use super::shared_nodes::ObservedNodes;
 use super::shared_users::SharedUsers;
@@ -18,7 +18,7 @@ use crate::objects::{Kind, Password};
 use crate::reasons::Reason;
 use crate::sealing::SealingKey;
 use crate::spec::{ClusterMember, Keytab, ServerId, VOLUMES, ValidCluster};
-use k8s_openapi::api::core::v1::{PodTemplateSpec, ResourceRequirements, Secret};
+use k8s_openapi::api::core::v1::{ResourceRequirements, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::Selector;
@@ -52,7 +52,7 @@ pub(crate) struct Observed {
     /// The members' names that pods of another controller hold, such as those of a deleted cluster.
     pub foreign_pods: BTreeSet<String>,
     /// The templates of outdated pods, by the names of their ControllerRevisions.
-    pub revisions: BTreeMap<String, PodTemplateSpec>,
+    pub revisions: BTreeMap<String, PodTemplate>,
     /// The cluster's volume claims, by name.
     pub claims: BTreeMap<String, ClaimView>,
     /// Claims that have the name of one of the cluster's claims and belong to somebody else.
@@ -338,6 +338,8 @@ pub(crate) struct PodView {
     pub restart_requested: bool,
     /// metadata.creationTimestamp.
     pub created: Timestamp,
+    /// When the pod got its node.
+    pub scheduled: Option<Timestamp>,
     /// Whether the pod is being deleted.
     pub terminating: bool,
     /// Whether the server's container has ever started in this pod.

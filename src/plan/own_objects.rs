@@ -7,8 +7,11 @@ use super::membership::Membership;
 use super::recovery::Recovery;
 use crate::certificates::CertificateFiles;
 use crate::objects::{Kind, ObjectVersion, RenderedConfig};
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodTemplateSpec, Secret};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodSpec, Secret};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
+use serde::Deserialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use zk_admin_api::member::ProtectionLevel;
 use zk_protocol::server_list::Role;
@@ -82,7 +85,7 @@ pub(crate) struct StatefulSetView {
     /// Whether the readiness probe is the operator's. One from an override may pass without a quorum.
     pub has_operator_probe: bool,
     /// The template of the pods.
-    pub pod_template: PodTemplateSpec,
+    pub pod_template: PodTemplate,
     /// The templates of the volume claims.
     pub claim_templates: Vec<PersistentVolumeClaim>,
     /// Whether its pods were stopped because they could not form their first quorum.
@@ -161,4 +164,20 @@ pub(crate) struct CertificateView {
     pub changed: Option<Timestamp>,
     /// What cert-manager reports, preferably about a failure.
     pub message: Option<String>,
+}
+
+/// A pod template as Kubernetes has stored it.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq)]
+#[serde(default)]
+pub(crate) struct PodTemplate {
+    pub metadata: ObjectMeta,
+    /// It may have fields that are newer than [`PodSpec`], so only this form is compared or sent.
+    pub spec: Value,
+}
+
+impl PodTemplate {
+    /// The fields of the spec that the operator knows.
+    pub(crate) fn known_spec(&self) -> PodSpec {
+        PodSpec::deserialize(&self.spec).unwrap_or_default()
+    }
 }

@@ -15,14 +15,19 @@ use super::storage::can_lose_volumes;
 use crate::crd::names::is_log_volume;
 use crate::reasons::Predicate;
 use crate::spec::{ClusterMember, ServerId, ValidCluster};
+use k8s_openapi::jiff::SignedDuration;
 use zk_protocol::server_list::Role;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.
 const UNSCHEDULABLE: &str = "Unschedulable";
 
+/// For how long after an observation its quorum counts as checked.
+pub(crate) const PERMIT_TTL: SignedDuration = SignedDuration::from_secs(10);
+const _: () = assert!(PERMIT_TTL.as_secs() < ANNOUNCEMENT_TTL.as_secs());
+
 const REPLACED: &str = "it differs from the spec, and storage.mismatchPolicy is Replace";
 
-/// Proof that one pod may be deleted, as long as it has not changed since it was observed.
+/// Proof that one pod may be deleted within [`PERMIT_TTL`], as long as it has not changed since it was observed.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RestartPermit {
     target: Target,

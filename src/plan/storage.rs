@@ -27,6 +27,8 @@ pub(crate) const VOTERS_TO_REPLACE_MIN: usize = 3;
 pub(crate) enum Difference {
     /// It is too small, and its class may allow expansion.
     Expandable,
+    /// It asks for too much, and its volume is still too small.
+    Overshot,
     /// It is too small, and its class does not allow expansion.
     NotExpandable,
     /// It is too large.
@@ -35,6 +37,13 @@ pub(crate) enum Difference {
     Class,
     /// The spec has no such volume.
     Unwanted,
+}
+
+impl Difference {
+    /// Whether a change of the claim's size can end it.
+    pub(crate) fn is_resizable(self) -> bool {
+        matches!(self, Self::Expandable | Self::Overshot)
+    }
 }
 
 /// A bound claim that differs from the spec.
@@ -91,9 +100,16 @@ fn difference(claim: &ClaimView, wanted: Option<&ValidVolume>) -> Option<Differe
     if has_other_class && !is_as_requested {
         return Some(Difference::Class);
     }
-    match parse_quantity(claim.requested.as_ref()?)?.cmp(&parse_quantity(&wanted.size)?) {
+    let size = parse_quantity(&wanted.size)?;
+    // Kubernetes lets a claim ask for less than before, as long as that is more than its volume has.
+    // Source: "Recovering from Failure when Expanding Volumes" in its documentation.
+    let has_less = claim.capacity.as_deref().and_then(parse_quantity).is_some_and(|has| has < size);
+    match parse_quantity(claim.requested.as_ref()?)?.cmp(&size) {
         Ordering::Less if claim.expandable == Some(false) => Some(Difference::NotExpandable),
         Ordering::Less => Some(Difference::Expandable),
+        Ordering::Greater if !is_as_requested && has_less && claim.expandable != Some(false) => {
+            Some(Difference::Overshot)
+        }
         Ordering::Greater if !is_as_requested => Some(Difference::Larger),
         Ordering::Greater | Ordering::Equal => None,
     }
@@ -198,12 +214,12 @@ pub(super) fn kept_log_volume(
 pub(super) fn expansions(differing: &[DifferingClaim], replaced: &[String]) -> Vec<ClaimChange> {
     let expansion = |DifferingClaim { member, claim, wanted, difference }: &DifferingClaim| {
         let is_kept = !claim.terminating && !replaced.contains(&member.pod);
-        if *difference != Difference::Expandable || !is_kept {
+        if !difference.is_resizable() || !is_kept {
             return None;
         }
 
         let wanted = wanted.as_ref()?;
-        let (from, to) = (claim.requested.clone()?, wanted.size.clone());
+        let (from, to) = (claim.capacity.clone().or(claim.requested.clone())?, wanted.size.clone());
         let action = ClaimAction::Expand { from, to, request: request_text(wanted) };
         Some(ClaimChange::new(claim, action))
     };
@@ -278,7 +294,7 @@ pub(crate) fn pending_expansions(
         (parse_quantity(capacity)? < parse_quantity(requested)?).then(|| PendingExpansion {
             message: format!(
                 "{name} has not grown from {capacity} to {requested}: `kubectl describe pvc {name}` \
-                 shows why"
+                 shows why. To ask for less, set any size above {capacity}"
             ),
             is_late,
         })

@@ -503,7 +503,7 @@ fn evaluate_conditions(
 ) -> Vec<ConditionState> {
     let (serving, wanted) = count_serving(cluster, observed, &plan.facts);
     let degraded = worst_problem(cluster, observed, plan);
-    let progress = match &plan.action {
+    let mut progress = match &plan.action {
         Action::Wait(Waiting::Members(pods)) if observed.life == Life::Restoring => {
             let pods = pods.join(", ");
             Reason::Restoring.with(format!(
@@ -512,6 +512,14 @@ fn evaluate_conditions(
         }
         _ => progress(plan),
     };
+    let waits = |member: &&ClusterMember| {
+        observed.pods.get(&member.pod).is_some_and(|pod| problems::may_get_scheduled(observed, pod))
+    };
+    if let Some(member) = plan.facts.roster.members.iter().find(waits)
+        && let Some(cause) = problems::describe_cause(observed, &plan.facts, member)
+    {
+        progress.message += &format!(". {cause}");
+    }
 
     let is_progressing =
         !matches!(plan.action, Action::Nothing | Action::Paused | Action::Wait(Waiting::Person));

@@ -8,7 +8,7 @@ use crate::crd::spec::VolumeMismatchPolicy;
 use crate::objects::Kind;
 use crate::plan::addresses::{domain_of, renamed_members, reported_membership};
 use crate::plan::life::Life;
-use crate::plan::observed::{ContainerView, Observed, ReportError, RestoreView};
+use crate::plan::observed::{ContainerView, Observed, PodView, ReportError, RestoreView};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner};
 use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
 use crate::plan::recovery::{Loss, has_archive};
@@ -21,7 +21,9 @@ use zk_protocol::server_list::Role;
 
 /// How long a member may take to serve before that is reported.
 const SERVE_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
-/// How long a pod may wait for a node or a volume before that is reported.
+/// How long a pod may wait for a node before that is reported. An autoscaler needs minutes for a new one.
+const NODE_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+/// How long a pod may wait for its creation or for a volume before that is reported.
 const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 /// How long a ready member may be unreachable before that is reported. A node that died looks the
 /// same until Kubernetes notices.
@@ -435,19 +437,26 @@ fn member_cannot_run(
             return is_undisturbed_and_unready(observed)
                 .then_some(Reason::MemberCannotRun.with(message));
         };
-        let ContainerView::Stuck { reason, .. } = &pod.container else {
-            return None;
-        };
         // The containers of a deleted pod stop before the pod is removed. That is normal.
-        if pod.terminating {
-            return None;
-        }
-        let awaits_node = ["Unschedulable", "SchedulingGated", "SchedulerError"].contains(&reason.as_str());
-        if awaits_node && observed.now.duration_since(pod.created) < SCHEDULING_TIMEOUT {
+        if pod.terminating || !matches!(pod.container, ContainerView::Stuck { .. }) || may_get_scheduled(observed, pod) {
             return None;
         }
         Some(Reason::MemberCannotRun.with(describe_cause(observed, facts, member)?))
     })
+}
+
+/// Whether the pod has no node, and has not waited for longer than a node or a volume usually takes.
+pub(super) fn may_get_scheduled(observed: &Observed, pod: &PodView) -> bool {
+    let ContainerView::Stuck { reason, message } = &pod.container else {
+        return false;
+    };
+    // Source: the messages of the scheduler's plugin VolumeBinding.
+    let lacks_volume = ["PersistentVolumeClaim", "persistent volumes", "storageclass"]
+        .iter()
+        .any(|word| message.contains(word));
+    let patience = if lacks_volume { SCHEDULING_TIMEOUT } else { NODE_TIMEOUT };
+    ["Unschedulable", "SchedulingGated", "SchedulerError"].contains(&reason.as_str())
+        && observed.now.duration_since(pod.created) < patience
 }
 
 /// A member's last start has failed. This reports a crash loop between the kubelet's back-offs.
@@ -670,10 +679,10 @@ fn one_member_unreachable(observed: &Observed, facts: &Facts) -> Option<Explanat
     is_undisturbed_and_unready(observed).then_some(Reason::MembersUnreachable.with(message))
 }
 
-/// A member has been unready for longer than [`SERVE_TIMEOUT`], not counting the time of a restore.
+/// A member has been unready for longer than [`SERVE_TIMEOUT`], not counting a wait for a node or a restore.
 fn member_does_not_serve(observed: &Observed, facts: &Facts) -> Option<Explanation> {
     facts.roster.members.iter().find_map(|member| {
-        let pod = observed.pods.get(&member.pod)?;
+        let pod = observed.pods.get(&member.pod).filter(|pod| !may_get_scheduled(observed, pod))?;
         let since = pod.unready_since?;
         // If a sidecar is unready, too, Kubernetes does not report since when the server has been.
         // The best estimate is the time at which the cluster stopped being Ready.
@@ -685,7 +694,7 @@ fn member_does_not_serve(observed: &Observed, facts: &Facts) -> Option<Explanati
         let since = match &pod.restore {
             Some(RestoreView::Running) if observed.life == Life::Restoring => observed.now,
             Some(RestoreView::Finished(Some(end), _)) if observed.life == Life::Restoring => *end,
-            _ => since,
+            _ => since.max(pod.scheduled.unwrap_or(since)),
         };
         if observed.now.duration_since(since) <= SERVE_TIMEOUT {
             return None;

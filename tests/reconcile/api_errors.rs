@@ -2,8 +2,12 @@
 
 use crate::reconcile::fake_api::pod_path;
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, new_operator, size};
+use http::Method;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use zabra_operator::clients::Clients;
 use zabra_operator::metrics::Metrics;
 
 #[tokio::test]
@@ -105,4 +109,79 @@ async fn a_slow_operator_does_not_blame_kubernetes_for_pods_that_it_has_not_aske
     let mut cluster = TestCluster::new(size(3, 1));
     cluster.settle_ready().await;
     assert_eq!(cluster.events("MemberCannotRun"), [""; 0]);
+}
+
+/// A cluster whose next pass deletes demo-1.
+async fn before_a_restart() -> TestCluster {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.set("restartedAt", json!("now"));
+    loop {
+        let next = cluster.fork();
+        next.run(1).await;
+        if !next.restarts().is_empty() {
+            return cluster;
+        }
+        cluster.run(1).await;
+    }
+}
+
+fn deletions(cluster: &TestCluster) -> usize {
+    cluster.state().writes.iter().filter(|write| write.starts_with("delete ")).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_throttled_deletion_is_repeated_only_after_a_new_check_of_the_quorum() {
+    let mut cluster = before_a_restart().await;
+    cluster.state().throttled_deletions = 3;
+    cluster.run(1).await;
+    assert_eq!(cluster.state().throttled_deletions, 2);
+    assert!(!cluster.is_true("Degraded"));
+    assert!(cluster.events("StepPostponed")[0].contains("delete pod default/demo-1"));
+
+    cluster.state().unreachable.insert(1);
+    cluster.run(5).await;
+    assert_eq!(deletions(&cluster), 0);
+    cluster.state().unreachable.clear();
+    cluster.settle_ready().await;
+    cluster.assert_restarts(3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_permit_expires_while_the_api_server_is_slow() {
+    let before = before_a_restart().await;
+    for (method, path) in
+        [(Method::POST, "/pods"), (Method::PATCH, "/statefulsets/demo"), (Method::DELETE, "")]
+    {
+        for (seconds, expected) in [(9, 1), (11, 0)] {
+            let cluster = before.fork();
+            cluster.state().slow_requests =
+                Some((method.clone(), path, Duration::from_secs(seconds)));
+            cluster.run(1).await;
+            assert_eq!(deletions(&cluster), expected, "{method} {path} takes {seconds} s");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_the_patient_client_repeats_a_throttled_request() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let clients =
+        Clients::new(&kube::Config::new(url.parse().unwrap()), Duration::from_secs(60)).unwrap();
+    tokio::spawn(async move {
+        for status in [429, 429, 200] {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            let response =
+                format!("HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+            stream.write_all(response.as_bytes()).await.unwrap();
+        }
+    });
+
+    let request = || http::Request::get("/").body(Vec::new()).unwrap();
+    assert!(clients.once.request_text(request()).await.is_err());
+    clients.patient.request_text(request()).await.unwrap();
 }

@@ -135,3 +135,33 @@ async fn an_object_that_kubernetes_finds_invalid_stalls_the_cluster_until_the_sp
     cluster.settle_ready().await;
     assert_eq!(cluster.stalled(), None);
 }
+
+#[tokio::test]
+async fn a_pod_that_waits_for_a_new_node_is_progressing_for_ten_minutes() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    let created = cluster.state().now;
+    let reason_after = async |minutes, scheduled: Value| {
+        cluster.edit_object(&pod_path(0), |pod| {
+            pod["metadata"]["creationTimestamp"] = json!(created.to_string());
+            pod["status"] = json!({"phase": "Pending", "conditions": [scheduled]});
+        });
+        cluster.touch();
+        cluster.state().now = created + SignedDuration::from_mins(minutes);
+        // Without the controllers, because they would schedule the pod.
+        cluster.reconcile().await.unwrap();
+        cluster.condition("Degraded").reason
+    };
+
+    let unscheduled = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+        "message": "0/2 nodes are available: 2 Insufficient memory."});
+    for minutes in [0, 2, 9] {
+        assert_eq!(reason_after(minutes, unscheduled.clone()).await, "AsExpected");
+        assert!(cluster.condition("Progressing").message.ends_with("2 Insufficient memory"));
+    }
+    assert_eq!(reason_after(11, unscheduled).await, "MemberCannotRun");
+
+    let at = (created + SignedDuration::from_mins(12)).to_string();
+    let scheduled = json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": at});
+    assert_eq!(reason_after(16, scheduled.clone()).await, "AsExpected");
+    assert_eq!(reason_after(18, scheduled).await, "MemberNotServing");
+}

@@ -238,3 +238,17 @@ async fn the_plugin_predicts_which_changes_restart_members() {
         assert_eq!(predicts_restart(&ready, &cluster), !cluster.restarts().is_empty(), "{patch}");
     }
 }
+
+#[tokio::test]
+async fn a_field_that_is_newer_than_the_operator_reaches_the_dry_run_and_the_pods() {
+    let mut cluster = TestCluster::ready(json!({"replicas": 3})).await;
+    cluster.state().admission = Some(|_, object| {
+        let lacks_field = object["kind"] == "Pod" && object["spec"]["fieldOfTomorrow"].is_null();
+        lacks_field.then(|| "fieldOfTomorrow is required".to_owned())
+    });
+    cluster.set("pod", json!({"overrides": {"spec": {"fieldOfTomorrow": "x"}}}));
+    cluster.settle_ready().await;
+    for index in 0..3 {
+        assert_eq!(cluster.object(&pod_path(index))["spec"]["fieldOfTomorrow"], "x");
+    }
+}

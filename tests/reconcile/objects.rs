@@ -128,7 +128,7 @@ async fn on_openshift_the_pods_comply_with_its_default_constraints() {
     for (group, expected) in [("apps", false), ("security.openshift.io", true)] {
         let groups = json!({"groups": [{"name": group, "versions": []}]});
         cluster.state().insert("/apis", groups);
-        cluster.settings.assigns_user_ids = assigns_user_ids(&cluster.api.client()).await;
+        cluster.settings.assigns_user_ids = assigns_user_ids(&cluster.api.clients().patient).await;
         assert_eq!(cluster.settings.assigns_user_ids, expected);
     }
     cluster.replace_operator();

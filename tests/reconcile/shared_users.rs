@@ -644,3 +644,13 @@ async fn an_unusable_password_is_reported_and_not_replaced() {
     let delay = cluster.operator.reconcile_user(&resource).await.expect("a pass");
     assert!(delay.as_secs() <= 30, "{delay:?}");
 }
+
+#[tokio::test]
+async fn members_restart_although_reading_the_znodes_takes_longer_than_a_permit_lasts() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    cluster.state().znode_read_time = std::time::Duration::from_secs(10);
+    cluster.set("restartedAt", json!("now"));
+    cluster.settle_ready().await;
+    assert_eq!(cluster.events("StepPostponed"), [""; 0]);
+}

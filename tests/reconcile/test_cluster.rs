@@ -37,7 +37,7 @@ pub(crate) fn new_operator(
 ) -> Operator {
     let clock = api.clone();
     Operator::new(
-        api.client(),
+        api.clients(),
         settings,
         Arc::new(api.clone()),
         Arc::new(api.clone()),

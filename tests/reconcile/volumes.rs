@@ -77,6 +77,34 @@ async fn a_volume_that_stays_smaller_than_its_claim_causes_a_warning() {
 }
 
 #[tokio::test]
+async fn a_size_that_the_volumes_have_not_reached_can_be_corrected() {
+    let mut mistyped = TestCluster::ready(with_size("10Gi")).await;
+    mistyped.set_spec(with_size("200Ti"));
+    mistyped.settle_ready().await;
+    for (index, size) in [(0, "10Gi"), (1, "10Gi"), (2, "200Ti")] {
+        mistyped.edit_object(&claim_path(index), |claim| {
+            claim["status"]["capacity"] = json!({"storage": size})
+        });
+    }
+
+    let mut replaced = mistyped.fork();
+    replaced.set("storage", json!({"data": {"size": "20Gi"}, "mismatchPolicy": "Replace"}));
+    replaced.settle_ready().await;
+    replaced.assert_restarts(3);
+
+    for (size, expected) in [("20Gi", ["20Gi", "20Gi", "200Ti"]), ("10Gi", ["200Ti"; 3])] {
+        let mut cluster = mistyped.fork();
+        cluster.set_spec(with_size(size));
+        cluster.settle_ready().await;
+        let requested = |index| {
+            cluster.object(&claim_path(index))["spec"]["resources"]["requests"]["storage"].take()
+        };
+        assert_eq!([0, 1, 2].map(requested), expected);
+        cluster.assert_restarts(0);
+    }
+}
+
+#[tokio::test]
 async fn volumes_survive_a_statefulset_that_is_deleted_or_scaled_by_hand() {
     for retention in ["Retain", "Delete"] {
         let mut cluster = TestCluster::ready(with_retention(3, retention)).await;
@@ -220,11 +248,6 @@ fn of_class(class: &str, policy: &str) -> Value {
     json!({"data": {"size": "1Gi", "storageClassName": class}, "mismatchPolicy": policy})
 }
 
-fn add_class(cluster: &TestCluster, name: &str) {
-    let class = json!({"metadata": {"name": name}, "provisioner": "none"});
-    cluster.state().insert(&format!("/apis/storage.k8s.io/v1/storageclasses/{name}"), class);
-}
-
 fn classes(cluster: &TestCluster) -> Vec<Value> {
     let class = |index| cluster.object(&claim_path(index))["spec"]["storageClassName"].take();
     cluster.pod_indexes().into_iter().map(class).collect()
@@ -271,17 +294,27 @@ async fn an_unbound_claim_that_waits_for_existing_data_is_never_replaced() {
 }
 
 #[tokio::test]
-async fn an_ensemble_moves_to_an_existing_class_only_on_request_and_one_member_at_a_time() {
+async fn an_ensemble_moves_to_another_class_only_on_request_and_one_member_at_a_time() {
     let mut cluster = TestCluster::ready(size(3, 1)).await;
     cluster.set("storage", of_class("fast", "Keep"));
     cluster.settle_ready().await;
     let warning = cluster.warning("VolumesDiffer").unwrap();
     assert!(warning.contains("10Gi of class standard instead of 1Gi of class fast"), "{warning}");
+
+    let mut mistyped = cluster.fork();
+    mistyped.set("storage", of_class("misspelt", "Replace"));
+    mistyped.run(30).await;
+    assert!(mistyped.assert_degraded("MemberCannotRun").contains("the class misspelt"));
+    assert_eq!(
+        classes(&mistyped)[..3].iter().filter(|class| *class == "misspelt").count(),
+        1,
+        "voters"
+    );
+    mistyped.set("storage", of_class("standard", "Replace"));
+    mistyped.settle_ready().await;
+
+    // Like a class of static volumes, it has no StorageClass object.
     cluster.set("storage", of_class("fast", "Replace"));
-    cluster.run(5).await;
-    assert!(cluster.assert_degraded("PodRefused").contains("StorageClass fast does not exist"));
-    assert_eq!(classes(&cluster), ["standard"; 4]);
-    add_class(&cluster, "fast");
     // The fake API panics if a majority of the voters is without its data.
     while !cluster.run_once().await {
         assert!(!cluster.is_true("Degraded"), "{:?}", cluster.condition("Degraded"));
@@ -294,7 +327,6 @@ async fn an_ensemble_moves_to_an_existing_class_only_on_request_and_one_member_a
 #[tokio::test]
 async fn volumes_are_not_replaced_with_fewer_than_three_voters_or_while_one_is_down() {
     let mut cluster = TestCluster::ready(size(2, 0)).await;
-    add_class(&cluster, "fast");
     cluster.set("storage", of_class("fast", "Replace"));
     cluster.set("restartedAt", json!("now"));
     cluster.settle().await;

@@ -388,7 +388,7 @@ impl State {
         pod["status"] = self.pod_status(ordinal, &pod, is_ready);
         if is_unbound {
             pod["status"] = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled",
-                "status": "False", "reason": "Unschedulable", "message": "pod has unbound claims"}]});
+                "status": "False", "reason": "Unschedulable", "message": "pod has unbound immediate PersistentVolumeClaims"}]});
         }
         self.insert(&path, pod);
     }
@@ -928,7 +928,9 @@ impl EnsembleAdmin for FakeApi {
         _: &'a [UserNodes],
         _: &'a BTreeSet<String>,
     ) -> BoxFuture<'a, Result<Znodes, EnsembleError>> {
-        std::future::ready(Ok(self.state().read_nodes())).boxed()
+        let mut state = self.state();
+        state.now = state.now + state.znode_read_time;
+        std::future::ready(Ok(state.read_nodes())).boxed()
     }
 
     fn write_nodes<'a>(

@@ -21,6 +21,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, advance, sleep};
+use zabra_operator::clients::Clients;
 use zabra_operator::controller::Operator;
 use zabra_operator::crd::names::LABEL_CLUSTER;
 use zabra_operator::members::tls::OperatorTls;
@@ -273,8 +274,9 @@ impl Fleet {
     pub(crate) fn new_operator(&self) -> Operator {
         let (api, clock) = (self.clone(), self.clone());
         let service = tower::service_fn(move |request| api.clone().respond(request));
+        let client = Client::new(service, "default");
         Operator::new(
-            Client::new(service, "default"),
+            Clients { patient: client.clone(), once: client },
             self.with(|server| server.cluster(0).settings.clone()),
             Arc::new(self.clone()),
             Arc::new(self.clone()),

@@ -18,9 +18,13 @@ use http_body_util::BodyExt;
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use kube::client::Body;
+use kube::client::retry::RetryPolicy;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tower::retry::Retry;
+use zabra_operator::clients::Clients;
 use zabra_operator::plan::Write;
 use zabra_operator::plan::shared_nodes::Znodes;
 use zk_admin_api::member::ClientsReport;
@@ -88,6 +92,8 @@ pub(crate) struct State {
     pub(crate) disks: BTreeMap<u8, Value>,
     /// The znodes of a shared ensemble.
     pub(crate) znodes: Znodes,
+    /// How long reading them takes.
+    pub(crate) znode_read_time: Duration,
     /// Whether the ensemble refuses to change them.
     pub(crate) refuses_znode_writes: bool,
     /// What the running pass of the cluster may write. It is empty until the pass has its plan.
@@ -130,6 +136,10 @@ pub(crate) struct State {
     pub(crate) has_no_cert_manager: bool,
     /// Whether the CRD is of a release without `status.undoFrom`.
     pub(crate) has_older_crd: bool,
+    /// This many deletions are answered with the status 429.
+    pub(crate) throttled_deletions: usize,
+    /// Requests with this method and this end of the path wait in the API server's queue for so long.
+    pub(crate) slow_requests: Option<(Method, &'static str, Duration)>,
     /// Whether pods cannot be listed.
     pub(crate) hides_pods: bool,
     /// Whether pods cannot be patched.
@@ -231,6 +241,10 @@ impl State {
         }
         if !self.accepts_request(is_write) {
             return failure(StatusCode::INTERNAL_SERVER_ERROR);
+        }
+        if *method == Method::DELETE && self.throttled_deletions > 0 {
+            self.throttled_deletions -= 1;
+            return failure(StatusCode::TOO_MANY_REQUESTS);
         }
         self.reads += usize::from(!is_write);
         if self.has_no_cert_manager && path.starts_with("/apis/cert-manager.io/") {
@@ -580,12 +594,20 @@ impl FakeApi {
         self.0.try_lock().expect("the state is not locked")
     }
 
-    pub(crate) fn client(&self) -> Client {
+    /// Clients with the layers that `Clients::new` gives them.
+    pub(crate) fn clients(&self) -> Clients {
         let api = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let api = api.clone();
             async move {
                 let (parts, body) = request.into_parts();
+                let slow = api.state().slow_requests.clone();
+                if let Some((_, _, delay)) = slow.filter(|(method, end, _)| {
+                    parts.method == method && parts.uri.path().ends_with(end)
+                }) {
+                    api.state().now += delay;
+                    tokio::time::sleep(delay).await;
+                }
                 let bytes = body.collect().await.expect("a body in memory").to_bytes();
                 let body = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
                 let content_type = parts.headers.get("content-type");
@@ -598,9 +620,10 @@ impl FakeApi {
                 );
                 let mut response = Response::new(Body::from(answer.to_string().into_bytes()));
                 *response.status_mut() = status;
-                Ok::<_, !>(response)
+                Ok::<_, tower::BoxError>(response)
             }
         });
-        Client::new(service, "default")
+        let patient = Retry::new(RetryPolicy::server_retry(), service.clone());
+        Clients { patient: Client::new(patient, "default"), once: Client::new(service, "default") }
     }
 }
