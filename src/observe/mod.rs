@@ -146,12 +146,7 @@ pub(crate) async fn observe(
     let (cluster, status) = (&requested.valid, resource.status.as_ref());
 
     let has_recorded_id = status.is_some_and(|status| status.cluster_id.is_some());
-    let sets = ROLES.map(|role| read_object(client, cluster, Kind::StatefulSet(role)));
-    let sets: Vec<_> = try_join_all(sets).await?.into_iter().flatten().collect();
-    let own_sets = sets
-        .iter()
-        .filter(|(kind, set)| foreign_owner_of_kind(cluster, *kind, &set.metadata).is_none());
-    let set_uids: Vec<String> = own_sets.filter_map(|(_, set)| set.metadata.uid.clone()).collect();
+    let (sets, set_uids) = read_stateful_sets(client, cluster).await?;
     let others = Kind::SINGLE.into_iter();
     let others =
         others.filter(|kind| !matches!(kind, Kind::StatefulSet(_)) && !SERVICES.contains(kind));
@@ -249,6 +244,20 @@ pub(crate) async fn observe(
         requested
     };
     Ok(Observation { cluster, observed, tls })
+}
+
+/// The StatefulSets with the cluster's names, and the UIDs of those that are its own.
+async fn read_stateful_sets(
+    client: &Client,
+    cluster: &ValidCluster,
+) -> Result<(Vec<(Kind, LiveObject)>, Vec<String>), ObserveError> {
+    let sets = ROLES.map(|role| read_object(client, cluster, Kind::StatefulSet(role)));
+    let sets: Vec<_> = try_join_all(sets).await?.into_iter().flatten().collect();
+    let own = sets
+        .iter()
+        .filter(|(kind, set)| foreign_owner_of_kind(cluster, *kind, &set.metadata).is_none());
+    let uids = own.filter_map(|(_, set)| set.metadata.uid.clone()).collect();
+    Ok((sets, uids))
 }
 
 /// Reads the templates of the pods that may be updated in place. Source: `getPatch` in Kubernetes'
