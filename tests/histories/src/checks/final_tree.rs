@@ -1,10 +1,13 @@
 //! After the workload all members have the same tree, which contains everything that was
 //! acknowledged, and no ephemeral nodes but those of open sessions.
 
+use super::Findings;
 use super::order::check_read;
 use super::writes::Writes;
 use crate::codec::{ephemeral_path, sequential_data};
-use crate::history::{History, Nanos, OpResult, Register, Request, Response, SessionState};
+use crate::history::{
+    ApacheDefect, History, Nanos, OpResult, Register, Request, Response, SessionState,
+};
 use harness::wire::{Decoder, Encoder, Stat, code, op};
 use harness::{Client, Connect, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,18 +99,19 @@ fn difference(one: &Tree, other: &Tree) -> Option<String> {
 
 /// Each request created at most one node, and a session's nodes were created in the order of its
 /// requests. That includes requests without a reply.
-fn check_creations(history: &History, tree: &Tree) -> Vec<String> {
-    let mut violations = Vec::new();
+fn check_creations(history: &History, tree: &Tree, apache: &[usize], findings: &mut Findings) {
     let mut sequential = BTreeMap::new();
     for (path, node) in tree.iter().filter(|(path, _)| path.starts_with("/sequence/")) {
         if let Some(other) = sequential.insert(&node.data, path) {
-            violations.push(format!("a write was applied twice: it created {other} and {path}"));
+            findings
+                .violations
+                .push(format!("a write was applied twice: it created {other} and {path}"));
         }
     }
 
     let mut last_zxids = BTreeMap::new();
     let operations = history.clients.iter().flat_map(|client| client.operations.iter().enumerate());
-    violations.extend(operations.filter_map(|(index, operation)| {
+    let violations = operations.filter_map(|(index, operation)| {
         let own_path = || sequential.get(&sequential_data(operation.client, index)).copied();
         let zxid = match (&operation.request, operation.response()) {
             (Request::CreatePermanent { name }, _) => {
@@ -117,23 +121,36 @@ fn check_creations(history: &History, tree: &Tree) -> Vec<String> {
             (Request::CreateSequential { .. }, Some((_, Response::Created(path))))
                 if tree.contains_key(path) && own_path() != Some(path) =>
             {
-                return Some(format!("the reply belongs to another request: {operation:?}"));
+                return Some(operation.violation("the reply belongs to another request"));
             }
             (request, Some((zxid, _))) if request.is_write() => zxid,
             _ => return None,
         };
         let earlier = last_zxids.insert(operation.session, (zxid, operation));
         let (last, earlier) = earlier.filter(|(last, _)| *last > zxid)?;
-        Some(format!(
-            "{operation:?} took effect at {zxid:x}, but the earlier {earlier:?} at {last:x}"
-        ))
-    }));
-    violations
+        let violation = earlier.violation(&format!(
+            "took effect at {last:x}, after the later {operation:?} at {zxid:x}"
+        ));
+        Some(match earlier.response() {
+            None => violation.like(ApacheDefect::ReorderedWrite),
+            Some(_) => violation,
+        })
+    });
+    findings.add(violations.collect(), apache);
 }
 
 /// Checks that the tree contains everything that was acknowledged.
 pub fn check(history: &History, tree: &Tree) -> Vec<String> {
-    let mut violations = Vec::new();
+    let mut findings = Findings::default();
+    check_beside(history, tree, &[], &mut findings);
+    findings.violations
+}
+
+/// The same, if the members with the indexes `apache` run Apache's server.
+pub fn check_beside(history: &History, tree: &Tree, apache: &[usize], findings: &mut Findings) {
+    check_creations(history, tree, apache, findings);
+
+    let violations = &mut findings.violations;
     let clients = history.clients.iter();
     let open_sessions = clients
         .flat_map(|client| &client.sessions)
@@ -159,7 +176,6 @@ pub fn check(history: &History, tree: &Tree) -> Vec<String> {
             Some(_) => {}
         }
     }
-    violations.extend(check_creations(history, tree));
 
     let writes = Writes::of(history);
     let in_tree = tree.keys().filter_map(|path| Register::from_path(path));
@@ -178,5 +194,4 @@ pub fn check(history: &History, tree: &Tree) -> Vec<String> {
         let violation = check_read(register, i64::MAX, Nanos::MAX, result, &writes);
         violations.extend(violation.map(|violation| format!("{register:?}: {violation}")));
     }
-    violations
 }

@@ -30,18 +30,24 @@ pub struct Findings {
 /// The same, if the members with the indexes `apache` run Apache's server.
 pub fn check_beside(history: &History, apache: &[usize]) -> Findings {
     let mut findings = Findings::default();
-    for Violation { member, text, like } in find_all(history) {
-        let cause = like.filter(|defect| match defect {
-            ApacheDefect::StaleSync | ApacheDefect::SkippedReply => apache.contains(&member),
-            // A history does not say who has led.
-            ApacheDefect::ReorderedWrite | ApacheDefect::FalseExpiry => !apache.is_empty(),
-        });
-        match cause {
-            Some(defect) => *findings.explained.entry(defect).or_default() += 1,
-            None => findings.violations.push(format!("at member {}: {text}", member + 1)),
+    findings.add(find_all(history), apache);
+    findings
+}
+
+impl Findings {
+    fn add(&mut self, found: Vec<Violation>, apache: &[usize]) {
+        for Violation { member, text, like } in found {
+            let cause = like.filter(|defect| match defect {
+                ApacheDefect::StaleSync | ApacheDefect::SkippedReply => apache.contains(&member),
+                // A history does not say who has led.
+                ApacheDefect::ReorderedWrite | ApacheDefect::FalseExpiry => !apache.is_empty(),
+            });
+            match cause {
+                Some(defect) => *self.explained.entry(defect).or_default() += 1,
+                None => self.violations.push(format!("at member {}: {text}", member + 1)),
+            }
         }
     }
-    findings
 }
 
 fn find_all(history: &History) -> Vec<Violation> {

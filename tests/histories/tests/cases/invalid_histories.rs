@@ -3,7 +3,7 @@
 
 use harness::Outcome;
 use harness::wire::{Stat, code};
-use histories::checks::{check, check_beside, expiry, final_tree, linearizability};
+use histories::checks::{Findings, check, check_beside, expiry, final_tree, linearizability};
 use histories::codec::sequential_data;
 use histories::environment::Environment;
 use histories::history::{
@@ -248,6 +248,7 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     check_all_groups_are_reported(&environment.checker, &file)?;
     check_final_tree()?;
     check_sequential_nodes()?;
+    check_reordered_creations()?;
     check_expiry()?;
     Ok(format!("{} histories", HISTORIES.len()))
 }
@@ -316,6 +317,35 @@ fn check_sequential_nodes() -> Outcome {
         let violations = final_tree::check(&builder.history, &tree);
         if !violations.concat().contains(expected) {
             return Err(format!("expected {expected:?}, found {violations:?}"));
+        }
+    }
+    Ok(())
+}
+
+/// Apache's leader explains only a late write that got no reply.
+fn check_reordered_creations() -> Outcome {
+    for (has_reply, apache, expected) in [(false, &[][..], 1), (false, &[0], 0), (true, &[0], 1)] {
+        let (mut builder, mut tree) = (Builder::new(), BTreeMap::new());
+        for (name, czxid) in [("first", 2), ("second", 1)] {
+            let (path, request) =
+                (format!("/permanent/{name}"), Request::CreatePermanent { name: name.into() });
+            if has_reply || name == "second" {
+                builder.complete(1, request, czxid, Response::Created(path.clone()));
+            } else {
+                builder.add(1, request, None);
+            }
+            tree.insert(
+                path,
+                final_tree::Node { data: Vec::new(), stat: Stat { czxid, ..stat(1, 0) } },
+            );
+        }
+
+        let mut findings = Findings::default();
+        final_tree::check_beside(&builder.history, &tree, apache, &mut findings);
+        if findings.violations.iter().filter(|text| text.contains("after the later")).count()
+            != expected
+        {
+            return Err(format!("with a reply: {has_reply}; beside {apache:?}: {findings:?}"));
         }
     }
     Ok(())

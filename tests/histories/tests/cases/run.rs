@@ -68,8 +68,9 @@ pub(super) fn finish(
     let tree = tree.map_err(|error| format!("{error}: {difference}"))?;
     let members = &ensemble.members;
     let apache = Vec::from_iter((0..members.len()).filter(|member| members[*member].is_java()));
-    let Findings { mut violations, explained } = checks::check_beside(&history, &apache);
-    violations.extend(final_tree::check(&history, &tree));
+    let mut findings = checks::check_beside(&history, &apache);
+    final_tree::check_beside(&history, &tree, &apache, &mut findings);
+    let Findings { mut violations, explained } = findings;
     // After a pause, Java's leader expires sessions before it reads their pings.
     if !history.has_apache {
         let expiries = expiry::read_expiries(&environment.programs.server, ensemble)?;
