@@ -111,9 +111,7 @@ pub(super) fn view(mut pod: Pod, leaderless_since: Timestamp) -> PodView {
 fn resize_state(pod: &Pod) -> ResizeView {
     let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let server = containers.find(|container| container.name == SERVER_CONTAINER);
-    let mut statuses =
-        pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
-    let status = statuses.find(|status| status.name == SERVER_CONTAINER);
+    let status = pod.status.as_ref().and_then(server_status);
     let unfinished = condition(pod, "PodResizePending").or(condition(pod, "PodResizeInProgress"));
 
     // The template's hash, the time, and one more word if an earlier resize was unfinished then.
@@ -137,18 +135,19 @@ fn resize_state(pod: &Pod) -> ResizeView {
 }
 
 fn has_server_run(status: &PodStatus) -> bool {
-    let mut containers = status.container_statuses.iter().flatten();
-    containers.find(|container| container.name == SERVER_CONTAINER).is_some_and(|server| {
+    server_status(status).is_some_and(|server| {
         let mut states = server.state.iter().chain(&server.last_state);
         server.restart_count > 0
             || states.any(|state| state.running.is_some() || state.terminated.is_some())
     })
 }
 
+fn server_status(status: &PodStatus) -> Option<&ContainerStatus> {
+    status.container_statuses.iter().flatten().find(|container| container.name == SERVER_CONTAINER)
+}
+
 fn running_since(status: &PodStatus) -> Option<Timestamp> {
-    let mut containers = status.container_statuses.iter().flatten();
-    let server = containers.find(|container| container.name == SERVER_CONTAINER)?;
-    Some(server.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0)
+    Some(server_status(status)?.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0)
 }
 
 /// Replaces all termination messages but the server's own. They may contain Secrets, and the readers
@@ -216,11 +215,7 @@ const JVM_TERMINATED: i32 = 143;
 
 /// The server's last run, if it ended with an error or a signal.
 fn last_failure(status: &PodStatus) -> Option<Failure> {
-    let server = status
-        .container_statuses
-        .iter()
-        .flatten()
-        .find(|container| container.name == SERVER_CONTAINER)?;
+    let server = server_status(status)?;
     let ended = server.state.as_ref().and_then(|state| state.terminated.as_ref());
     let run = ended.or_else(|| last_run(server));
     let run = run.filter(|run| ![0, JVM_TERMINATED].contains(&run.exit_code))?;
@@ -273,11 +268,7 @@ fn server_state(pod: &Pod, status: &PodStatus) -> ContainerView {
             unscheduled.message.as_deref().unwrap_or_default(),
         );
     }
-    let server = status
-        .container_statuses
-        .iter()
-        .flatten()
-        .find(|container| container.name == SERVER_CONTAINER);
+    let server = server_status(status);
     let runs = |server: &&ContainerStatus| {
         let state = server.state.as_ref();
         state.is_some_and(|state| state.running.is_some())

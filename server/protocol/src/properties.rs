@@ -135,23 +135,26 @@ fn unescape(text: &str) -> String {
     let mut out = Vec::with_capacity(text.len());
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
-        let unescaped = match (c == '\\').then(|| chars.next()) {
-            None => c,
-            Some(None) => break,
-            Some(Some('t')) => '\t',
-            Some(Some('n')) => '\n',
-            Some(Some('r')) => '\r',
-            Some(Some('f')) => '\u{c}',
-            Some(Some('u'))
-                if let Some(digits) = chars.as_str().get(..4)
-                    && let Ok(unit) = u16::from_str_radix(digits, 16) =>
-            {
-                out.push(unit);
-                chars.nth(3);
-                continue;
+        let unescaped = if c == '\\' {
+            match chars.next() {
+                None => break,
+                Some('t') => '\t',
+                Some('n') => '\n',
+                Some('r') => '\r',
+                Some('f') => '\u{c}',
+                Some('u')
+                    if let Some(digits) = chars.as_str().get(..4)
+                        && let Ok(unit) = u16::from_str_radix(digits, 16) =>
+                {
+                    out.push(unit);
+                    chars.nth(3);
+                    continue;
+                }
+                // That includes a stray `\u`, at which Java fails.
+                Some(other) => other,
             }
-            // That includes a stray `\u`, at which Java fails.
-            Some(Some(other)) => other,
+        } else {
+            c
         };
         out.extend_from_slice(unescaped.encode_utf16(&mut [0; 2]));
     }

@@ -6,6 +6,7 @@ use super::owner::{Owner, OwnerError};
 use super::run::Run;
 use super::{Exit, fail, key_value};
 use clap::Args;
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{OpenOptionsExt, fchown, symlink};
 use std::path::{Path, PathBuf};
@@ -257,9 +258,11 @@ impl Container {
             // `run` checks only the directory of zoo.cfg, and only after `prepare` has written files.
             let own_dir = setup.environment.get("ZOO_CONF_DIR");
             let dirs = own_dir.into_iter().chain(CONFIG_DIRS).map(Path::new);
-            for dir in setup.file.parent().into_iter().chain(dirs) {
-                for warning in check_scripts(dir, &setup.define)? {
-                    eprintln!("warning: {warning}");
+            let beside_file = setup.file.parent();
+            for dir in BTreeSet::from_iter(beside_file.into_iter().chain(dirs)) {
+                let warnings = check_scripts(dir, &setup.define)?;
+                if Some(dir) != beside_file {
+                    warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
                 }
             }
             Ok((setup.prepare()?, setup))

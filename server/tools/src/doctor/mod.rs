@@ -146,7 +146,9 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
         } else if let Some(facts) = self.directory.read().transpose()? {
             report.subject.clone_from(&facts.name);
             checks::data_directory(&facts, report);
-        } else if let Some(config) = config.as_ref().filter(|_| !has_other_subject) {
+        } else if let Some(config) = &config
+            && !has_other_subject
+        {
             report.subject.clone_from(&config.name);
         } else {
             run(async {
