@@ -52,6 +52,46 @@ fn an_export_and_a_script_are_read_in_each_encoding() {
     assert!(errors.contains("not UTF-8"), "{errors}");
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_server_keeps_its_data_on_a_file_system_without_locks_or_syncs_of_directories() {
+    // Not in the ensemble's directory, which may forbid executable files.
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let library = dir.path().join("shared_folder.so");
+    let arguments = ["-std=gnu2x", "-shared", "-fPIC", "tests/tools/shared_folder.c", "-o"];
+    let (code, _, errors) = run(Command::new("cc").args(arguments).arg(&library));
+    assert_eq!(code, 0, "{errors}");
+    let mut ensemble = Ensemble::configure(&Programs::ours(PROGRAM), "S", "").unwrap();
+    ensemble.members[0].variables.push(("LD_PRELOAD".into(), library.into()));
+
+    ensemble.start_all().unwrap();
+    ensemble.members[0].wait_for_line(&["this file system has no locks"]).unwrap();
+    assert_eq!(run(tool("shell", &ensemble).args(["create", "/a", "kept"])).0, 0);
+    ensemble.members[0].kill();
+    ensemble.start_all().unwrap();
+    assert_eq!(run(tool("shell", &ensemble).args(["get", "/a"])).1, "kept");
+}
+
+#[test]
+fn the_systemd_unit_retries_a_start_until_an_agent_has_written_the_key_store() {
+    let stores =
+        "ssl.quorum.keyStore.location=DIR/key.pem\nssl.quorum.trustStore.location=DIR/trust.pem";
+    let config = format!("standaloneEnabled=false\nsslQuorum=true\n{stores}");
+    let mut ensemble = Ensemble::configure(&Programs::ours(PROGRAM), "S", &config).unwrap();
+    let dir = ensemble.members[0].dir.clone();
+    let (code, _, errors) = run(Command::new(PROGRAM).arg("run").arg(dir.join("zoo.cfg")));
+    assert!(code != 0 && errors.contains("key.pem: can't be read"), "{errors}");
+
+    let unit = include_str!("../../../deploy/systemd/zabra.service");
+    let setting = |name: &str| unit.lines().find_map(|line| line.strip_prefix(name));
+    assert_eq!(["Restart=", "StartLimitIntervalSec="].map(setting), [Some("always"), Some("0")]);
+    let mut final_codes = setting("RestartPreventExitStatus=").unwrap_or_default().split(' ');
+    assert!(!final_codes.any(|final_code| final_code == code.to_string()));
+
+    Authority::new("members").write_stores(&dir).unwrap();
+    ensemble.start_all().unwrap();
+}
+
 /// The files in a directory and below, with their content.
 fn files_in(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut files = Vec::new();
