@@ -108,11 +108,17 @@ impl Ensemble {
     /// Starts servers that are all stopped and have equal disks so that the last voter leads.
     pub fn start_led_by_the_last_voter(&mut self) -> Outcome {
         let indexes = 0..self.members.len();
-        let voters = indexes.filter(|index| !self.members[*index].is_observer).collect::<Vec<_>>();
-        let last = *voters.last().ok_or("the ensemble has no voter")?;
+        let mut voters =
+            indexes.filter(|index| !self.members[*index].is_observer).collect::<Vec<_>>();
+        let last = voters.pop().ok_or("the ensemble has no voter")?;
         // The highest id wins among the voters that reach a quorum. So the last voter completes the
         // first quorum: if it had to wait for another one, a third could reach that one first.
-        let others = &voters[..voters.len() / 2];
+        // Of more than three, Apache's members start first, because ours gives way to another of ours that reaches a
+        // quorum sooner.
+        if voters.len() > 2 {
+            voters.sort_by_key(|index| !self.members[*index].is_java());
+        }
+        let others = &voters[..voters.len().div_ceil(2)];
         for index in others {
             self.members[*index].start()?;
         }
