@@ -27,6 +27,8 @@ pub(crate) fn check(project: &Project, progress: &Progress, log: &Path) -> Resul
         cargo
             .args(["--target", TARGET])
             .env(format!("CC_{TARGET}"), zig("cc --target=aarch64-macos"))
+            // This overrides mimalloc's `-march`, whose value zig does not know.
+            .env(format!("CFLAGS_{TARGET}"), "-mcpu=apple_m1")
             .env(format!("AR_{TARGET}"), zig("ar"))
             // The crate `cc` would add flags for Apple's compiler, which zig rejects.
             .env("CRATE_CC_NO_DEFAULTS", "1")
