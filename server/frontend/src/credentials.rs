@@ -188,6 +188,10 @@ impl Credentials {
             "x509" if requires_user(config, &id.id) => id.id.strip_prefix("CN=")?,
             _ => return None,
         };
+        self.password(user)
+    }
+
+    pub(crate) fn password(&self, user: &str) -> Option<&str> {
         self.users.as_ref()?.password(user)
     }
 

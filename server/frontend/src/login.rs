@@ -140,7 +140,14 @@ fn report_too_long(connection: &Connection) -> Outcome {
     Outcome::Failure(REASON.to_owned())
 }
 
-/// The identities that these credentials prove, `None` if they prove none.
+/// The identities of a user who has logged in.
+fn user_identities(config: &AuthConfig, user: &str) -> Vec<Id> {
+    let is_super = config.sasl_super_users.iter().any(|name| name == user);
+    [Id::new("sasl", user)].into_iter().chain(is_super.then(|| Id::new("super", ""))).collect()
+}
+
+/// The identities that these credentials prove, `None` if they prove none. Unlike in Java, `digest`
+/// credentials with a user's name and password also prove that user: many clients have no other login.
 /// Source: `DigestAuthenticationProvider.java`, `IPAuthenticationProvider.java`.
 pub fn identities(
     config: &AuthConfig,
@@ -151,12 +158,20 @@ pub fn identities(
 ) -> Option<Vec<Id>> {
     match scheme {
         "digest" if config.digest_enabled => {
-            let digest = config.digest_algorithm.id_of(&text(proof));
+            let digest_id = Id::new("digest", config.digest_algorithm.id_of(&text(proof)));
+            let (digest, name) = (&digest_id.id, user_name(&digest_id));
             let mut ids = Vec::new();
+            // Comparing hashes tells nothing about the password by its time.
+            if let Some(password) = credentials.password(name)
+                && !password.is_empty()
+                && config.digest_algorithm.id_of(&format!("{name}:{password}")) == *digest
+            {
+                ids = user_identities(config, name);
+            }
             if credentials.super_digest.as_deref() == Some(digest.as_str()) {
                 ids.push(Id::new("super", ""));
             }
-            ids.push(Id::new("digest", digest));
+            ids.push(digest_id);
             Some(ids)
         }
         "ip" => Some(vec![Id::new("ip", host_address(ip))]),
@@ -164,13 +179,35 @@ pub fn identities(
     }
 }
 
-/// Whether the credentials that proved `ids` had the superuser's name and another password.
-fn is_wrong_superuser_password(credentials: &Credentials, ids: &[Id]) -> bool {
-    let has_name = |id| {
-        let digest = credentials.super_digest.as_ref();
-        digest.is_some_and(|digest| digest.split(':').next() == Some(user_name(id)))
-    };
-    matches!(ids, [id] if id.scheme == "digest" && has_name(id))
+/// What an accepted `digest` login has failed to prove. The scheme accepts any password, as in Java.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unproven {
+    Superuser,
+    User,
+    Nobody,
+}
+
+impl Unproven {
+    /// For the credentials that gave `ids`. `None` unless that is a `digest` identity alone.
+    fn of(credentials: &Credentials, ids: &[Id]) -> Option<Self> {
+        let [id] = ids else { return None };
+        let name = (id.scheme == "digest").then(|| user_name(id))?;
+        let superuser = credentials.super_digest.as_ref().and_then(|id| id.split(':').next());
+        Some(match credentials.password(name) {
+            _ if superuser == Some(name) => Unproven::Superuser,
+            Some(_) => Unproven::User,
+            None => Unproven::Nobody,
+        })
+    }
+
+    /// The failure for the audit log. `is_served` says whether the client needs no further login.
+    fn reason(self, is_served: bool) -> Option<&'static str> {
+        match self {
+            Unproven::Superuser => Some("wrong password for the superuser"),
+            Unproven::User => Some("wrong password for the user"),
+            Unproven::Nobody => (!is_served).then_some("unknown user, and a login is required"),
+        }
+    }
 }
 
 /// The result of an `auth` request.
@@ -272,9 +309,11 @@ fn authenticate(
 
     let credentials = logins.credentials_for(state);
     let verified = verify(config, &credentials, &packet, peer.ip(), state.identities.all());
-    let is_wrong_password = matches!(&verified,
-        AuthOutcome::Authenticated(ids) if is_wrong_superuser_password(&credentials, ids));
-    if is_wrong_password
+    let unproven = match &verified {
+        AuthOutcome::Authenticated(ids) => Unproven::of(&credentials, ids),
+        _ => None,
+    };
+    if unproven == Some(Unproven::Superuser)
         || (packet.scheme == "digest" && logins.limit.remember_digest(peer.ip(), &packet.auth))
     {
         logins.limit.charge(peer.ip());
@@ -295,9 +334,8 @@ fn authenticate(
     };
     if outcome == Outcome::Success {
         state.output.write_bare_reply(xid, Zxid::ZERO, ErrorCode::OK);
-        // The scheme accepts any password, as in Java. But guesses must be visible.
-        if is_wrong_password {
-            outcome = Outcome::Failure("wrong password for the superuser".to_owned());
+        if let Some(reason) = unproven.and_then(|it| it.reason(is_authenticated(state, config))) {
+            outcome = Outcome::Failure(reason.to_owned());
         }
     } else {
         // Anybody can send a name of many kilobytes.
@@ -367,11 +405,7 @@ fn authenticate_sasl(
             state.identities.principal = name.map(Into::into);
             info!(peer = %connection.peer, session = %state.session.id, user = %user.escape_debug(),
                 principal = principal.map(tracing::field::display), "a client has logged in by SASL");
-            let is_super = config.sasl_super_users.contains(&user);
-            let mut ids = vec![Id::new("sasl", user)];
-            if is_super {
-                ids.push(Id::new("super", ""));
-            }
+            let ids = user_identities(config, &user);
             if state.identities.try_add(ids, config.identity_bytes_max) {
                 sasl_reply(state, xid, ErrorCode::OK, message.as_deref());
                 Outcome::Success

@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::time::Instant;
 use zk_config::AdminConfig;
 use zk_frontend::{Frontend, identities};
+use zk_protocol::client::Id;
 
 #[derive(Clone, Copy)]
 pub(super) enum Access {
@@ -83,7 +84,10 @@ async fn check_superuser(
     let Some(ids) = identities(auth, &logins.credentials(), scheme, proof.as_bytes(), from) else {
         return Err(CommandError::Refused(StatusCode::UNAUTHORIZED, "Not authenticated"));
     };
-    if !ids.iter().any(|id| id.scheme == "super") {
+    let credentials = logins.credentials();
+    let is_superuser =
+        |id: &Id| id.scheme == "digest" && Some(&id.id) == credentials.super_digest.as_ref();
+    if !ids.iter().any(is_superuser) {
         logins.limit.charge(from);
         let text = "Not authorized: only the superuser of \
                     DigestAuthenticationProvider.superDigest may run this command";

@@ -267,3 +267,23 @@ fn writes_continue_while_the_audit_log_is_blocked_and_dropped_lines_are_counted(
     let has_dropped = || member.metric("zk_audit_lines_dropped").is_ok_and(|lines| lines > 0);
     wait_until("dropped lines", PATIENCE, has_dropped).unwrap();
 }
+
+#[test]
+fn a_digest_login_that_is_not_enough_is_a_failure_with_its_reason() {
+    if java().is_some() {
+        return;
+    }
+    let mut server = start(&format!("{USER}audit.enable=true\nsessionRequireClientSASLAuth=true"));
+    for credentials in ["alice:a secret", "bob:his secret", "alice:her secret"] {
+        assert_eq!(connect(&server).auth("digest", credentials), 0);
+    }
+    let lines = stop_and_read(&mut server);
+    assert_eq!(
+        Value::from_iter(lines.iter().map(|line| json!([line["user"], line["error"]]))),
+        json!([
+            [["digest:alice"], "wrong password for the user"],
+            [["digest:bob"], "unknown user, and a login is required"],
+            [["sasl:alice", "digest:alice"], null],
+        ])
+    );
+}

@@ -34,6 +34,9 @@ fn guesses_of_digest_passwords_are_delayed() {
     assert_is_limited("", |server, _, number| {
         client.get_or_insert_with(|| connect(server)).auth("digest", &format!("bob:{number}"));
     });
+    assert_is_limited("", |server, _, number| {
+        connect(server).auth("digest", &format!("alice:{number}"));
+    });
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::security::sasl::log_in;
 use crate::security::server::{connect, java, start_with_files};
 use crate::security::tls::{open, start_secure};
 use harness::pki::Authority;
-use harness::wire::{code, op};
+use harness::wire::{ALL, code, op};
 use harness::{Client, Ensemble, PATIENCE, wait_until};
 use std::fs;
 use std::io::{Read, Write};
@@ -88,4 +88,31 @@ fn a_new_password_of_the_superuser_ends_the_connections_of_the_old_one() {
     fs::write(server.members[0].dir.join("super"), digest("super:new")).unwrap();
     wait_for_disconnection(&mut superuser);
     assert_eq!(other.who_am_i(), ["digest:bob"]);
+}
+
+#[test]
+fn a_digest_login_is_revoked_and_the_new_password_has_the_users_nodes() {
+    if java().is_some() {
+        return;
+    }
+    let config = format!("{CONFIG}\nsessionRequireClientSASLAuth=true");
+    let (server, _) = start_secure(&Authority::new("ours"), &config);
+    let by_digest = |credentials| {
+        let mut client = connect(&server);
+        assert_eq!(client.auth("digest", credentials), code::OK);
+        client
+    };
+    set_users(&server, "o:ld", "bob=his\nempty=");
+    let mut old = by_digest("alice:o:ld");
+    assert_eq!(old.who_am_i(), ["sasl:alice", "digest:alice"]);
+    assert_eq!(old.create_with_acl("/mine", &[(ALL, "auth", "")]), code::OK);
+    assert_eq!(by_digest("bob:his").read("/mine"), code::NO_AUTH);
+
+    set_users(&server, "new", "bob=his\nempty=");
+    wait_for_disconnection(&mut old);
+    assert_eq!(by_digest("alice:new").read("/mine"), code::OK);
+    for wrong in ["alice:o:ld", "alice:his", "alice:new ", "alice", "carol:new", "empty:", "empty"]
+    {
+        assert_eq!(by_digest(wrong).read("/"), code::SASL_REQUIRED, "{wrong}");
+    }
 }

@@ -229,3 +229,21 @@ fn a_long_identity_does_not_turn_a_short_request_into_a_long_transaction() {
     assert_eq!(tenant.auth("digest", &format!("{}:x", "x".repeat(15_000))), code::OK);
     assert_eq!(set_acl(tenant, "/namespaces/a/app/n", &creator), code::INVALID_ACL);
 }
+
+#[test]
+fn a_digest_login_with_a_tenants_password_has_its_subtree_and_its_quota() {
+    if crate::security::server::java().is_some() {
+        return;
+    }
+    let server = start_shared(r#"{"nodes": 2}"#);
+    let [mut tenant, mut guest] = ["a.app:secret", "a.app:guess"].map(|credentials| {
+        let mut client = connect(&server);
+        assert_eq!(client.auth("digest", credentials), code::OK);
+        client
+    });
+    assert_eq!(create(&mut guest, "/namespaces/a/app/1", ""), code::NO_AUTH);
+    assert_eq!(create(&mut tenant, "/namespaces/b/ledger/1", ""), code::NO_AUTH);
+    let results = (0..4).map(|n| create(&mut tenant, &format!("/namespaces/a/app/{n}"), ""));
+    let results = Vec::from_iter(results);
+    assert_eq!((results[0], results[3]), (code::OK, QUOTA_EXCEEDED));
+}
