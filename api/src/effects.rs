@@ -3,6 +3,7 @@
 //! The operator decides by the rendered pods, and `tests/reconcile/in_place.rs` compares the two. A field
 //! that is not listed here counts as a restart.
 
+use crate::lockouts::locks_out;
 use crate::names::{ANNOTATION_TEMPLATE_HASH, GROUP, LABEL_ACCEPTS_CLIENTS};
 use crate::quantity::parse_quantity;
 use k8s_openapi::api::core::v1::ResourceRequirements;
@@ -66,6 +67,7 @@ pub enum Effect {
 
 /// A field that differs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct FieldChange {
     /// Such as `spec.pod.labels.team`.
     pub field: String,
@@ -75,6 +77,9 @@ pub struct FieldChange {
     pub after: Value,
     /// What the change does.
     pub effect: Effect,
+    /// Who may lose access by it, as a phrase.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub locks_out: Option<String>,
 }
 
 /// Whether a pod with these resources has the QoS class Guaranteed. A running pod keeps its class.
@@ -141,6 +146,7 @@ impl Specs<'_> {
             before: before.clone(),
             after: after.clone(),
             effect: self.effect(path),
+            locks_out: locks_out(path, [self.before, self.after]),
         });
     }
 

@@ -17,6 +17,7 @@ pub mod compatibility;
 mod conventions;
 pub mod effects;
 pub mod kerberos;
+mod lockouts;
 pub mod migration;
 pub mod names;
 mod policy;

@@ -37,7 +37,8 @@ struct Change {
 
 impl Diff {
     /// Tries the change in a dry run on the API server, and prints each changed field with its
-    /// effect. Fails with [`Exit::Partial`] if members would restart or be removed.
+    /// effect. Fails with [`Exit::Partial`] if members would restart or be removed, or if clients may
+    /// lose access.
     pub(super) async fn run(self) -> Result<(), Failure> {
         let target = self.kubectl.find(self.cluster.as_deref(), KUBECTL_TIMEOUT).await?;
         let cluster = target.cluster();
@@ -73,6 +74,9 @@ impl Diff {
             lines.join("\n")
         };
         print_line(self.printing.output, &result, &text)?;
+        if changes.iter().any(|change| change.locks_out.is_some()) {
+            return Err(Failure::new(Exit::Partial, "this change can cut off clients"));
+        }
         if effect >= Some(Effect::Removal) {
             return Err(Failure::new(Exit::Partial, "this change would make clients reconnect"));
         }
@@ -96,7 +100,7 @@ fn find_cluster(manifest: &str, current: &ClusterResource) -> Result<String, Fai
     ))
 }
 
-fn describe(FieldChange { field, before, after, effect }: &FieldChange) -> String {
+fn describe(FieldChange { field, before, after, effect, locks_out }: &FieldChange) -> String {
     let effect = match effect {
         Effect::Live => "no restart",
         Effect::Resize => "no restart if Kubernetes can resize the pods",
@@ -107,5 +111,6 @@ fn describe(FieldChange { field, before, after, effect }: &FieldChange) -> Strin
         Value::Null => "unset".to_owned(),
         value => value.to_string(),
     });
-    printable(&format!("{field}: {before} -> {after}: {effect}")).to_string()
+    let lockout = locks_out.as_ref().map(|who| format!("cuts off {who}; ")).unwrap_or_default();
+    printable(&format!("{field}: {before} -> {after}: {lockout}{effect}"))
 }
