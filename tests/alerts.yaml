@@ -293,6 +293,24 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperMemoryFillingUp", name="bad", severity="warning"}', value: 1}
+  - name: MemoryGrowing
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'memory_used_bytes{job="zookeeper-members", name="step"}', values: '100x40 400x19'}
+      - {series: 'memory_limit_bytes{job="zookeeper-members", name="step"}', values: '1000x60'}
+      - {series: 'uptime{job="zookeeper-members", name="step"}', values: '3600000+60000x60'}
+      - {series: 'memory_used_bytes{job="zookeeper-members", name="slow"}', values: '300+1x60'}
+      - {series: 'memory_limit_bytes{job="zookeeper-members", name="slow"}', values: '1000x60'}
+      - {series: 'uptime{job="zookeeper-members", name="slow"}', values: '3600000+60000x60'}
+      - {series: 'memory_used_bytes{job="zookeeper-members", name="bad"}', values: '200+3x60'}
+      - {series: 'memory_limit_bytes{job="zookeeper-members", name="bad"}', values: '1000x60'}
+      - {series: 'uptime{job="zookeeper-members", name="bad"}', values: '3600000+60000x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 55m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperMemoryGrowing", name="bad", severity="warning"}', value: 1}
   - name: WritesRefused
     interval: 1m
     input_series:
@@ -300,13 +318,13 @@ tests:
       - {series: 'disk_refusing_writes{job="zookeeper-members", name="good"}', values: '0x60'}
       - {series: 'disk_refusing_writes{job="zookeeper-members", name="bad"}', values: '1x60'}
       - {series: 'disk_refusing_writes{job="zookeeper-members", name="memory"}', values: '0x60'}
-      - {series: 'memory_refusing_writes{job="zookeeper-members", name="memory"}', values: '1x60'}
+      - {series: 'memory_refusing_writes{job="zookeeper-members", name="memory"}', values: '0x27 1 0x30'}
     promql_expr_test:
       - expr: *firing
         eval_time: 30m
         exp_samples:
-          - {labels: '{alertname="ZooKeeperWritesRefused", name="bad", severity="warning"}', value: 1}
-          - {labels: '{alertname="ZooKeeperWritesRefused", name="memory", severity="warning"}', value: 1}
+          - {labels: '{alertname="ZooKeeperWritesRefused", name="bad", severity="critical"}', value: 1}
+          - {labels: '{alertname="ZooKeeperWritesRefused", name="memory", severity="critical"}', value: 1}
   - name: FileDamaged
     interval: 1m
     input_series:

@@ -81,19 +81,34 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit"
-          description: "Near the limit, writes that add data are refused. Raise the limit in spec.pod.resources, or delete nodes."
-      - alert: ZooKeeperWritesRefused
+          description: "Near the limit, writes that add data are refused. `kubectl zk doctor -n {{ $labels.namespace }} {{ $labels.name }}` says which nodes fill it, and who writes them."
+      - alert: ZooKeeperMemoryGrowing
+        # A member that has just started is still filling its buffers.
         expr: |-
           max by (namespace, name) (
-            disk_refusing_writes{job="zookeeper-members"} == 1
-            or memory_refusing_writes{job="zookeeper-members"} == 1
+            predict_linear(memory_used_bytes{job="zookeeper-members"}[30m], 4 * 3600) / memory_limit_bytes > 0.75
+            and memory_used_bytes / memory_limit_bytes > 0.25
+            and delta(memory_used_bytes[5m]) > 0
+            and uptime > 30 * 60 * 1000
           )
-        for: 1m
+        for: 10m
         labels:
           severity: warning
         annotations:
+          summary: "At its present growth, {{ $labels.namespace }}/{{ $labels.name }} will refuse writes within 4 hours"
+          description: "`kubectl zk doctor -n {{ $labels.namespace }} {{ $labels.name }}` says which nodes grow, and who writes them."
+      - alert: ZooKeeperWritesRefused
+        # Near a limit, short refusals alternate with short pauses.
+        expr: |-
+          max by (namespace, name) (
+            max_over_time(disk_refusing_writes{job="zookeeper-members"}[5m]) == 1
+            or max_over_time(memory_refusing_writes{job="zookeeper-members"}[5m]) == 1
+          )
+        labels:
+          severity: critical
+        annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} refuses writes, because its disks or its memory are nearly full"
-          description: "Increase the size in spec.storage or the memory limit in spec.pod.resources, or delete nodes."
+          description: "Run `kubectl zk doctor -n {{ $labels.namespace }} {{ $labels.name }}`. Then increase the size in spec.storage or the memory limit in spec.pod.resources, or delete the nodes that it names."
       - alert: ZooKeeperFileDamaged
         # increase() misses damage that a member finds before it is first scraped.
         expr: |-
