@@ -82,7 +82,7 @@ async fn read(session: &Session, path: &str) -> Result<(), ErrorCode> {
 async fn restore(ensemble: &Ensemble, moment: Zxid) {
     let mut command = Command::new(program());
     command
-        .args(["restore", "--yes", "/", "--user=super", "--timeout=60"])
+        .args(["restore", "--yes", "/", "--user=super", "--timeout=60", "--discard-later-writes"])
         .args([format!("--at={moment}"), format!("--server={}", ensemble.connect_string())])
         .arg(format!("--admin=127.0.0.1:{}", ensemble.members[0].admin_port))
         .env("ZOOKEEPER_PASSWORD", "test");

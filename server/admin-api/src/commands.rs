@@ -1,7 +1,7 @@
 //! The answers of Zabra's own commands below `/commands`.
 
 use serde::{Deserialize, Serialize};
-use zk_protocol::ids::ServerId;
+use zk_protocol::ids::{ServerId, Zxid};
 
 /// What the answer of every command has, beside its own fields.
 #[derive(Debug, Deserialize)]
@@ -43,6 +43,23 @@ pub struct Diagnostics {
     pub revealing_words: Vec<String>,
     /// `None` if every connected client got the session timeout that it asked for, or more.
     pub cut_timeouts: Option<CutTimeouts>,
+    /// Only with `?scheduling=true`, which takes a second.
+    pub scheduling: Option<Scheduling>,
+}
+
+/// How a member's threads got the CPU during one second, in which a thread slept many times.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Scheduling {
+    /// By how much that thread woke too late, in all.
+    pub late_ms: u64,
+    /// The longest of those delays.
+    pub longest_ms: u64,
+    /// How long it was ready to run, and waited for a CPU. `None` if the kernel does not say.
+    pub waited_ms: Option<u64>,
+    /// How often the CPU limit of its cgroup has stopped the member.
+    pub throttled: u64,
+    /// The largest share of the time for which one of the member's threads ran.
+    pub busiest_percent: u64,
 }
 
 /// The clients whose session timeout `maxSessionTimeout` has shortened.
@@ -74,6 +91,25 @@ pub struct LargestNodes {
     pub by_children: Vec<NodeSize>,
     /// `jute.maxbuffer`.
     pub limit_bytes: usize,
+    /// The subtrees that take a tenth of the tree's memory or more, largest first. Each counts
+    /// without those of them that are below it.
+    #[serde(default)]
+    pub subtrees: Vec<SubtreeSize>,
+}
+
+/// A subtree that takes much memory.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SubtreeSize {
+    /// Its root, which may be cut.
+    pub path: String,
+    /// The number of its nodes.
+    pub nodes: u64,
+    /// About how much memory they take.
+    pub bytes: u64,
+    /// The part of that in nodes that were created in the last hour.
+    pub new_bytes: u64,
+    /// The path and the zxid of the last create in that hour, or else of the last write.
+    pub newest: (String, Zxid),
 }
 
 /// A large node.

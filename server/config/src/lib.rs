@@ -66,7 +66,7 @@ pub use ignored::IgnoredKey;
 pub use java_options::{check_scripts, inherited_settings};
 pub use kerberos::KerberosConfig;
 pub use key::KeyInfo;
-pub use memory::{Cgroup, cgroup_limit_bytes, usable_bytes};
+pub use memory::{Cgroup, cgroup_dirs, cgroup_limit_bytes, usable_bytes};
 pub use peer_auth::PeerAuthConfig;
 pub use quorum::{AllowedAddress, QuorumConfig};
 pub use reference::reference;

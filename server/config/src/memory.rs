@@ -23,8 +23,7 @@ pub struct Cgroup {
 impl Cgroup {
     /// The cgroup that limits this process to less than what the machine has.
     pub fn limiting() -> Option<Cgroup> {
-        let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-        let cgroup = with_smallest_limit(Path::new("/sys/fs/cgroup"), &groups);
+        let cgroup = with_smallest_limit(cgroup_dirs("memory"));
         cgroup.filter(|cgroup| cgroup.limit_bytes < zk_os::memory_bytes())
     }
 
@@ -39,32 +38,43 @@ impl Cgroup {
     }
 }
 
-/// The cgroup with the smallest memory limit among those in `groups` and their ancestors. A container
-/// may see the host's path of its cgroup, although that cgroup is mounted at `root` itself.
+/// The directories of this process's cgroup for a `controller` such as `cpu`, and of its ancestors.
+pub fn cgroup_dirs(controller: &str) -> Vec<PathBuf> {
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    dirs_of(Path::new("/sys/fs/cgroup"), &groups, controller)
+}
+
+/// The directories for the cgroups in `groups` and their ancestors. A container may see the host's
+/// path of its cgroup, although that cgroup is mounted at `root` itself.
 /// Source: cgroups(7), `/proc/pid/cgroup`.
-fn with_smallest_limit(root: &Path, groups: &str) -> Option<Cgroup> {
-    let mut limited = Vec::new();
+fn dirs_of(root: &Path, groups: &str, controller: &str) -> Vec<PathBuf> {
+    let mut dirs = Vec::new();
     for line in groups.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
             continue;
         };
-        let (root, file) = match controllers {
-            "" => (root.to_owned(), "memory.max"),
-            _ if controllers.split(',').any(|one| one == "memory") => {
-                (root.join("memory"), "memory.limit_in_bytes")
-            }
+        let root = match controllers {
+            "" => root.to_owned(),
+            _ if controllers.split(',').any(|one| one == controller) => root.join(controller),
             _ => continue,
         };
-        for group in Path::new(path.trim_start_matches('/')).ancestors() {
-            let dir = root.join(group);
-            let limit = fs::read_to_string(dir.join(file));
-            // `max` means that there is no limit. It does not parse as a number.
-            let limit = limit.ok().and_then(|text| text.trim().parse().ok());
-            limited.extend(limit.map(|limit_bytes| Cgroup { dir, limit_bytes }));
-        }
+        dirs.extend(
+            Path::new(path.trim_start_matches('/')).ancestors().map(|group| root.join(group)),
+        );
     }
-    limited.into_iter().min_by_key(|cgroup| cgroup.limit_bytes)
+    dirs
+}
+
+/// Of the cgroups in `dirs`, the one with the smallest memory limit.
+fn with_smallest_limit(dirs: Vec<PathBuf>) -> Option<Cgroup> {
+    let limited = dirs.into_iter().filter_map(|dir| {
+        let mut files = ["memory.max", "memory.limit_in_bytes"].iter();
+        let limit = files.find_map(|file| fs::read_to_string(dir.join(file)).ok())?;
+        // `max` means that there is no limit. It does not parse as a number.
+        Some(Cgroup { dir, limit_bytes: limit.trim().parse().ok()? })
+    });
+    limited.min_by_key(|cgroup| cgroup.limit_bytes)
 }
 
 #[cfg(test)]
@@ -83,7 +93,8 @@ mod tests {
         write("pods/memory.max", "536870912\n");
         write("pods/zk/memory.max", "max\n");
         write("memory/memory.limit_in_bytes", "1073741824\n");
-        let limit = |groups| Some(with_smallest_limit(root.path(), groups)?.limit_bytes);
+        let limit =
+            |groups| Some(with_smallest_limit(dirs_of(root.path(), groups, "memory"))?.limit_bytes);
         assert_eq!(limit("0::/pods/zk\n"), Some(512 << 20));
         assert_eq!(limit("0::/\n"), None);
         assert_eq!(limit("5:cpu:/\n4:hugetlb,memory:/docker/1\n"), Some(1 << 30));

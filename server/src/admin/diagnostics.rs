@@ -1,8 +1,8 @@
-//! `/commands/diagnostics` and `/commands/largest_nodes`, not in Java: facts for `doctor` that only
-//! a member can gather.
+//! `/commands/diagnostics`, not in Java: facts for `doctor` that only a member can gather.
 
 use super::context::AdminContext;
-use super::page::{CommandError, Fields, fields};
+use super::page::{Fields, fields};
+use super::scheduling;
 use crate::status::SharedStatus;
 use jiff::Timestamp;
 use serde_json::json;
@@ -10,41 +10,70 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 use tokio::task::JoinSet;
-use zk_admin_api::commands::{Diagnostics, LargestNodes, Lookup, NodeSize};
+use zk_admin_api::commands::{Diagnostics, Lookup, Scheduling};
 use zk_frontend::Frontend;
 use zk_protocol::client::Perms;
 use zk_protocol::server_list::Ensemble;
-use zk_tree::{FrozenDatabase, NodeRef};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the results of lookups are reused. Anybody may request them, and a lookup occupies a
-/// thread even after its timeout.
-const LOOKUP_REUSE: Duration = Duration::from_secs(5);
-const LARGEST_NODES: usize = 5;
-const PATH_CHARS_MAX: usize = 1024;
+/// How long the results of lookups and measurements are reused. Anybody may request them, and each
+/// occupies a thread, a lookup even after its timeout.
+const REUSE: Duration = Duration::from_secs(5);
 
-/// The last results of resolving the members' names, and when they were obtained.
-pub(super) type RecentLookups = Mutex<Option<(Instant, Vec<Lookup>)>>;
+/// The last result of some work, and when it was obtained.
+type Recent<T> = Arc<Mutex<Option<(Instant, T)>>>;
 
-pub(super) async fn diagnostics(context: &AdminContext, recent: &Arc<RecentLookups>) -> Fields {
+#[derive(Default)]
+pub(super) struct RecentResults {
+    lookups: Recent<Vec<Lookup>>,
+    scheduling: Recent<Option<Scheduling>>,
+}
+
+/// The recent result, or else that of `work`. It runs in its own task, so that the result is kept
+/// even if the client disconnects.
+async fn reuse<T: Clone + Default + Send + 'static>(
+    recent: &Recent<T>,
+    work: impl Future<Output = T> + Send + 'static,
+) -> T {
+    let recent = Arc::clone(recent);
+    let task = tokio::spawn(async move {
+        let mut recent = recent.lock().await;
+        match &*recent {
+            Some((at, result)) if at.elapsed() < REUSE => result.clone(),
+            _ => {
+                let result = work.await;
+                recent.insert((Instant::now(), result)).1.clone()
+            }
+        }
+    });
+    task.await.unwrap_or_default()
+}
+
+/// `measures` asks for [`Diagnostics::scheduling`].
+pub(super) async fn diagnostics(
+    context: &AdminContext,
+    recent: &RecentResults,
+    measures: bool,
+) -> Fields {
     let received_ms = Timestamp::now().as_millisecond();
     let last_backup = *context.last_backup.lock();
     let uptime_ms = context.frontend.uptime_ms();
-    // In its own task, so that the results are kept even if the client disconnects.
-    let lookups =
-        tokio::spawn(resolve_members(Arc::clone(&context.status), Arc::clone(recent))).await;
+    let lookups = reuse(&recent.lookups, resolve_members(Arc::clone(&context.status))).await;
+    let measure = async { tokio::task::spawn_blocking(scheduling::measure).await.ok() };
+    let scheduling = if measures { reuse(&recent.scheduling, measure).await } else { None };
     let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
     let facts = Diagnostics {
         received_ms,
         answered_ms: Timestamp::now().as_millisecond(),
         boot_id: boot_id.ok().map(|id| id.trim().to_owned()),
-        lookups: lookups.unwrap_or_default(),
+        lookups,
         without_backup_ms: last_backup.map_or(uptime_ms, |at| at.elapsed().as_millis() as u64),
         is_root_unprotected: is_root_unprotected(&context.frontend),
         revealing_words: revealing_words(&context.frontend),
         cut_timeouts: context.frontend.connections.cut_timeouts(),
+        scheduling,
     };
     fields(json!(facts))
 }
@@ -74,21 +103,13 @@ fn revealing_words(frontend: &Frontend) -> Vec<String> {
     allowed.map(str::to_owned).collect()
 }
 
-/// Resolves the host names of all members at the same time. Results are reused for [`LOOKUP_REUSE`].
-async fn resolve_members(status: Arc<SharedStatus>, recent: Arc<RecentLookups>) -> Vec<Lookup> {
-    let mut recent = recent.lock().await;
-    if let Some((at, lookups)) = &*recent
-        && at.elapsed() < LOOKUP_REUSE
-    {
-        return lookups.clone();
-    }
+/// Resolves the host names of all members at the same time.
+async fn resolve_members(status: Arc<SharedStatus>) -> Vec<Lookup> {
     let ensemble = Ensemble::parse(&status.read().config_text).unwrap_or_default();
     let hosts = ensemble.members.values().map(|member| member.address().host.clone());
     let names: BTreeSet<_> = hosts.filter(|host| host.parse::<IpAddr>().is_err()).collect();
     let tasks: JoinSet<_> = names.into_iter().map(resolve).collect();
-    let lookups = tasks.join_all().await;
-    *recent = Some((Instant::now(), lookups.clone()));
-    lookups
+    tasks.join_all().await
 }
 
 async fn resolve(host: String) -> Lookup {
@@ -99,51 +120,4 @@ async fn resolve(host: String) -> Lookup {
         Err(_) => Some(format!("no answer within {} s", LOOKUP_TIMEOUT.as_secs())),
     };
     Lookup { host, problem }
-}
-
-/// The nodes with the most data, and those with the longest lists of children. Visits every node.
-/// `limit_bytes` is only copied into the result.
-pub(crate) fn find_largest_nodes(tree: &FrozenDatabase, limit_bytes: usize) -> LargestNodes {
-    LargestNodes {
-        by_data: largest(tree, |node| node.data().map_or(0, <[u8]>::len)),
-        // Each name is preceded by its length.
-        by_children: largest(tree, |node| {
-            node.children().map(|child| 4 + child.name().len()).sum()
-        }),
-        limit_bytes,
-    }
-}
-
-/// The [`LARGEST_NODES`] nodes with the highest `size`, largest first. Nodes of size 0 are left out.
-fn largest(tree: &FrozenDatabase, size: fn(&NodeRef<'_>) -> usize) -> Vec<NodeSize> {
-    let mut largest: Vec<(usize, NodeRef<'_>)> = Vec::new();
-    for node in tree.root().subtree() {
-        let bytes = size(&node);
-        let rank = largest.partition_point(|(other, _)| *other >= bytes);
-        if bytes > 0 && rank < LARGEST_NODES {
-            largest.insert(rank, (bytes, node));
-            largest.truncate(LARGEST_NODES);
-        }
-    }
-    let sizes = largest.into_iter().map(|(bytes, node)| NodeSize {
-        path: node.path().chars().take(PATH_CHARS_MAX).collect(),
-        bytes,
-        children: node.num_children(),
-    });
-    sizes.collect()
-}
-
-/// The page `largest_nodes`. Waits for one of `permits`, and searches the tree on a blocking thread.
-pub(super) async fn largest_nodes(
-    frontend: &Frontend,
-    permits: &Arc<Semaphore>,
-) -> Result<Fields, CommandError> {
-    let permit = Arc::clone(permits).acquire_owned().await;
-    let tree = frontend.replica.read().freeze();
-    let limit_bytes = frontend.config.client.jute_buffer_bytes_max;
-    let found = tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        find_largest_nodes(&tree, limit_bytes)
-    });
-    Ok(fields(json!(found.await?)))
 }

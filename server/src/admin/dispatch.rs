@@ -4,9 +4,10 @@
 use super::access::Access;
 use super::backup::Backups;
 use super::context::AdminContext;
-use super::diagnostics::{RecentLookups, diagnostics, largest_nodes};
+use super::diagnostics::{RecentResults, diagnostics};
 use super::hand_over::hand_over;
 use super::history::{self, read_history, read_journal};
+use super::largest_nodes::largest_nodes;
 use super::page::{CommandError, page, with_common_fields};
 use super::page_text::render_page;
 use super::session_key::change_session_key;
@@ -145,7 +146,7 @@ pub(super) struct Dispatcher {
     context: Arc<AdminContext>,
     config: AdminConfig,
     backups: Backups,
-    recent_lookups: Arc<RecentLookups>,
+    recent: RecentResults,
     /// For pages whose length depends on the number of sessions, connections or watches.
     listing_permits: Arc<Semaphore>,
     /// For short pages that wait for the disk or the engine. While a disk is stalled, repeated
@@ -180,7 +181,7 @@ impl Dispatcher {
             context,
             backups: Backups::new(&config, snapshots_have_zxid),
             config,
-            recent_lookups: Arc::default(),
+            recent: RecentResults::default(),
             listing_permits: Arc::new(Semaphore::new(LISTINGS_MAX)),
             slow_page_permits: Arc::new(Semaphore::new(SLOW_PAGES_MAX)),
             history_permits: Arc::new(Semaphore::new(HISTORY_READERS_MAX)),
@@ -214,7 +215,9 @@ impl Dispatcher {
                 return self.backups.snapshot(context, argument("streaming")).await;
             }
             Command::Restore => self.backups.restore(context, from, body).await?,
-            Command::Diagnostics => diagnostics(context, &self.recent_lookups).await,
+            Command::Diagnostics => {
+                diagnostics(context, &self.recent, argument("scheduling") == Some("true")).await
+            }
             Command::LargestNodes => largest_nodes(frontend, &self.listing_permits).await?,
             Command::Usage => usage(frontend, argument("window")).await?,
             Command::HasSession => history::has_session(frontend, argument("id")),

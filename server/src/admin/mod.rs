@@ -9,8 +9,8 @@
 //! | `member` | the page `/member`. Its type, like all that our programs read, is in `zk_admin_api` |
 //! | `dispatch` | finds a command of the AdminServer, checks who may run it, and calls its handler |
 //! | `commands` | the handlers of Java's pages |
-//! | `archive`, `backup`, `diagnostics`, `hand_over`, `history`, `leave`, `log_level`, `usage` | the other handlers |
-//! | `metrics`, `disk`, `environment`, `values`, `page_text`, `subtree` | what handlers compute |
+//! | `archive`, `backup`, `diagnostics`, `hand_over`, `history`, `largest_nodes`, `leave`, `log_level`, `usage` | the other handlers |
+//! | `metrics`, `disk`, `environment`, `values`, `page_text`, `scheduling`, `subtree` | what handlers compute |
 //! | `access`, `audit`, `page` | the superuser; the audit log; pages and errors |
 //! | `context`, `configuration`, [`maintenance`], `version` | the member that all of these report on |
 //! | `serve`, `client`, `connection` | HTTP and TLS |
@@ -25,7 +25,7 @@ mod commands;
 mod configuration;
 pub(crate) mod connection;
 mod context;
-pub(crate) mod diagnostics;
+mod diagnostics;
 mod disk;
 mod dispatch;
 mod environment;
@@ -36,6 +36,7 @@ mod hand_over;
 mod history;
 mod http;
 mod jackson;
+pub(crate) mod largest_nodes;
 pub(crate) mod leave;
 pub(crate) mod log_level;
 pub mod maintenance;
@@ -45,6 +46,7 @@ mod page;
 mod page_text;
 mod prometheus;
 mod proof;
+mod scheduling;
 mod serve;
 mod session_key;
 mod subtree;

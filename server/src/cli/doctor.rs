@@ -2,7 +2,7 @@
 
 use super::run::read_installation;
 use super::{key_value, open_files};
-use crate::admin::diagnostics::find_largest_nodes;
+use crate::admin::largest_nodes::find_largest_nodes;
 use crate::data_needs::{missing_settings, unknown_schemes};
 use crate::engine;
 use crate::peers::PeerSecurity;

@@ -166,8 +166,10 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
         format!("--server {} --admin 127.0.0.1:{} --user super", member.client, member.admin_port);
     for index in indexes {
         let at = moment(index);
-        let output =
-            run(old.dir(), &format!("restore {target} --timeout 60 {ROOT} --at {at} --yes"));
+        let output = run(
+            old.dir(),
+            &format!("restore {target} --timeout 60 {ROOT} --at {at} --yes --discard-later-writes"),
+        );
         // A random zxid may be that of a deletion, which the tool takes for the user's mistake.
         let is_deletion = String::from_utf8_lossy(&output.stderr).contains("series of deletions");
         assert_eq!(output.status.code(), Some(if is_deletion { 3 } else { 0 }), "{output:?}");

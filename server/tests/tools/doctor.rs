@@ -32,14 +32,14 @@ fn configure(layout: &str, config: &str) -> Ensemble {
     .unwrap()
 }
 
-fn start(layout: &str, config: &str) -> Ensemble {
+pub(super) fn start(layout: &str, config: &str) -> Ensemble {
     let mut ensemble = configure(layout, config);
     ensemble.start_all().unwrap();
     ensemble
 }
 
 /// Starts three members with `machine.c`, the last one with these variables.
-fn start_on_own_machines(variables: &[(&str, &str)]) -> Ensemble {
+pub(super) fn start_on_own_machines(variables: &[(&str, &str)]) -> Ensemble {
     let mut ensemble = configure("SSS", "");
     // Not in the ensemble's directory, which may forbid executable files.
     let library = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
@@ -56,7 +56,7 @@ fn start_on_own_machines(variables: &[(&str, &str)]) -> Ensemble {
     ensemble
 }
 
-fn connect(server: &Server) -> Client {
+pub(super) fn connect(server: &Server) -> Client {
     Client::connect(server.client, &Connect { timeout_ms: 600_000, ..Connect::default() }).unwrap()
 }
 
@@ -64,11 +64,11 @@ fn exists(path: &str, watch: bool) -> Vec<u8> {
     Encoder::default().string(path).boolean(watch).0.clone()
 }
 
-fn name(server: &Server) -> String {
+pub(super) fn name(server: &Server) -> String {
     format!("127.0.0.1:{}", server.admin_port)
 }
 
-fn doctor(ensemble: &Ensemble) -> Command {
+pub(super) fn doctor(ensemble: &Ensemble) -> Command {
     let mut command = tool("doctor", ensemble);
     command.arg("--user=super").env("ZOOKEEPER_PASSWORD", "change-me");
     command
@@ -81,7 +81,7 @@ fn doctor_of(option: &str, subject: impl AsRef<Path>) -> Command {
 }
 
 /// The findings of one check, a line `severity: problem` for each.
-fn findings(command: &mut Command, check: &str) -> String {
+pub(super) fn findings(command: &mut Command, check: &str) -> String {
     let (_, out, errors) = run(command.arg("--output=json"));
     let report: Value = serde_json::from_str(&out).expect(&errors);
     let all = report["findings"].as_array().unwrap().iter();
@@ -97,7 +97,7 @@ fn assert_finds(command: &mut Command, check: &str, text: &str) {
     assert!(found.contains(text), "{check} lacks {text:?}: {found}");
 }
 
-fn wait_for_finding(command: impl Fn() -> Command, check: &str, text: &str) {
+pub(super) fn wait_for_finding(command: impl Fn() -> Command, check: &str, text: &str) {
     wait_until(text, PATIENCE, || findings(&mut command(), check).contains(text)).unwrap();
 }
 

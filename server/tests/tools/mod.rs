@@ -3,11 +3,13 @@
 mod actions;
 mod adopt;
 mod dev;
+mod diagnosis;
 mod doctor;
 mod files;
 mod habits;
 mod installed;
 mod kubectl;
+mod later_writes;
 pub(crate) mod limits;
 mod manuals;
 mod on_call;

@@ -520,11 +520,12 @@ fn deleteall_asks_a_person_and_prints_the_restore_of_the_moment_after_the_answer
     terminal.send("y\r");
     let screen = terminal.wait_for("Deleted 3 nodes.");
     // The last transaction closed the writer's session.
-    let undo = format!(
-        "{PROGRAM} restore --server {server} --user super /team/a --at {:#x}\n",
-        written.0 + 1
+    let undo = format!("{PROGRAM} restore --server {server} --user super /team/a --deleted-by 0x");
+    let (_, rest) = screen.split_once(&undo).expect(&screen);
+    assert!(
+        rest.lines().next().unwrap().ends_with(&format!(" --at {:#x}", written.0 + 1)),
+        "{screen}"
     );
-    assert!(screen.contains(&undo), "{undo}{screen}");
 
     let mut declined = Terminal::start(shell(&ensemble, "deleteall /team"), 250, 24);
     declined.wait_for("1 node? [y/N]");

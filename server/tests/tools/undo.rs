@@ -20,13 +20,13 @@ use zk_os::now;
 use zk_protocol::ids::WallMs;
 use zk_protocol::moment::format_time;
 
-fn start_with(layout: &str, config: &str) -> Ensemble {
+pub(super) fn start_with(layout: &str, config: &str) -> Ensemble {
     let common = "extendedTypesEnabled=true\nznode.container.checkIntervalMs=3600000\ndiskCheckIntervalSeconds=0";
     start(layout, &format!("{SUPERUSER_CONFIG}\n{common}\n{config}"))
 }
 
 /// A tool and its arguments, as the superuser.
-fn command(ensemble: &Ensemble, line: &str) -> Command {
+pub(super) fn command(ensemble: &Ensemble, line: &str) -> Command {
     let mut words = line.split_whitespace();
     let mut command = tool(words.next().unwrap(), ensemble);
     command.arg("--user=super").args(words).env("ZOOKEEPER_PASSWORD", "change-me");
@@ -34,12 +34,12 @@ fn command(ensemble: &Ensemble, line: &str) -> Command {
 }
 
 #[track_caller]
-fn zk(ensemble: &Ensemble, line: &str) -> String {
+pub(super) fn zk(ensemble: &Ensemble, line: &str) -> String {
     succeed(&mut command(ensemble, line))
 }
 
 #[track_caller]
-fn zk_json(ensemble: &Ensemble, line: &str) -> Vec<Value> {
+pub(super) fn zk_json(ensemble: &Ensemble, line: &str) -> Vec<Value> {
     let (code, output, errors) = run(command(ensemble, line).arg("--output=json"));
     assert_eq!(code, 0, "{errors}");
     output.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
@@ -47,14 +47,14 @@ fn zk_json(ensemble: &Ensemble, line: &str) -> Vec<Value> {
 
 /// Runs commands of the shell, separated by semicolons.
 #[track_caller]
-fn script(ensemble: &Ensemble, commands: &str) -> String {
+pub(super) fn script(ensemble: &Ensemble, commands: &str) -> String {
     let mut input = tempfile::tempfile().unwrap();
     input.write_all(commands.replace(';', "\n").as_bytes()).unwrap();
     input.rewind().unwrap();
     succeed(command(ensemble, "shell").stdin(input))
 }
 
-fn last_change(ensemble: &Ensemble) -> String {
+pub(super) fn last_change(ensemble: &Ensemble) -> String {
     zk_json(ensemble, "history / --limit=1")[0]["zxid"].as_str().unwrap().to_owned()
 }
 
@@ -64,7 +64,7 @@ fn preceding(zxid: &str) -> String {
 
 /// The first restore that follows `advice` in a tool's output, as a person would paste it.
 #[track_caller]
-fn advised(output: &str, advice: &str) -> Command {
+pub(super) fn advised(output: &str, advice: &str) -> Command {
     let (_, rest) = output.split_once(advice).expect(output);
     let line = rest[rest.find(PROGRAM).expect(output)..].lines().next().unwrap();
     let mut command = Command::new("sh");
@@ -76,27 +76,27 @@ fn advised(output: &str, advice: &str) -> Command {
 
 /// Standard output, followed by standard error.
 #[track_caller]
-fn exit_with(expected: i32, command: &mut Command) -> String {
+pub(super) fn exit_with(expected: i32, command: &mut Command) -> String {
     let (code, output, errors) = run(command);
     assert_eq!(code, expected, "{output}{errors}");
     output + &errors
 }
 
 #[track_caller]
-fn succeed(command: &mut Command) -> String {
+pub(super) fn succeed(command: &mut Command) -> String {
     exit_with(0, command)
 }
 
 #[track_caller]
-fn assert_has(output: &str, text: &str) {
+pub(super) fn assert_has(output: &str, text: &str) {
     assert!(output.contains(text), "`{text}` is not in:\n{output}");
 }
 
-fn connect(member: &Server) -> Client {
+pub(super) fn connect(member: &Server) -> Client {
     Client::connect(member.client, &Connect { timeout_ms: 180_000, ..Connect::default() }).unwrap()
 }
 
-fn log_in(client: &mut Client, name: &str) {
+pub(super) fn log_in(client: &mut Client, name: &str) {
     let mut body = Encoder::default();
     body.int(0).string("digest").string(&format!("{name}:pw"));
     client.ask(op::AUTH, &body.0).unwrap();
@@ -164,7 +164,8 @@ fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
 
     let history = zk(&ensemble, "history /");
     assert_has(&history, "deleted 4 nodes of /app");
-    let (_, zxid) = history.split_once(" /app --at ").unwrap();
+    let (_, advice) = history.split_once(" /app --deleted-by ").unwrap();
+    let (_, zxid) = advice.split_once(" --at ").unwrap();
     let restore = format!("restore --yes / --at {}", zxid.lines().next().unwrap());
     let dry_run = zk(&ensemble, &restore.replace("--yes", "--dry-run"));
     assert_has(&dry_run, "create 2 nodes, change 2 nodes, delete 2 nodes");
@@ -203,7 +204,7 @@ fn a_restore_into_the_middle_of_a_deleteall_fails_and_names_the_zxid_that_undoes
         assert!(undo.as_str().unwrap().ends_with(&right), "{undo} lacks {right}");
     }
 
-    let advice = format!("/a {right}\n");
+    let advice = format!(" {right}\n");
     assert_has(&exit_with(4, &mut restore(last)), &advice);
     for zxid in [second, first] {
         let output = exit_with(3, &mut restore(zxid));
@@ -224,7 +225,7 @@ fn a_restore_into_the_middle_of_a_deleteall_fails_and_names_the_zxid_that_undoes
 }
 
 /// Deletes a node in the client's session. Returns the zxid of the deletion.
-fn delete(client: &mut Client, path: &str) -> String {
+pub(super) fn delete(client: &mut Client, path: &str) -> String {
     let mut body = Encoder::default();
     body.string(path).int(-1);
     let reply = client.ask(op::DELETE, &body.0).unwrap();
@@ -256,7 +257,7 @@ fn a_split_series_is_noticed_across_a_snapshot_and_between_other_transactions() 
 }
 
 #[test]
-fn a_suggested_restore_succeeds_while_a_consumer_deletes_and_its_advice_keeps_to_the_queue() {
+fn a_moment_between_two_clients_deletions_is_refused_and_its_advice_keeps_to_the_queue() {
     let ensemble = start_with("S", "");
     script(&ensemble, "create -p /a/queue/1; create /a/queue/2; create /a/queue/3");
     script(&ensemble, "create /a/config");
@@ -268,9 +269,11 @@ fn a_suggested_restore_succeeds_while_a_consumer_deletes_and_its_advice_keeps_to
     delete(&mut consumer, "/a/queue/3");
     assert_eq!(preceding(&accident), consumed);
 
-    let output = zk(&ensemble, &format!("restore --yes /a --at {consumed}"));
+    let restore = format!("restore --yes /a --at {consumed}");
+    let output = exit_with(1, &mut command(&ensemble, &restore));
+    assert_has(&output, "discard /a/queue/3");
     succeed(&mut advised(&output, "undo the whole series"));
-    assert_eq!(script(&ensemble, "ls /a; ls /a/queue"), "[config, order, queue]\n[1, 2, 3]\n");
+    assert_eq!(script(&ensemble, "ls /a; ls /a/queue"), "[order, queue]\n[1, 2, 3]\n");
 }
 
 #[test]
@@ -350,7 +353,7 @@ fn a_terminal_is_asked_and_writes_during_the_question_are_not_overwritten() {
     );
     assert_has(&screen, "skipped 4 nodes");
     assert_eq!(script(&ensemble, "get /a; get /a/set; get /a/gone; get /a/new"), "old\n1\n2\n3\n");
-    succeed(&mut advised(&screen, "clients' changes"));
+    succeed(&mut advised(&screen, "To try again"));
     assert_eq!(script(&ensemble, "export /a"), before);
 }
 
@@ -401,7 +404,7 @@ fn history_names_the_clients_of_all_members_and_any_disk_can_restore() {
 
     script(&ensemble, "deleteall /a");
     delete_history(&ensemble.members[0]);
-    zk(&ensemble, &format!("restore --yes /a --at {created}"));
+    zk(&ensemble, &format!("restore --yes /a --at {created} --discard-later-writes"));
     assert_eq!(script(&ensemble, "get /a; create -s /a/"), "one\nCreated /a/0000000001\n");
 }
 
@@ -648,7 +651,8 @@ fn a_deletion_continues_across_other_writes_and_the_start_of_the_list() {
     let first = changes[1]["zxid"].as_str().unwrap();
     for since in ["0x0", first] {
         let history = zk(&ensemble, &format!("history / --since {since}"));
-        assert_has(&history, &format!("/a --at {}\n", preceding(first)));
+        let (_, advice) = history.split_once(" /a --deleted-by ").expect(&history);
+        assert!(advice.lines().next().unwrap().ends_with(&preceding(first)), "{history}");
     }
     assert_has(
         &exit_with(4, &mut command(&ensemble, &format!("history /b --until {first}"))),
@@ -846,7 +850,7 @@ fn a_small_accident_is_offered_before_the_work_of_jobs() {
     script(&ensemble, "set /app/config bad");
     logs[51..].chunks(1).for_each(|path| delete("cron", path));
     let history = zk(&ensemble, "history /app");
-    assert_has(&history, "/app/schema --at");
+    assert_has(&history, "/app/schema --deleted-by");
     let summary = zk_json(&ensemble, "history /app").pop().unwrap();
     let offers = summary["summary"]["accidents"]
         .as_array()
@@ -951,6 +955,6 @@ fn a_create_if_not_exists_is_a_change_only_if_it_creates() {
         assert_eq!(ensure.ask(&mut client, path).unwrap().error, code::OK);
     }
     assert_eq!(zk_json(&ensemble, "history /a").last().unwrap()["summary"]["changes"], 2);
-    zk(&ensemble, &format!("restore /a --at {moment} --yes"));
+    zk(&ensemble, &format!("restore /a --at {moment} --yes --discard-later-writes"));
     assert_eq!(client.create("/a/new", b"", mode).unwrap(), code::OK);
 }

@@ -5,6 +5,10 @@ use zk_client::RequestError;
 use zk_protocol::client::ErrorCode;
 use zk_protocol::tenant::{SETTINGS_ROOT, SHARING_WAITS};
 
+pub(crate) fn as_strs(texts: &[String]) -> Vec<&str> {
+    texts.iter().map(String::as_str).collect()
+}
+
 /// The text as one word of a POSIX shell, for a person to copy.
 pub fn shell_quoted(text: &str) -> String {
     if !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "/-_.,:@".contains(c)) {

@@ -7,6 +7,8 @@ mod watches;
 pub use watches::WatchKind;
 
 use crate::connect::{Connector, Handshake, SessionOptions};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{broadcast, mpsc, oneshot};
 use zk_protocol::client::change::ReconfigRequest;
@@ -56,8 +58,7 @@ struct Request {
 
 /// A session with an ensemble. Dropping it closes the session in the background.
 pub struct Session {
-    /// A session that replaces an expired one has another id.
-    pub first_id: SessionId,
+    id: Arc<Mutex<SessionId>>,
     requests: mpsc::UnboundedSender<Request>,
     events: broadcast::WeakSender<Event>,
     root: String,
@@ -78,17 +79,23 @@ impl Session {
         let SessionOptions { root, request_timeout, replaces_expired, .. } = options;
         let (requests, queue) = mpsc::unbounded_channel();
         let events = broadcast::Sender::new(EVENTS_MAX);
+        let id = Arc::new(Mutex::new(handshake.request.session));
         let session = Session {
-            first_id: handshake.request.session,
+            id: Arc::clone(&id),
             requests,
             events: events.downgrade(),
             root: root.clone(),
             timeout: request_timeout,
         };
         let watches = watches::Watches::default();
-        let state = task::State { handshake, watches, replaces_expired, root, events };
+        let state = task::State { id, handshake, watches, replaces_expired, root, events };
         tokio::spawn(state.run(connector, stream, queue));
         Ok(session)
+    }
+
+    /// The session's id. It changes when an expired session is replaced.
+    pub fn id(&self) -> SessionId {
+        *self.id.lock()
     }
 
     /// The identities that the server knows this session by.

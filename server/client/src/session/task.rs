@@ -7,12 +7,13 @@ use crate::wire::{AUTH_XID, decode, encode, read_frame, within, write_frame};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::{broadcast, mpsc, oneshot};
 use zk_protocol::client::reply::{NOTIFICATION_XID, PING_XID};
 use zk_protocol::client::{ErrorCode, OpCode};
-use zk_protocol::ids::Xid;
+use zk_protocol::ids::{SessionId, Xid};
 use zk_protocol::jute::JuteError;
 
 const SET_WATCHES_XID: Xid = Xid(-8);
@@ -24,6 +25,7 @@ type Queue = mpsc::UnboundedReceiver<Request>;
 
 /// What outlives a connection.
 pub(super) struct State {
+    pub(super) id: Arc<Mutex<SessionId>>,
     pub(super) handshake: Handshake,
     pub(super) watches: Watches,
     pub(super) replaces_expired: bool,
@@ -63,6 +65,7 @@ impl State {
                     }
                     return;
                 }
+                *self.id.lock() = self.handshake.request.session;
             }
         }
     }

@@ -1,9 +1,9 @@
 //! Checks of a running ensemble.
 
-use super::checks;
 use super::facts::{Disk, EnsembleFacts, MemberFacts};
 use super::report::Severity::{self, Error, Warning};
 use super::report::{Check, DoctorReport};
+use super::{checks, memory, slowness};
 use crate::text::format_bytes;
 use jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,9 +27,10 @@ const NEEDS_ALL_MEMBERS: &str = "This check needs the other members: list all of
 /// The thresholds that depend on the hardware and on the owner's needs.
 #[derive(clap::Args)]
 pub(super) struct Thresholds {
-    /// Warn if the slowest 5 % of a member's recent fsyncs took longer.
+    /// Warn if the slowest 5 % of a member's recent fsyncs took longer, or half of its
+    /// acknowledgements four times as long.
     #[arg(long, value_name = "MS", default_value_t = Thresholds::DEFAULT.max_fsync_ms)]
-    max_fsync_ms: u32,
+    pub(super) max_fsync_ms: u32,
     /// Warn if no backup was downloaded for this long.
     #[arg(long, value_name = "HOURS", default_value_t = Thresholds::DEFAULT.max_backup_age_hours)]
     max_backup_age_hours: u64,
@@ -46,12 +47,12 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
     for member in &facts.members {
         check_own_state(member, facts.now, report);
         lag(member, &facts.members, report);
-        memory_status(member, report);
         data(member, report);
-        fsync(member, thresholds, report);
         watches(member, report);
         timeouts(member, report);
     }
+    memory::check(facts, report);
+    slowness::check(&facts.members, thresholds.max_fsync_ms, report);
     access(&facts.members, report);
     clocks(&facts.members, report);
     load(&facts.members, report);
@@ -260,15 +261,6 @@ fn disk_space(member: &MemberFacts, report: &mut DoctorReport) {
     checks::disk_space(&disks.collect::<Vec<_>>(), report);
 }
 
-fn memory_status(member: &MemberFacts, report: &mut DoctorReport) {
-    if member.status.memory.as_ref().is_some_and(|memory| memory.refusing_writes) {
-        let name = &member.name;
-        let problem =
-            format!("{name} refuses writes that add data: a voter is near its memory limit.");
-        report.add(Error, Check::Members, problem, "Raise the limit, or delete nodes.");
-    }
-}
-
 /// Reports what a member says about its disks: refused writes, a forecast that they fill up, logs
 /// deleted for space, and damaged files.
 fn disk_status(member: &MemberFacts, report: &mut DoctorReport) {
@@ -298,20 +290,6 @@ fn disk_status(member: &MemberFacts, report: &mut DoctorReport) {
             Check::Damage,
             format!("{name} {verb} a damaged file: {problem}."),
             "Check the disk's hardware, and any script that deletes old files.",
-        );
-    }
-}
-
-/// Warns if the 95th percentile of a member's fsync times exceeds `--max-fsync-ms`.
-fn fsync(member: &MemberFacts, thresholds: &Thresholds, report: &mut DoctorReport) {
-    if let Some(monitor) = report.require(Check::Fsync, &member.monitor)
-        && let Some(seconds) = monitor["p95_fsync_duration_seconds"].as_f64()
-        && seconds * 1000.0 > thresholds.max_fsync_ms.into()
-    {
-        report.add(Warning, Check::Fsync,
-            format!("{} has a slow disk: 5 % of its recent fsyncs took {:.0} ms or longer.", member.name, seconds * 1000.0),
-            "Every write waits for the disks of a majority. Put the transaction log (dataLogDir) on an \
-             SSD that nothing else uses.",
         );
     }
 }
@@ -603,21 +581,7 @@ fn backups(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut DoctorRe
 mod tests {
     use super::super::facts::SkipReason;
     use super::*;
-    use zk_admin_api::commands::Diagnostics;
-    use zk_admin_api::member::MemberReport;
     use zk_admin_api::usage::{Entry, UsageReport};
-
-    fn member(server_id: i64) -> MemberFacts {
-        MemberFacts {
-            name: format!("demo-{server_id}"),
-            node: None,
-            status: MemberReport { server_id: ServerId(server_id), ..MemberReport::default() },
-            monitor: Ok(serde_json::json!({})),
-            usage: Ok(UsageReport::default()),
-            diagnostics: Ok(Diagnostics::default()),
-            request_ms: (0, 0),
-        }
-    }
 
     fn problems(check: impl FnOnce(&mut DoctorReport)) -> String {
         let mut report = DoctorReport::default();
@@ -628,7 +592,15 @@ mod tests {
     #[test]
     fn a_slow_request_is_not_reported_as_clock_skew() {
         let found = |request_ms| {
-            problems(|report| clocks(&[member(1), MemberFacts { request_ms, ..member(2) }], report))
+            problems(|report| {
+                clocks(
+                    &[
+                        MemberFacts::for_tests(1),
+                        MemberFacts { request_ms, ..MemberFacts::for_tests(2) },
+                    ],
+                    report,
+                )
+            })
         };
         assert_eq!(found((0, 30_000)) + &found((-30_000, 0)), "");
         assert!(found((2_000, 30_000)).contains("demo-1 is at least 2 s ahead"));
@@ -636,8 +608,10 @@ mod tests {
 
     #[test]
     fn voters_on_one_node_are_reported_and_observers_are_not() {
-        let members = [(1, "a"), (2, "b"), (3, "c"), (4, "a")]
-            .map(|(id, node)| MemberFacts { node: Some(node.to_owned()), ..member(id) });
+        let members = [(1, "a"), (2, "b"), (3, "c"), (4, "a")].map(|(id, node)| MemberFacts {
+            node: Some(node.to_owned()),
+            ..MemberFacts::for_tests(id)
+        });
         let found = |voters: [i64; 3]| {
             problems(|report| placement(&members, &voters.map(ServerId), report))
         };
@@ -663,7 +637,7 @@ mod tests {
                 ..UsageReport::default()
             };
             page.total.add(counts, equal_clients);
-            let mut member = member(1);
+            let mut member = MemberFacts::for_tests(1);
             (member.usage, member.status.connections) = (Ok(page), connections);
             problems(|report| load(&[member], report))
         };
@@ -675,7 +649,7 @@ mod tests {
     #[test]
     fn wrong_digests_failed_snapshots_and_damage_at_the_start_are_reported() {
         let found = |metric: &str, count: u64| {
-            let mut member = member(1);
+            let mut member = MemberFacts::for_tests(1);
             member.monitor = Ok(serde_json::json!({metric: count}));
             problems(|report| data(&member, report))
         };
@@ -688,13 +662,14 @@ mod tests {
     #[test]
     fn a_missing_download_is_reported_only_if_all_voters_were_asked() {
         let found = |voters: &[i64]| {
-            let mut member = member(1);
+            let mut member = MemberFacts::for_tests(1);
             (member.status.serving, member.status.voters) =
                 (true, voters.iter().copied().map(ServerId).collect());
             let facts = EnsembleFacts {
                 members: vec![member],
                 unreachable: Vec::new(),
                 largest_nodes: Err(SkipReason(String::new())),
+                writers: BTreeMap::new(),
                 now: Timestamp::UNIX_EPOCH,
             };
             let thresholds = Thresholds { max_fsync_ms: 50, max_backup_age_hours: 0 };

@@ -1,8 +1,9 @@
 //! What the checks know.
 
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::error::Error;
-use zk_admin_api::commands::{Diagnostics, LargestNodes};
+use zk_admin_api::commands::{Diagnostics, LargestNodes, Scheduling};
 use zk_admin_api::member::MemberReport;
 use zk_admin_api::observation::Observation;
 use zk_admin_api::usage::UsageReport;
@@ -15,6 +16,8 @@ pub(super) struct EnsembleFacts {
     /// The error of each member that did not answer.
     pub(super) unreachable: Vec<String>,
     pub(super) largest_nodes: Result<LargestNodes, SkipReason>,
+    /// While memory is short: by path, the client that wrote the newest node of a large subtree.
+    pub(super) writers: BTreeMap<String, String>,
     pub(super) now: jiff::Timestamp,
 }
 
@@ -38,6 +41,27 @@ pub(super) struct MemberFacts {
     pub(super) diagnostics: Result<Diagnostics, SkipReason>,
     /// This machine's clock before and after the request for `diagnostics`, since 1970.
     pub(super) request_ms: (i64, i64),
+    /// Measured only to explain a slowness.
+    pub(super) scheduling: Option<Scheduling>,
+}
+
+#[cfg(test)]
+impl MemberFacts {
+    pub(super) fn for_tests(id: i64) -> Self {
+        MemberFacts {
+            name: format!("demo-{id}"),
+            node: None,
+            status: MemberReport {
+                server_id: zk_protocol::ids::ServerId(id),
+                ..MemberReport::default()
+            },
+            monitor: Ok(serde_json::json!({})),
+            usage: Ok(UsageReport::default()),
+            diagnostics: Ok(Diagnostics::default()),
+            request_ms: (0, 0),
+            scheduling: None,
+        }
+    }
 }
 
 /// What the checks know about a server's data directory.

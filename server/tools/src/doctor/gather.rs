@@ -1,15 +1,19 @@
 //! Gathers facts from members and files, and changes nothing.
 
 use super::facts::{EnsembleFacts, MemberFacts, SkipReason};
+use super::{memory, slowness};
 use crate::manifest_file::read_manifest;
 use crate::process::{Exit, Failure};
 use crate::target::{ClusterResource, Kubernetes, MemberAddress, Target, TargetError};
+use crate::undo::find_writers;
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use zk_admin_api::commands::Diagnostics;
 
 /// The Lease of the cluster's operator. Null if the status names no operator.
 pub(crate) async fn operator_lease(
@@ -23,7 +27,11 @@ pub(crate) async fn operator_lease(
 }
 
 /// Reads the pages of all members. A member that does not answer becomes a fact, not an error.
-pub(super) async fn ensemble(target: &Target) -> Result<EnsembleFacts, TargetError> {
+/// `max_fsync_ms` says which members are slow.
+pub(super) async fn ensemble(
+    target: &Target,
+    max_fsync_ms: u32,
+) -> Result<EnsembleFacts, TargetError> {
     let all = target.members().await?;
     let pods = match target.kubernetes() {
         Some(kubernetes) => kubernetes.pods().await?,
@@ -47,13 +55,32 @@ pub(super) async fn ensemble(target: &Target) -> Result<EnsembleFacts, TargetErr
             Err(error) => unreachable.push(error.to_string()),
         }
     }
+    let measure = async |member: &MemberFacts| {
+        let at = all.iter().find(|at| at.name == member.name);
+        let at = at.filter(|_| slowness::needs_scheduling(member, &members, max_fsync_ms))?;
+        target
+            .get::<Diagnostics>(at, "/commands/diagnostics?scheduling=true")
+            .await
+            .ok()?
+            .scheduling
+    };
+    let measured = join_all(members.iter().map(measure)).await;
+    for (member, scheduling) in members.iter_mut().zip(measured) {
+        member.scheduling = scheduling;
+    }
     let largest_nodes = match serving {
         Some(at) => target.get_protected(at, "/commands/largest_nodes").await.map_err(skip_reason),
         None => {
             Err(SkipReason("This check needs a member that answers and serves clients.".to_owned()))
         }
     };
-    Ok(EnsembleFacts { members, unreachable, largest_nodes, now: Timestamp::now() })
+    let (writers, now) = (BTreeMap::new(), Timestamp::now());
+    let mut facts = EnsembleFacts { members, unreachable, largest_nodes, writers, now };
+    let writes = Vec::from_iter(memory::suspects(&facts).iter().map(|subtree| &subtree.newest));
+    if !writes.is_empty() {
+        facts.writers = find_writers(target, &writes).await;
+    }
+    Ok(facts)
 }
 
 /// Reads one member's pages. Fails only if `/member` can't be read; for other pages, the facts have
@@ -77,6 +104,7 @@ async fn member(
         usage: target.get_protected(at, "/commands/usage?window=minute").await.map_err(skip_reason),
         diagnostics,
         request_ms,
+        scheduling: None,
     })
 }
 

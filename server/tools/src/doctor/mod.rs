@@ -16,8 +16,12 @@ mod kerberos;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod manifest;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod memory;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
 mod observer;
 mod report;
+#[warn(clippy::disallowed_methods, clippy::disallowed_types)]
+mod slowness;
 
 pub(crate) use conditions::{Condition, staleness};
 pub(crate) use ensemble::{CERTIFICATE_DAYS_MIN, LAG_MS_MAX};
@@ -192,7 +196,7 @@ async fn examine_ensemble(
         manifest::check_status(&cluster.resource.status, report);
         principals.extend(cluster.resource.status.kerberos_principals.iter().flatten().cloned());
     }
-    let facts = gather::ensemble(target).await;
+    let facts = gather::ensemble(target, thresholds.max_fsync_ms).await;
     match &facts {
         Ok(facts) if facts.observer().is_some() => {
             let release = target.observer.as_ref().and_then(|record| record.release.clone());

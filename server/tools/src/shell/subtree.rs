@@ -6,7 +6,8 @@ use super::syntax::Find;
 use super::{Outcome, refuse, refuse_as};
 use crate::arguments::Output;
 use crate::process::Exit;
-use crate::text::{count, explain, format_bytes, printable};
+use crate::text::{as_strs, count, explain, format_bytes, printable};
+use crate::undo::Culprit;
 use futures::future::join_all;
 use serde_json::json;
 use std::cmp::Reverse;
@@ -17,6 +18,7 @@ use zk_client::{RequestError, Session};
 use zk_os::Progress;
 use zk_protocol::client::{ErrorCode, OpCode, Stat};
 use zk_protocol::jute::text;
+use zk_protocol::moment::Moment;
 use zk_protocol::paths::{CONFIG_NODE, is_same_or_below};
 use zk_protocol::quota::QUOTA_ROOT;
 
@@ -194,15 +196,16 @@ impl Executor<'_> {
         Ok(format!("Delete {subject}: {}{warning}?", count(paths.len(), "node")))
     }
 
-    /// The command that returns a subtree to its current state, if there is one.
+    /// The command that brings back what this session deletes in a subtree from now on, if there is one.
     async fn undo_command(self, root: &str) -> Outcome<Option<String>> {
         let absolute = self.session.absolute(root);
         let has_no_history = self.target.observer.is_none() && self.target.is_apache().await;
         if is_same_or_below(&absolute, "/zookeeper") || has_no_history {
             return Ok(None);
         }
-        let zxid = self.session.sync(root).await?.to_string();
-        Ok(Some(self.target.superuser_command("restore", &[&absolute, "--at", &zxid])))
+        let at = Moment::Zxid(self.session.sync(root).await?);
+        let arguments = Culprit::new(self.session.id(), true, None).arguments(&absolute, at);
+        Ok(Some(self.target.superuser_command("restore", &as_strs(&arguments))))
     }
 
     /// Deletes a subtree, children first, with `batch` requests at a time. Stops after the first

@@ -9,6 +9,7 @@ mod leader;
 mod local;
 mod observer;
 mod options;
+mod pods;
 mod proof;
 mod resource;
 mod session;
@@ -23,6 +24,7 @@ pub use local::{FindMember, LocalMember};
 pub use observer::ObserverRecord;
 pub(crate) use options::TargetOptions;
 pub use options::{AddressOptions, ClientOptions, ConnectString, Location};
+pub(crate) use pods::PodsWithAddress;
 pub(crate) use resource::{BackupResource, ClusterResource};
 pub use tls::{ClientTls, Connection};
 

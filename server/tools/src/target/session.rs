@@ -14,12 +14,7 @@ impl Target {
         mut options: SessionOptions,
     ) -> Result<Session, TargetError> {
         options.login.clone_from(&self.login);
-
-        options.person = match self.kubernetes() {
-            Some(cluster) if self.login.is_some() => cluster.read_user().await,
-            None if self.is_superuser() => unix_user(),
-            _ => None,
-        };
+        options.person = self.person().await;
         options.session_timeout = options.session_timeout.max(self.timeout * 3);
         options.request_timeout = self.timeout;
         if let Route::Direct { servers, .. } = &self.route {
@@ -38,6 +33,15 @@ impl Target {
         Ok(session)
     }
 
+    /// The person whom this program's sessions declare.
+    pub(crate) async fn person(&self) -> Option<String> {
+        match self.kubernetes() {
+            Some(cluster) if self.login.is_some() => cluster.read_user().await,
+            None if self.is_superuser() => Some(unix_user()),
+            _ => None,
+        }
+    }
+
     /// The client ports to try: those of the connect string, or those of the members' pods.
     async fn client_endpoints(&self) -> Result<Vec<Endpoint>, TargetError> {
         if let Route::Direct { servers, uses_tls, .. } = &self.route {
@@ -52,9 +56,10 @@ impl Target {
     }
 }
 
-/// The Unix user who runs this program, also behind sudo. `None` for root, which names no person.
-fn unix_user() -> Option<String> {
-    env::var("SUDO_USER").or_else(|_| env::var("USER")).ok().filter(|name| name != "root")
+/// The Unix user who runs this program, also behind sudo.
+fn unix_user() -> String {
+    let named = env::var("SUDO_USER").or_else(|_| env::var("USER")).ok();
+    named.or_else(|| Some(zk_os::user_and_home()?.0)).unwrap_or_else(|| "somebody".to_owned())
 }
 
 /// Sends each connection attempt to the next server.

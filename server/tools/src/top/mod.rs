@@ -1,10 +1,9 @@
 //! `top`: the members of an ensemble and the sources of its load. `poll` reads the AdminServers,
-//! `view` derives rates, `tables` formats them, and `live` draws them on a terminal. `pods` names
-//! the clients, and `advice` proposes limits.
+//! `view` derives rates, `tables` formats them, and `live` draws them on a terminal. `advice`
+//! proposes limits.
 
 mod advice;
 mod live;
-mod pods;
 mod poll;
 mod tables;
 mod view;

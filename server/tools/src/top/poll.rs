@@ -1,10 +1,10 @@
 //! Reads the AdminServers independently, so that an unresponsive member delays no other.
 
 use super::advice::advice;
-use super::pods::pod_at;
 use super::view::{MemberReadings, Reading, View};
 use super::{Options, TopError};
 use crate::process::Exit;
+use crate::target::PodsWithAddress;
 use crate::target::{MemberAddress, Target, TargetError};
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -81,7 +81,9 @@ impl<'a> Poller<'a> {
         for (address, _) in self.view(options).pods(POD_ROWS) {
             if self.pods.len() < POD_LOOKUPS_MAX && !self.pods.contains_key(&address) {
                 self.pods.insert(address, (Instant::now(), None));
-                let lookup = async move { Answer::Pod(address, pod_at(cluster, address).await) };
+                let lookup = async move {
+                    Answer::Pod(address, PodsWithAddress::find(cluster, address).await.running())
+                };
                 self.pending.push(Box::pin(lookup));
             }
         }

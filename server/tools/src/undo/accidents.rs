@@ -1,6 +1,7 @@
 //! Groups destructive changes into series, and chooses those that were probably mistakes. No I/O.
 
 use super::authors::{Author, ENSEMBLE};
+use super::culprit::Culprit;
 use super::nodes::{Nodes, replay};
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -9,7 +10,7 @@ use zk_admin_api::history::{Item, Node};
 use zk_protocol::client::describe::operation_name;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::{SessionId, Zxid};
-use zk_protocol::moment::Position;
+use zk_protocol::moment::{Moment, Position};
 use zk_protocol::paths::{is_same_or_below, parent};
 
 /// Changes of one session with shorter pauses than this count as one series.
@@ -37,6 +38,7 @@ impl Content {
 }
 
 /// A change of one node.
+#[derive(Clone)]
 pub(super) struct Change {
     /// `None` if the change is in a gap.
     pub(super) session: Option<SessionId>,
@@ -74,7 +76,7 @@ impl Change {
     /// The node's earlier state, if the change destroyed it. `None` for a create, for a write of
     /// the same content, and for routine changes, such as a session's deletion of its own ephemeral
     /// node.
-    fn victim(&self) -> Option<&Node> {
+    pub(super) fn victim(&self) -> Option<&Node> {
         let node = self.before.as_ref()?;
         let is_routine = match (self.session, node.kind) {
             (None, kind) => kind.is_session(),
@@ -124,6 +126,28 @@ impl Series {
             // `start` already is the last transaction before the gap.
             None => self.start.zxid,
         }
+    }
+
+    /// The arguments of the `restore` that undoes the series up to `until`, and nothing else. In a
+    /// gap, only the whole moment can return.
+    pub(super) fn undo_arguments(&self, until: Option<Moment>) -> Vec<String> {
+        let culprit =
+            self.author.map(|author| Culprit::new(author.session, self.is_deletion, until));
+        culprit.unwrap_or_default().arguments(&self.root, Moment::Zxid(self.undo_zxid()))
+    }
+
+    /// Whether the series has this deletion.
+    fn has(&self, deletion: &Change) -> bool {
+        self.is_deletion
+            && self.author.map(|author| author.session) == deletion.session
+            && (self.start.zxid..=self.last.zxid).contains(&deletion.at.zxid)
+            && is_same_or_below(&deletion.path, &self.root)
+    }
+
+    /// Whether the series overwrote a node that is gone in the current `nodes`. The later deletion is
+    /// then the likelier accident.
+    fn is_outdated(&self, nodes: &Nodes) -> bool {
+        !self.is_deletion && self.sample.as_ref().is_some_and(|(path, _)| !nodes.contains_key(path))
     }
 
     /// A node of the series that is back in the current `nodes`: a deleted one that exists, or an
@@ -236,12 +260,22 @@ impl Accidents {
         all
     }
 
-    /// The series that were most likely mistakes, at most [`OFFERS_MAX`]. People's last series come
-    /// first, then the deletion of the oldest node and the largest deletion. The last deletion of
-    /// each other session follows, and then its last overwrites, which are most often routine.
-    pub(super) fn likely(&self, is_person: impl Fn(Author) -> bool) -> Vec<&Series> {
+    /// The series that were most likely mistakes, at most [`OFFERS_MAX`]. The series with the deletion
+    /// `removal` comes first. People's last series follow, then the deletion of the oldest node and
+    /// the largest deletion, the last deletion of each other session, and its last overwrites, which
+    /// are most often routine. Series that are outdated in the current `nodes` come last.
+    pub(super) fn likely(
+        &self,
+        nodes: &Nodes,
+        removal: Option<&Change>,
+        is_person: impl Fn(Author) -> bool,
+    ) -> Vec<&Series> {
+        let mut candidates = self.candidates();
+        candidates.sort_by_key(|series| series.is_outdated(nodes));
+        let asked =
+            candidates.iter().copied().find(|series| removal.is_some_and(|it| series.has(it)));
         let (mut by_people, mut others): (Vec<_>, Vec<_>) =
-            self.candidates().into_iter().partition(|series| series.author.is_some_and(&is_person));
+            candidates.into_iter().partition(|series| series.author.is_some_and(&is_person));
         let (mut sessions, mut offered) = (HashSet::new(), HashSet::new());
         by_people.truncate(OFFERS_MAX - 2);
         let unusual = self.oldest_node_deletion.iter().chain(&self.largest_deletion);
@@ -249,7 +283,9 @@ impl Accidents {
         let others = others.into_iter().filter(|series| {
             sessions.insert((series.author.map(|author| author.session), series.is_deletion))
         });
-        let all = by_people.into_iter().chain(unusual).chain(others);
+        let mut all = Vec::from_iter(by_people.into_iter().chain(unusual).chain(others));
+        all.sort_by_key(|series| series.is_outdated(nodes));
+        let all = asked.into_iter().chain(all);
         all.filter(|series| offered.insert((series.start.zxid, &series.root)))
             .take(OFFERS_MAX)
             .collect()

@@ -2,16 +2,21 @@
 
 use super::Outcome;
 use super::sources::Sources;
+use crate::target::{PodsWithAddress, Target};
 use crate::text::printable;
+use futures::future::join_all;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use zk_admin_api::history::{Item, JournalEntry};
+use zk_auth::person;
 use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::moment::Position;
 
 /// Session ids that fit into a request's URL.
 const SESSIONS_PER_REQUEST: usize = 1000;
+/// Each address costs a request to Kubernetes.
+const POD_LOOKUPS_MAX: usize = 20;
 /// The session of what the ensemble does itself.
 pub(super) const ENSEMBLE: SessionId = SessionId(0);
 
@@ -23,9 +28,11 @@ pub(super) struct Author {
 }
 
 /// The entries of the session journals that name the clients behind some sessions.
+#[derive(Default)]
 pub(super) struct Authors {
     /// By session and zxid.
     entries: BTreeMap<(String, Zxid), JournalEntry>,
+    pods: BTreeMap<IpAddr, PodsWithAddress>,
     /// Why journals are missing.
     pub(super) errors: Vec<String>,
 }
@@ -35,7 +42,7 @@ impl Authors {
     /// have been connected to any of them. Asks the archive only for sessions that are still
     /// unknown.
     pub(super) async fn read(sources: &Sources, wanted: &[Author]) -> Outcome<Self> {
-        let mut authors = Authors { entries: BTreeMap::new(), errors: sources.errors.clone() };
+        let mut authors = Authors { errors: sources.errors.clone(), ..Authors::default() };
         let wanted = wanted.iter().filter(|author| author.session != ENSEMBLE);
         for source in &sources.all {
             let wanted = wanted
@@ -65,6 +72,27 @@ impl Authors {
         Ok(authors)
     }
 
+    /// On Kubernetes, looks for the pods of the first authors in `shown`.
+    pub(super) async fn find_pods(&mut self, target: &Target, shown: impl Iterator<Item = Author>) {
+        let Some(cluster) = target.kubernetes() else { return };
+        let mut seen = BTreeSet::new();
+        let addresses = shown.filter_map(|author| self.address(author));
+        let addresses = addresses.filter(|address| seen.insert(*address)).take(POD_LOOKUPS_MAX);
+        let find = async |address| (address, PodsWithAddress::find(cluster, address).await);
+        self.pods = join_all(addresses.map(find)).await.into_iter().collect();
+    }
+
+    /// The client's address. `None` for the member's own, which a forwarded port has too.
+    fn address(&self, author: Author) -> Option<IpAddr> {
+        let address: IpAddr = self.of(author)?.address.parse().ok()?;
+        (address != Ipv4Addr::LOCALHOST && address != Ipv6Addr::LOCALHOST).then_some(address)
+    }
+
+    /// The pod that had the client's address at the transaction.
+    fn pod(&self, author: Author) -> Option<String> {
+        self.pods.get(&self.address(author)?)?.at(author.at.time)
+    }
+
     /// The session's last journal entry before the transaction.
     fn of(&self, Author { session, at }: Author) -> Option<&JournalEntry> {
         let session = session.to_string();
@@ -78,8 +106,14 @@ impl Authors {
         self.of(author).is_some_and(|entry| entry.person.is_some() || is_superuser(entry))
     }
 
-    /// The client as escaped text, such as `LOGIN@ADDRESS` or `PERSON as LOGIN`. Without a journal
-    /// entry, names the session.
+    /// Whether the session declared the person `name`.
+    pub(super) fn is_of(&self, author: Author, name: &str) -> bool {
+        let recorded = person::parse(person::SCHEME, &person::declare(name));
+        recorded.is_some() && self.of(author).is_some_and(|entry| entry.person == recorded)
+    }
+
+    /// The client as escaped text, such as `LOGIN@ADDRESS (pod NAMESPACE/NAME)` or `PERSON as LOGIN`.
+    /// Without a journal entry, names the session.
     pub(super) fn name(&self, author: Author) -> String {
         let entry = match self.of(author) {
             Some(entry) => entry,
@@ -95,12 +129,14 @@ impl Authors {
                 Vec::from_iter(shown.map(|identity| escape_identity(identity))).join(",")
             }
         };
-        // The address of a forwarded port says nothing.
-        let is_local = entry.address.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-        printable(&match &entry.person {
-            Some(person) if is_local => format!("{person} as {login}"),
+        let name = match &entry.person {
+            Some(person) if self.address(author).is_none() => format!("{person} as {login}"),
             Some(person) => format!("{person} as {login}@{}", entry.address),
             None => format!("{login}@{}", entry.address),
+        };
+        printable(&match self.pod(author) {
+            Some(pod) => format!("{name} (pod {pod})"),
+            None => name,
         })
     }
 
@@ -109,6 +145,7 @@ impl Authors {
         json!({
             "session": author.session.to_string(),
             "address": entry.map(|entry| &entry.address),
+            "pod": self.pod(author),
             "identities": entry.map(|entry| &entry.identities),
             "person": entry.map(|entry| &entry.person),
         })
@@ -130,4 +167,14 @@ fn escape_identity(identity: &str) -> String {
         }
     };
     identity.chars().map(escape).collect()
+}
+
+/// The first `count` of the different `names`, and the number of the others.
+pub(super) fn join_first(names: impl Iterator<Item = String>, count: usize) -> String {
+    let mut names = Vec::from_iter(BTreeSet::from_iter(names));
+    if names.len() > count {
+        let more = names.drain(count..).count();
+        names.push(format!("and {more} more"));
+    }
+    names.join(", ")
 }

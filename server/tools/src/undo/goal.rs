@@ -1,13 +1,17 @@
-//! The state that a restore aims at: that of the moment, but with no version or sequence counter that
-//! clients have seen since with another meaning. No I/O.
+//! The state that a restore aims at: that of the moment, or the present with what an accident took.
+//! It has no version or sequence counter that clients have seen since with another meaning. No I/O.
 
-use super::nodes::{Nodes, raise_counter};
+use super::accidents::Change;
+use super::authors::{Author, ENSEMBLE};
+use super::culprit::Culprit;
+use super::later_writes::LaterWrites;
+use super::nodes::{Nodes, has_same_content, raise_counter, replay};
 use super::timeline::{Gap, Visitor};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use zk_admin_api::history::{Item, Node};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::SessionId;
-use zk_protocol::moment::Range;
+use zk_protocol::moment::{Position, Range};
 use zk_protocol::paths::parent;
 use zk_protocol::txn::{Txn, TxnEntry};
 use zk_protocol::used_versions::{UsedVersions, VersionedNode, Versions};
@@ -22,6 +26,14 @@ pub(super) struct Goal {
     pub(super) lost_ephemerals: HashMap<SessionId, Vec<String>>,
     /// The numbers that were used in these gaps are unknown.
     pub(super) gaps: Vec<Range>,
+    pub(super) later_writes: LaterWrites,
+    culprit: Culprit,
+    /// With a named culprit, the paths that return to the past. All other nodes follow the history.
+    taken: BTreeSet<String>,
+    /// Whether the culprit has destroyed anything, even only an ephemeral node.
+    has_victim: bool,
+    /// The overwritten nodes as the culprit has left them, unless another client wrote in between.
+    left: Nodes,
     /// Only for paths of `nodes`.
     used: HashMap<String, UsedVersions>,
     /// The ephemeral nodes that exist.
@@ -29,14 +41,99 @@ pub(super) struct Goal {
 }
 
 impl Goal {
-    pub(super) fn new(nodes: Nodes) -> Self {
-        Goal { owners: owners(&nodes), nodes, ..Goal::default() }
+    pub(super) fn new(nodes: Nodes, culprit: Culprit) -> Self {
+        Goal { owners: owners(&nodes), nodes, culprit, ..Goal::default() }
+    }
+
+    /// Whether the options name a culprit that has taken nothing.
+    pub(super) fn is_innocent(&self) -> bool {
+        self.culprit.is_named() && !self.has_victim
+    }
+
+    /// Whether a node of the goal stays as it was, whatever is written to it later.
+    fn is_held(&self, path: &str) -> bool {
+        !self.culprit.is_named() || self.taken.contains(path)
+    }
+
+    fn has_taken_below(&self, path: &str) -> bool {
+        let prefix = format!("{path}/");
+        self.taken.range(prefix.clone()..).next().is_some_and(|next| next.starts_with(&prefix))
+    }
+
+    /// Applies a change to a node that is not held. Holds the node as it was if the culprit destroys
+    /// it, or if the return of a taken node needs it as an ancestor.
+    fn follow(&mut self, entry: TxnEntry<'static>, is_selected: bool) {
+        let Some(change) = Change::replay(&mut self.nodes, Item::Change(entry)) else { return };
+        let victim = change.victim().filter(|_| is_selected);
+        self.has_victim |= victim.is_some();
+        let is_victim = victim.is_some_and(|node| !node.kind.is_session());
+        let is_ancestor = change.after.is_none() && self.has_taken_below(&change.path);
+        if let Some(before) = change.before.filter(|_| is_victim || is_ancestor) {
+            self.nodes.insert(change.path.clone(), before);
+            self.left.extend(change.after.map(|after| (change.path.clone(), after)));
+            self.taken.insert(change.path);
+        }
+    }
+
+    /// Records which ephemeral nodes exist, and which ones another session deletes in the accident.
+    fn track_ephemerals(&mut self, txn: &Txn<'_>, session: SessionId, is_selected: bool) {
+        match txn {
+            Txn::Create { path, ephemeral: true, .. } => {
+                self.owners.insert(path.to_string(), session);
+            }
+            Txn::Delete { path } => {
+                if let Some(owner) = self.owners.remove(&**path)
+                    && owner != session
+                    && (is_selected || !self.culprit.is_named())
+                {
+                    self.lost_ephemerals.entry(owner).or_default().push(path.to_string());
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn visit_change(&mut self, entry: TxnEntry<'static>) {
+        let TxnEntry { header, txn, .. } = &entry;
+        let (session, at) = (header.client_id, Position { zxid: header.zxid, time: header.time });
+        let path = txn.path().unwrap_or_default().to_owned();
+        let (is_deletion, created) = (matches!(txn, Txn::Delete { .. }), txn.created());
+        let is_selected = created.is_none() && self.culprit.selects(session, at, is_deletion);
+        let used = UsedVersions::of_operation(txn).map(|(_, versions)| versions);
+        if let Some((_, counter)) = created {
+            raise_counter(&mut self.nodes, parent(&path), counter);
+        }
+        self.track_ephemerals(txn, session, is_selected);
+
+        if !self.is_held(&path) {
+            self.follow(entry, is_selected);
+        } else if is_selected && self.later_writes.has_writers(&path) {
+            self.left.remove(&path);
+        } else if is_selected {
+            replay(&mut self.left, Item::Change(entry));
+        }
+        if !self.is_held(&path) {
+            return;
+        }
+        self.mark_used(&path, used.unwrap_or_default());
+        if is_deletion && !self.nodes.contains_key(&path) {
+            self.later_writes.forget(&path);
+        } else {
+            let is_foreign = !is_selected && session != ENSEMBLE;
+            self.later_writes.add(&path, is_foreign.then_some(Author { session, at }), is_deletion);
+        }
     }
 
     /// Completes the goal with the current nodes `now`. Chooses each node's versions, and forgets
     /// the lost ephemeral nodes that their sessions have created again.
     pub(super) fn finish(&mut self, now: &Nodes) {
         self.observe(now);
+        // The later writes to these nodes have been undone already.
+        for (path, left) in &self.left {
+            if now.get(path).is_some_and(|now| has_same_content(now, left)) {
+                self.later_writes.forget(path);
+            }
+        }
         for (path, used) in self.used.drain() {
             let Some(node) = self.nodes.get_mut(&path) else { continue };
             let Versions { data: version, acl } = choose_versions(node, used, now.get(&path));
@@ -62,10 +159,23 @@ impl Goal {
         }
     }
 
-    /// Takes the sequence counters and the used versions from a later state of the nodes. This
-    /// covers transactions that were not visited, such as those in a gap.
+    /// Takes the nodes that are not held, the sequence counters and the used versions from a later
+    /// state. This covers transactions that were not visited, such as those in a gap.
     fn observe(&mut self, later: &Nodes) {
+        let gone =
+            self.nodes.keys().filter(|path| !self.is_held(path) && !later.contains_key(*path));
+        for path in Vec::from_iter(gone.cloned()) {
+            if self.has_taken_below(&path) {
+                self.taken.insert(path);
+            } else {
+                self.nodes.remove(&path);
+            }
+        }
         for (path, node) in later {
+            if !self.is_held(path) {
+                self.nodes.insert(path.clone(), node.clone());
+                continue;
+            }
             raise_counter(&mut self.nodes, path, node.counter);
             let Some(old) = self.nodes.get(path) else { continue };
             self.mark_used(path, UsedVersions::of_later_node(versioned(old), versioned(node)));
@@ -77,28 +187,11 @@ impl Visitor for Goal {
     fn visit(&mut self, item: Item) {
         match item {
             Item::Counter(path, counter) => raise_counter(&mut self.nodes, &path, counter),
-            Item::Closed(session) => drop(self.lost_ephemerals.remove(&session)),
-            Item::Change(TxnEntry { header, txn, .. }) => {
-                if let Some((path, counter)) = txn.created() {
-                    raise_counter(&mut self.nodes, parent(path), counter);
-                }
-                if let Some((path, versions)) = UsedVersions::of_operation(&txn) {
-                    self.mark_used(path, versions);
-                }
-                match txn {
-                    Txn::Create { path, ephemeral: true, .. } => {
-                        self.owners.insert(path.into(), header.client_id);
-                    }
-                    Txn::Delete { path } => {
-                        if let Some(owner) = self.owners.remove(&*path)
-                            && owner != header.client_id
-                        {
-                            self.lost_ephemerals.entry(owner).or_default().push(path.into());
-                        }
-                    }
-                    _ => {}
-                }
+            Item::Closed(session) => {
+                self.lost_ephemerals.remove(&session);
+                self.later_writes.close(session);
             }
+            Item::Change(entry) => self.visit_change(entry),
             _ => {}
         }
     }

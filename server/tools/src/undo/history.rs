@@ -10,7 +10,7 @@ use super::{Outcome, UndoError, indent, parse_path, print_json};
 use crate::arguments::{Output, Printing, moment};
 use crate::process::{Failure, print, run};
 use crate::target::{Location, Target, TargetOptions};
-use crate::text::{count, printable, table};
+use crate::text::{as_strs, count, printable, table};
 use clap::Args;
 use serde_json::json;
 use std::collections::VecDeque;
@@ -54,6 +54,10 @@ struct HistoryArguments {
 /// What `history` collects while it replays the transactions.
 struct Changes<'a> {
     options: &'a HistoryArguments,
+    /// The root of the subtree.
+    root: &'a str,
+    /// The root's deletion, if the root is gone.
+    removal: Option<Change>,
     start: Position,
     /// Why an earlier start could not be read.
     start_errors: Vec<String>,
@@ -125,7 +129,10 @@ impl Changes<'_> {
     /// Records a change in the subtree, or the deletion of an ancestor. `is_listed` says whether
     /// the change is later than `--since`. An earlier change only counts towards a series.
     fn add(&mut self, change: Change, is_listed: bool) {
-        if !is_same_or_below(&change.path, &self.options.path) {
+        if change.path == self.root {
+            self.removal = change.after.is_none().then(|| change.clone());
+        }
+        if !is_same_or_below(&change.path, self.root) {
             let is_highest =
                 self.deleted_ancestor.iter().all(|ancestor| change.path.len() < ancestor.len());
             if is_listed && is_highest && change.after.is_none() && change.session != Some(ENSEMBLE)
@@ -150,7 +157,7 @@ impl Changes<'_> {
 
     /// Whether the path neither exists nor has changed in the period.
     fn has_no_trace(&self) -> bool {
-        self.total == 0 && !self.nodes.contains_key(&self.options.path)
+        self.total == 0 && !self.nodes.contains_key(self.root)
     }
 
     /// The listed period as a phrase: "since …" or "between … and …".
@@ -211,24 +218,40 @@ impl<L: Location> HistoryCommand<L> {
 impl HistoryArguments {
     /// Reads and prints the changes. If the list is incomplete, prints it and then fails.
     async fn run(&self, sources: &Sources) -> Result<(), Failure> {
-        let mut changes = self.read(sources, self.since).await?;
+        let mut changes = self.read(sources, &self.path, self.since).await?;
         // An archive can have months of transactions. Without --since, it is the last resort.
         let mut earlier = sources
             .archive_start()
             .filter(|start| self.since.is_none() && start.zxid < changes.start.zxid);
         let needs_archive = changes.has_no_trace() || !self.until.includes(changes.start);
+        let mut since = self.since;
         if needs_archive && let Some(start) = earlier.take() {
-            changes = self.read(sources, Some(Moment::Zxid(start.zxid))).await?;
+            since = Some(Moment::Zxid(start.zxid));
+            changes = self.read(sources, &self.path, since).await?;
         }
         if !self.until.includes(changes.start) {
             return Err(UndoError::TooEarly(changes.start, sources.errors.clone()).into());
         }
 
-        let mut wanted = Vec::from_iter(changes.newest.iter().filter_map(Change::author));
-        wanted.extend(changes.accidents.candidates().iter().filter_map(|series| series.author));
-        let authors = Authors::read(sources, &wanted).await?;
-        let accidents = changes.accidents.likely(|author| authors.is_person(author));
-        let listing = Listing { changes: &changes, accidents, authors, target: &sources.target };
+        // If the path went with an ancestor, undoing only its own deletion would leave the rest broken.
+        let wider = match (&changes.removal, &changes.deleted_ancestor) {
+            (Some(_), Some(ancestor)) if !self.node_only => {
+                Some(self.read(sources, ancestor, since).await?)
+            }
+            _ => None,
+        };
+        let Changes { accidents, nodes, .. } = wider.as_ref().unwrap_or(&changes);
+
+        let listed = changes.newest.iter().rev().filter_map(Change::author);
+        let candidates = accidents.candidates().into_iter().filter_map(|series| series.author);
+        let wanted = Vec::from_iter(listed.clone().chain(candidates));
+        let mut authors = Authors::read(sources, &wanted).await?;
+        let accidents =
+            accidents.likely(nodes, changes.removal.as_ref(), |author| authors.is_person(author));
+        let shown = accidents.iter().filter_map(|series| series.author).chain(listed);
+        let target = &sources.target;
+        authors.find_pods(target, shown).await;
+        let listing = Listing { changes: &changes, nodes, accidents, authors, target };
         match self.printing.output {
             Output::Json => listing.print_json()?,
             Output::Text if changes.has_no_trace() => {}
@@ -241,9 +264,14 @@ impl HistoryArguments {
     }
 
     /// Replays the history from the snapshot that [`Timeline::start`] chooses for `since` up to
-    /// `--until`, and collects the changes.
-    async fn read(&self, sources: &Sources, since: Option<Moment>) -> Outcome<Changes<'_>> {
-        let (path, recursive) = (self.path.clone(), !self.node_only);
+    /// `--until`, and collects the changes in the subtree `root`.
+    async fn read<'a>(
+        &'a self,
+        sources: &Sources,
+        root: &'a str,
+        since: Option<Moment>,
+    ) -> Outcome<Changes<'a>> {
+        let (path, recursive) = (root.to_owned(), !self.node_only);
         let timeline = Timeline {
             sources,
             selection: Selection { path, recursive, context: true, brief: false },
@@ -251,6 +279,8 @@ impl HistoryArguments {
         let (State { nodes, position: start }, start_errors) = timeline.start(since).await?;
         let mut changes = Changes {
             options: self,
+            root,
+            removal: None,
             start,
             start_errors,
             nodes,
@@ -268,6 +298,8 @@ impl HistoryArguments {
 /// The changes with their clients and the likely accidents, ready to print.
 struct Listing<'a> {
     changes: &'a Changes<'a>,
+    /// The subtree in which the accidents were searched, as it is at the end of the period.
+    nodes: &'a Nodes,
     accidents: Vec<&'a Series>,
     authors: Authors,
     target: &'a Target,
@@ -276,7 +308,10 @@ struct Listing<'a> {
 impl Listing<'_> {
     /// The `restore` command that undoes the series.
     fn undo(&self, series: &Series) -> String {
-        self.target.command("restore", &[&series.root, "--at", &series.undo_zxid().to_string()])
+        self.target.command(
+            "restore",
+            &as_strs(&series.undo_arguments(Some(Moment::Zxid(series.last.zxid)))),
+        )
     }
 
     fn print_table(&self) -> Result<(), Failure> {
@@ -333,7 +368,7 @@ impl Listing<'_> {
     /// Prints each likely accident on standard error, with the command that undoes it.
     fn print_accidents(&self) {
         if !self.accidents.is_empty() {
-            eprintln!("\nLikely accidents, and how to undo each:");
+            eprintln!("\nLikely accidents, and how to bring back the nodes of each:");
         }
         for series in &self.accidents {
             let (time, root) = (format_time(series.start.time), printable(&cut(&series.root)));
@@ -354,7 +389,7 @@ impl Listing<'_> {
 
     /// Why the user may not want to undo the series.
     fn doubt(&self, series: &Series) -> Option<String> {
-        if let Some(path) = series.restored_node(&self.changes.nodes) {
+        if let Some(path) = series.restored_node(self.nodes) {
             let state = if series.is_deletion { "exists" } else { "has its earlier value" };
             return Some(format!("already undone: {} {state} again", printable(&cut(path))));
         }
@@ -376,7 +411,7 @@ impl Listing<'_> {
             let (ancestor, command) =
                 (printable(ancestor), self.target.command("history", &arguments));
             eprintln!(
-                "\nThe ancestor {ancestor} was deleted, too. To see that whole deletion, and how to undo it:\n  {command}"
+                "\nThe ancestor {ancestor} was deleted, too. To list that whole deletion:\n  {command}"
             );
         }
     }

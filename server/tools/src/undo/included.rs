@@ -9,7 +9,7 @@ use super::accidents::{Accidents, Change, PAUSE_MS, Series, preceding};
 use super::nodes::Nodes;
 use super::timeline::{Gap, State, Timeline, Visitor};
 use crate::target::Target;
-use crate::text::printable;
+use crate::text::{as_strs, printable};
 use zk_admin_api::history::Item;
 use zk_protocol::client::describe::cut;
 use zk_protocol::ids::{WallMs, Zxid};
@@ -97,7 +97,8 @@ impl IncludedChange {
              If those deletions were a mistake too, undo the whole series:\n  {}",
             printable(&cut(&series.root)),
             format_time(series.start.time),
-            target.command("restore", &[&series.root, "--at", &series.undo_zxid().to_string()])
+            // The series may continue beyond the search.
+            target.command("restore", &as_strs(&series.undo_arguments(None)))
         )
     }
 }

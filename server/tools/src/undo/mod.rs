@@ -8,27 +8,36 @@
 //! | `nodes` | *pure*: replays changes, and describes them |
 //! | `history`, `accidents` | the command; *pure*: the changes that were probably mistakes |
 //! | `restore`, `goal`, `plan` | the command; *pure*: the state that it aims at, and the writes |
+//! | `culprit`, `later_writes` | *pure*: the transactions that a restore undoes; the other ones that it would discard |
+//! | `numbers` | checks that versions and counters have risen |
 //! | `included` | notices a moment whose own transaction deleted or changed a node |
 //! | `apply`, `writer` | sends the writes in batches, each exactly once |
 //! | `get` | the command |
+//! | `blame` | for `doctor`: the client behind a known write |
 //! | `compare` | for `doctor`: compares an observer's tree with what a client reads from the members |
 
 mod accidents;
 mod apply;
 mod authors;
+mod blame;
 mod compare;
+mod culprit;
 mod get;
 mod goal;
 mod history;
 mod included;
+mod later_writes;
 mod nodes;
+mod numbers;
 mod plan;
 mod restore;
 mod sources;
 mod timeline;
 mod writer;
 
+pub(crate) use blame::find_writers;
 pub(crate) use compare::{Comparison, compare};
+pub(crate) use culprit::Culprit;
 pub(crate) use get::GetCommand;
 pub(crate) use history::HistoryCommand;
 pub(crate) use restore::RestoreCommand;
@@ -67,6 +76,14 @@ enum UndoError {
     NeedsConsent,
     #[error("nothing was changed")]
     Declined,
+    /// The nodes as a phrase, and the command that lists the accidents.
+    #[error(
+        "nothing was changed: the restore would delete or wind back later writes to {0}, which the \
+         lines with `discard` list. An application that relies on them can lose data, also outside \
+         of ZooKeeper.\nTo undo only an accident, take its command from:\n  {1}\nTo discard \
+         those writes, stop their clients and add --discard-later-writes"
+    )]
+    LaterWrites(String, String),
     /// What is missing, and what to do.
     #[error("{0}")]
     Partial(String),
@@ -100,7 +117,7 @@ impl From<UndoError> for Failure {
             | UndoError::NoNode(..) => Exit::NotFound,
             UndoError::Partial(_) => Exit::Partial,
             UndoError::LowVersions(_) => Exit::LowVersions,
-            UndoError::Declined | UndoError::Io(_) => Exit::Failed,
+            UndoError::Declined | UndoError::LaterWrites(..) | UndoError::Io(_) => Exit::Failed,
         };
         Failure::new(exit, error)
     }

@@ -106,6 +106,11 @@ pub(super) fn data(node: &Node) -> &[u8] {
     node.data.as_deref().unwrap_or_default()
 }
 
+/// Whether two states of a node differ at most in their numbers.
+pub(super) fn has_same_content(one: &Node, other: &Node) -> bool {
+    data(one) == data(other) && one.acl == other.acl && one.kind == other.kind
+}
+
 /// Shows short data completely, and long data around the byte `focus`.
 fn preview(data: &[u8], focus: usize) -> String {
     let size = format_bytes(data.len() as u64);

@@ -1,10 +1,14 @@
-//! `restore`: lists the writes that return a subtree to an earlier moment, asks, and sends them.
+//! `restore`: lists the writes that undo an accident or return a subtree to an earlier moment, asks,
+//! and sends them.
 
 use super::apply::apply;
-use super::authors::{Author, Authors};
+use super::authors::{Author, Authors, join_first};
+use super::culprit::Culprit;
 use super::goal::Goal;
 use super::included::IncludedChange;
+use super::later_writes::{Loss, is_one_deletion, keep_foreign};
 use super::nodes::{describe, node_json};
+use super::numbers::find_low_number;
 use super::plan::{Action, Difference, Plan, plan};
 use super::sources::{Current, Sources};
 use super::timeline::{State, Timeline};
@@ -14,15 +18,14 @@ use crate::arguments::{Output, Printing, moment, zxid};
 use crate::process::{Failure, print, run};
 use crate::target::{Location, TargetOptions};
 use crate::terminal::{can_ask, confirm, paint};
-use crate::text::{count, explain, printable};
+use crate::text::{as_strs, count, explain, printable};
 use clap::Args;
 use crossterm::style::Color;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
-use zk_admin_api::history::{Node, Selection};
-use zk_client::{Session, SessionOptions};
+use std::collections::BTreeSet;
+use zk_admin_api::history::Selection;
+use zk_client::SessionOptions;
 use zk_os::now;
-use zk_protocol::client::Stat;
 use zk_protocol::client::describe::cut;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::Zxid;
@@ -57,6 +60,11 @@ struct RestoreArguments {
     /// of the last transaction to keep. `history` suggests commands with the right zxid.
     #[arg(long, value_name = "MOMENT", value_parser = moment)]
     at: Moment,
+    #[command(flatten)]
+    culprit: Culprit,
+    /// Restore even if that deletes or winds back what other clients have written since.
+    #[arg(long)]
+    discard_later_writes: bool,
     /// Do not ask.
     #[arg(short, long)]
     yes: bool,
@@ -92,14 +100,28 @@ impl<L: Location> RestoreCommand<L> {
             Selection { path: path.clone(), recursive: true, context: true, brief: false };
         let mut timeline = Timeline { sources, selection };
         let State { nodes, position: moment } = timeline.state(options.at).await?;
-        let included = IncludedChange::find(&timeline, options.at, moment).await?;
+        let included = match options.culprit.is_named() {
+            true => None,
+            false => IncludedChange::find(&timeline, options.at, moment).await?,
+        };
 
-        let mut goal = Goal::new(nodes);
-        timeline.selection.brief = true;
-        timeline.walk(moment, Moment::Latest, &mut goal).await?;
+        let mut goal = Goal::new(nodes, options.culprit.clone());
+        timeline.selection.brief = !options.culprit.is_named();
+        let reached = timeline.walk(moment, Moment::Latest, &mut goal).await?;
         let current = &sources.read_current(&timeline.selection).await?;
+        if reached.zxid < current.zxid {
+            // Every write that the current nodes show must have its author.
+            timeline.walk(reached, Moment::Latest, &mut goal).await?;
+        }
         goal.finish(&current.nodes);
 
+        if goal.is_innocent() {
+            let history = sources.target.command("history", &[path]);
+            let phrase = format!(
+                "has lost nothing that these options select after {moment}; to see who changed it:\n  {history}"
+            );
+            return Err(UndoError::NoNode(path.clone(), phrase).into());
+        }
         if !goal.nodes.contains_key(path) && !current.nodes.contains_key(path) {
             let history = sources.target.command("history", &[path]);
             let mut phrase = format!(
@@ -115,45 +137,6 @@ impl<L: Location> RestoreCommand<L> {
     }
 }
 
-/// A node's numbers that a restore raises, so that none is used twice.
-#[derive(Clone, Copy)]
-enum Number {
-    Version,
-    AclVersion,
-    Counter,
-}
-
-impl Number {
-    const ALL: [Number; 3] = [Number::Version, Number::AclVersion, Number::Counter];
-
-    fn name(self) -> &'static str {
-        match self {
-            Number::Version => "version",
-            Number::AclVersion => "ACL version",
-            Number::Counter => "sequence counter",
-        }
-    }
-
-    fn of_node(self, node: &Node) -> i32 {
-        match self {
-            Number::Version => node.version,
-            Number::AclVersion => node.aversion,
-            Number::Counter => node.counter,
-        }
-    }
-
-    fn of_stat(self, stat: &Stat) -> i32 {
-        match self {
-            Number::Version => stat.version,
-            Number::AclVersion => stat.aversion,
-            // A client sees creates plus deletes. Source: `DataNode.java` copyStat.
-            Number::Counter => {
-                ((stat.cversion.wrapping_add(stat.num_children)).cast_unsigned() / 2).cast_signed()
-            }
-        }
-    }
-}
-
 /// A planned restore, with all that is needed to show it and to carry it out.
 struct Restore<'a> {
     options: &'a RestoreArguments,
@@ -166,8 +149,8 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// Prints the plan. Unless this is a dry run, asks for consent and writes. Fails if the result
-    /// is incomplete, or if a version or a counter stays too low.
+    /// Prints the plan. Unless this is a dry run, asks for consent and writes. Fails if it would
+    /// discard later writes, if the result is incomplete, or if a version or a counter stays too low.
     async fn run(&self) -> Result<(), Failure> {
         self.print_actions()?;
         let mut problems = Vec::from_iter(self.print_lost_ephemerals().await?);
@@ -186,7 +169,12 @@ impl Restore<'_> {
             let (path, again) = (printable(&cut(path)), self.resume_command());
             problems.push(format!("the kept nodes can't be restored while session {session} has the ephemeral node {path}. Stop that session's client, and run:\n  {again}"));
         }
+        let discarded = self.print_later_writes().await?;
         self.print_summary()?;
+        if discarded > 0 && !self.options.discard_later_writes {
+            let history = self.sources.target.command("history", &[&self.options.path]);
+            return Err(UndoError::LaterWrites(count(discarded, "node"), history).into());
+        }
 
         let mut low_numbers = None;
         if self.has_writes() && !self.options.dry_run {
@@ -246,11 +234,12 @@ impl Restore<'_> {
 
     /// The command that continues this restore after an interruption.
     fn resume_command(&self) -> String {
-        let ((start, root), at) = (self.origin(), self.moment.zxid.to_string());
-        self.sources.target.command(
-            "restore",
-            &[&self.options.path, "--at", &at, "--resume", &format!("{start}:{root}")],
-        )
+        let ((start, root), at) = (self.origin(), Moment::Zxid(self.moment.zxid));
+        let mut arguments = self.options.culprit.arguments(&self.options.path, at);
+        arguments.extend(["--resume".to_owned(), format!("{start}:{root}")]);
+        arguments
+            .extend(self.options.discard_later_writes.then(|| "--discard-later-writes".to_owned()));
+        self.sources.target.command("restore", &as_strs(&arguments))
     }
 
     /// Opens a session, sends the plan's writes and prints the result. Adds what is incomplete to
@@ -261,7 +250,7 @@ impl Restore<'_> {
             (&self.sources.target, self.origin(), self.resume_command());
         let session = target.open_session(SessionOptions::default()).await?;
         if target.kubernetes().is_none()
-            && let Err(error) = self.sources.confirm_session(session.first_id).await
+            && let Err(error) = self.sources.confirm_session(session.id()).await
         {
             session.close().await;
             return Err(error.into());
@@ -278,7 +267,11 @@ impl Restore<'_> {
         }
         let skipped = apply(&mut writer, &self.plan, lists, self.current.request_bytes_max).await;
         let low_numbers = match &skipped {
-            Ok(skipped) => self.find_low_number(&writer.session, skipped).await,
+            Ok(skipped) => {
+                let written = self.written().filter(|written| !skipped.contains_key(written.path));
+                let written = Vec::from_iter(written);
+                find_low_number(&writer.session, &written, self.sources.has_apache_leader()).await
+            }
             Err(_) => None,
         };
         writer.session.close().await;
@@ -302,52 +295,10 @@ impl Restore<'_> {
         if !skipped.is_empty() {
             let reasons = Vec::from_iter(BTreeSet::from_iter(skipped.values().copied())).join("; ");
             let nodes = count(skipped.len(), "node");
-            problems.push(format!("the restore skipped {nodes} ({reasons}). To try again and overwrite other clients' changes:\n  {again}"));
+            problems
+                .push(format!("the restore skipped {nodes} ({reasons}). To try again:\n  {again}"));
         }
         Ok(low_numbers)
-    }
-
-    /// Checks whether the written nodes got their wanted versions and counters, because Apache's
-    /// leader ignores those without an error. For each kind of number, reads only the node that
-    /// needed the largest increase. Returns a phrase about the first number that is too low.
-    async fn find_low_number(
-        &self,
-        session: &Session,
-        skipped: &BTreeMap<&str, &str>,
-    ) -> Option<String> {
-        let written = || self.written().filter(|difference| !skipped.contains_key(difference.path));
-        let mut created_children = BTreeMap::<&str, i32>::new();
-        for created in written().filter(|difference| difference.action != Action::Change) {
-            *created_children.entry(parent(created.path)).or_default() += 1;
-        }
-
-        for number in Number::ALL {
-            let steps = written().filter_map(|difference| {
-                let wanted = number.of_node(difference.then?);
-                let kept = match difference.now {
-                    Some(now) if difference.action == Action::Change => number.of_node(now),
-                    _ => 0,
-                };
-                let mut step = wanted.saturating_sub(kept);
-                if let Number::Counter = number {
-                    // Each create raises the counter by one under any leader.
-                    step -= created_children.get(difference.path).copied().unwrap_or(0);
-                }
-                Some((step, wanted, difference.path))
-            });
-            let Some((1.., wanted, path)) = steps.max() else {
-                continue;
-            };
-            let found = match session.stat(path).await {
-                Ok(stat) if number.of_stat(&stat) < wanted => number.of_stat(&stat).to_string(),
-                // The login may not read the node.
-                Err(_) if self.sources.has_apache_leader() => "of a new node".to_owned(),
-                _ => continue,
-            };
-            let (path, name) = (printable(&cut(path)), number.name());
-            return Some(format!("{path} has the {name} {found} instead of {wanted}"));
-        }
-        None
     }
 
     fn print(&self, json: &Value, text: &str) -> Result<(), Failure> {
@@ -401,11 +352,63 @@ impl Restore<'_> {
         Ok(())
     }
 
+    /// The position at which a session that is still open is looked up.
+    fn present(&self) -> Position {
+        Position { zxid: self.current.zxid.next(), time: now() }
+    }
+
+    /// The later writes that the restore would discard, although they are no part of the accident.
+    /// If no option names the accident, it is one session's deletions, or else what the person who
+    /// restores has written.
+    async fn find_later_writes(&self) -> Result<Vec<Loss<'_>>, Failure> {
+        let (Goal { later_writes, gaps, .. }, options) = (self.goal, self.options);
+        let mut losses = later_writes.losses(&self.plan.differences, !gaps.is_empty());
+        if !options.culprit.is_named() && is_one_deletion(&losses) {
+            return Ok(Vec::new());
+        }
+        // An interrupted restore may have written a part of a node.
+        let person = match !options.culprit.is_named() || options.resume.is_some() {
+            true => self.sources.target.person().await,
+            false => None,
+        };
+        let writers = Vec::from_iter(losses.iter().flat_map(|loss| &loss.writers).copied());
+        let authors = Authors::read(self.sources, &writers).await?;
+        keep_foreign(&mut losses, |writer| {
+            person.as_ref().is_some_and(|person| authors.is_of(writer, person))
+        });
+        Ok(losses)
+    }
+
+    /// Lists the nodes whose later writes need consent, with the clients that wrote them or watch
+    /// them. Returns their number.
+    async fn print_later_writes(&self) -> Result<usize, Failure> {
+        let losses = self.find_later_writes().await?;
+        if losses.is_empty() {
+            return Ok(0);
+        }
+        let (watches, at) = (self.sources.read_watchers().await, self.present());
+        let watchers = |loss: &Loss<'_>| {
+            let sessions = watches.get(loss.path).into_iter().flatten();
+            Vec::from_iter(sessions.map(|&session| Author { session, at }))
+        };
+        let clients = losses.iter().flat_map(|loss| [loss.writers.clone(), watchers(loss)]);
+        let clients = Vec::from_iter(clients.flatten());
+        let mut authors = Authors::read(self.sources, &clients).await?;
+        authors.find_pods(&self.sources.target, clients.into_iter()).await;
+
+        let lines = losses.iter().map(|loss| {
+            let (json, text) = loss.describe(&watchers(loss), &authors, &self.goal.later_writes);
+            (loss.path, json, text)
+        });
+        self.print_list("discard", Color::Red, lines)?;
+        Ok(losses.len())
+    }
+
     /// Lists the ephemeral nodes that were deleted without their session. Returns a message that
     /// names the clients to restart, or `None` if there are no such nodes. A restore must not
     /// create these nodes: another client may have taken over a lock meanwhile.
     async fn print_lost_ephemerals(&self) -> Result<Option<String>, Failure> {
-        let at = Position { zxid: self.current.zxid.next(), time: self.moment.time };
+        let at = self.present();
         let lost = self.goal.lost_ephemerals.iter();
         let lost = lost.flat_map(|(&session, paths)| {
             paths.iter().map(move |path| (path.as_str(), Author { session, at }))
@@ -416,7 +419,8 @@ impl Restore<'_> {
         }
         lost.sort_by_key(|(path, owner)| (*path, owner.session));
         let owners = Vec::from_iter(lost.iter().map(|(_, owner)| *owner));
-        let authors = Authors::read(self.sources, &owners).await?;
+        let mut authors = Authors::read(self.sources, &owners).await?;
+        authors.find_pods(&self.sources.target, owners.iter().copied()).await;
         let lines = lost.iter().map(|&(path, owner)| {
             (
                 path,
@@ -425,13 +429,8 @@ impl Restore<'_> {
             )
         });
         self.print_list("omit", Color::Red, lines)?;
-        let mut clients =
-            Vec::from_iter(BTreeSet::from_iter(owners.iter().map(|owner| authors.name(*owner))));
-        if clients.len() > LINES_MAX {
-            let more = clients.drain(LINES_MAX..).count();
-            clients.push(format!("and {more} more"));
-        }
-        let (nodes, clients) = (count(lost.len(), "ephemeral node"), clients.join(", "));
+        let clients = join_first(owners.iter().map(|owner| authors.name(*owner)), LINES_MAX);
+        let nodes = count(lost.len(), "ephemeral node");
         Ok(Some(format!(
             "{nodes} can't be restored. Once the other nodes are back, restart these clients, unless they create their nodes again: {clients}"
         )))
@@ -453,11 +452,12 @@ impl Restore<'_> {
             json[name] = nodes.into();
             parts.extend((nodes > 0).then(|| format!("{name} {}", count(nodes, "node"))));
         }
-        let mut text = match parts.is_empty() {
-            true => format!("Compared with {}, there is nothing to restore.", self.moment),
-            false => {
-                format!("To return to {}, the restore will {}.", self.moment, parts.join(", "))
-            }
+        let (moment, parts) = (self.moment, parts.join(", "));
+        let mut text = match (self.options.culprit.is_named(), parts.is_empty()) {
+            (false, true) => format!("Compared with {moment}, there is nothing to restore."),
+            (false, false) => format!("To return to {moment}, the restore will {parts}."),
+            (true, true) => "All nodes are back, so there is nothing to restore.".to_owned(),
+            (true, false) => format!("To undo the accident, the restore will {parts}."),
         };
         text.extend(notes.iter().map(|note| format!("\nnote: {note}")));
         self.print(&json!({"summary": json}), &text)

@@ -6,6 +6,8 @@ use crate::process::Exit;
 use crate::target::{MemberAddress, Target, TargetError};
 use crate::text::printable;
 use futures::future::join_all;
+use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use url::form_urlencoded::byte_serialize;
 use zk_admin_api::commands::HasSession;
@@ -117,6 +119,24 @@ impl Sources {
             }
         }
         Err(UndoError::OtherEnsemble(self.target.name()))
+    }
+
+    /// The sessions that watch each node's data. Lacks those of a member that does not answer, or
+    /// whose list is too long.
+    pub(super) async fn read_watchers(&self) -> BTreeMap<String, Vec<SessionId>> {
+        #[derive(Deserialize)]
+        struct Page {
+            path_to_session_ids: BTreeMap<String, Vec<i64>>,
+        }
+        let read = |source| self.target.get_protected::<Page>(source, "/commands/watches_by_path");
+        let pages = join_all(self.disks().map(|source| read(&source.member))).await;
+        let mut watchers = BTreeMap::<_, Vec<_>>::new();
+        for (path, sessions) in
+            pages.into_iter().flatten().flat_map(|page| page.path_to_session_ids)
+        {
+            watchers.entry(path).or_default().extend(sessions.into_iter().map(SessionId));
+        }
+        watchers
     }
 
     /// Whether an observer reports that Apache's server leads.

@@ -114,18 +114,18 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Visits everything after `last` up to `until`, across gaps.
+    /// Visits everything after `last` up to `until`, across gaps. Returns where it has ended.
     pub(super) async fn walk(
         &self,
         mut last: Position,
         until: Moment,
         visitor: &mut impl Visitor,
-    ) -> Outcome {
+    ) -> Outcome<Position> {
         while until.includes(last) {
             let (from, mut reasons) =
                 match self.follow(&mut last, until, |item| visitor.visit(item)).await {
                     Err(UndoError::Gap(from, reasons)) => (from, reasons),
-                    end => return end,
+                    end => return end.map(|()| last),
                 };
             let mut later = self.list(&[false, true], &mut reasons).await?;
             later.retain(|(position, _)| position.zxid > from.zxid);
@@ -133,12 +133,12 @@ impl<'a> Timeline<'a> {
                 let current = self.sources.read_current(&self.selection).await?;
                 let position = Position { zxid: current.zxid, time: now() };
                 visitor.skip(Gap { from, to: State { nodes: current.nodes, position }, reasons });
-                break;
+                return Ok(position);
             };
             last = to.position;
             visitor.skip(Gap { from, to, reasons });
         }
-        Ok(())
+        Ok(last)
     }
 
     /// Visits the transactions after `last` up to `until`, and advances `last`. Where one source's

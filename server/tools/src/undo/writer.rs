@@ -119,7 +119,7 @@ impl<'a> OnceWriter<'a> {
     /// nodes can't show that, because other clients may have changed them since. So this reads the
     /// log up to the end of the session. After `start`, the session has sent no other write.
     async fn close_and_find_write(&mut self) -> bool {
-        let (id, mut has_written, mut is_closed) = (self.session.first_id, false, false);
+        let (id, mut has_written, mut is_closed) = (self.session.id(), false, false);
         while !is_closed {
             sleep(RETRY_INTERVAL).await;
             self.session.close().await;

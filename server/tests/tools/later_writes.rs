@@ -1,0 +1,283 @@
+//! An undo brings back what an accident took, and touches nothing else.
+
+use crate::tools::kubectl::Cluster;
+use crate::tools::run;
+use crate::tools::undo::{advised, assert_has, command, connect, delete, exit_with, last_change};
+use crate::tools::undo::{log_in, script, start_with, succeed, zk, zk_json};
+use harness::wire::{code, create_mode, op};
+use harness::{Client, Connect, Encoder, Ensemble};
+use serde_json::json;
+use socket2::{Domain, Socket, Type};
+use std::net::{SocketAddr, TcpStream};
+
+const ACCIDENTS: &str = "Likely accidents";
+
+fn application(ensemble: &Ensemble, name: &str) -> Client {
+    let mut client = connect(&ensemble.members[0]);
+    log_in(&mut client, name);
+    client
+}
+
+fn set(client: &mut Client, path: &str, data: &str) {
+    let reply = client.ask(op::SET_DATA, &Encoder::default().string(path).string(data).int(-1).0);
+    assert_eq!(reply.unwrap().error, code::OK);
+}
+
+fn create(client: &mut Client, path: &str, data: &str) {
+    assert_eq!(client.create(path, data.as_bytes(), create_mode::PERSISTENT).unwrap(), code::OK);
+}
+
+#[test]
+fn a_moment_that_discards_later_writes_needs_a_second_consent() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/ids 1000; create /a/config good; create /a/same x");
+    let restore = format!("restore --yes /a --at {}", last_change(&ensemble));
+    let before = script(&ensemble, "export /a");
+    let [mut broker, mut replica] = ["broker", "replica"].map(|name| application(&ensemble, name));
+    set(&mut broker, "/a/ids", "2000");
+    set(&mut broker, "/a/same", "x");
+    broker.close().unwrap();
+    create(&mut replica, "/a/state", "active");
+    replica.ask(op::GET_DATA, &Encoder::default().string("/a/state").boolean(true).0).unwrap();
+    // The person's own write hides no other.
+    script(&ensemble, "set /a/config bad; set /a/ids 0");
+    let after = script(&ensemble, "export /a");
+
+    for restore in [restore.clone(), restore.replace("--yes", "--dry-run")] {
+        let output = exit_with(1, &mut command(&ensemble, &restore));
+        let listed = Vec::from_iter(output.lines().filter(|line| line.starts_with("discard")));
+        assert_eq!(
+            listed,
+            [
+                "discard /a/ids  written by digest:broker@127.0.0.1",
+                "discard /a/state  written by digest:replica@127.0.0.1 (still connected); watched by digest:replica@127.0.0.1",
+            ]
+        );
+        assert_eq!(script(&ensemble, "export /a"), after);
+    }
+    zk(&ensemble, &format!("{restore} --discard-later-writes"));
+    assert_eq!(script(&ensemble, "export /a"), before);
+}
+
+#[test]
+fn neither_another_person_nor_an_application_with_the_superusers_login_is_the_one_who_restores() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/1; create /a/2");
+    let restore = format!("restore --yes /a --at {}", last_change(&ensemble));
+    succeed(command(&ensemble, "shell set /a/1 hers").env("SUDO_USER", "jane"));
+    let mut client = connect(&ensemble.members[0]);
+    client.add_digest_auth("super:change-me").unwrap();
+    set(&mut client, "/a/2", "its");
+
+    let output = exit_with(1, command(&ensemble, &restore).env("SUDO_USER", "root"));
+    assert_has(&output, "discard /a/1  written by jane as super\n");
+    assert_has(&output, "discard /a/2  written by super@127.0.0.1");
+    let output = exit_with(1, command(&ensemble, &restore).env("SUDO_USER", "jane"));
+    assert_has(&output, "later writes to 1 node,");
+}
+
+#[test]
+fn the_advice_brings_back_a_deletion_and_leaves_all_other_work() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/x/1; create /a/y old; create /a/ids 1; create -p /a/queue/job");
+    let [mut job, mut other] = ["job", "other"].map(|name| application(&ensemble, name));
+    delete(&mut job, "/a/x/1");
+    // These are in the middle of the accident, and the accident then takes two of them.
+    set(&mut job, "/a/ids", "2");
+    set(&mut other, "/a/y", "new");
+    create(&mut other, "/a/x/2", "late");
+    for path in ["/a/x/2", "/a/x", "/a/y"] {
+        delete(&mut job, path);
+    }
+    let history = zk(&ensemble, "history /a");
+    create(&mut other, "/a/x", "");
+    create(&mut other, "/a/x/3", "kept");
+    delete(&mut other, "/a/queue/job");
+    delete(&mut job, "/a/queue");
+
+    let mut undo = advised(&history, ACCIDENTS);
+    assert_has(&succeed(&mut undo), "To undo the accident");
+    assert_eq!(script(&ensemble, "ls -R /a"), "/a\n/a/ids\n/a/x\n/a/x/1\n/a/x/2\n/a/x/3\n/a/y\n");
+    assert_eq!(script(&ensemble, "get /a/ids; get /a/y; get /a/x/2"), "2\nnew\nlate\n");
+    assert_eq!(zk_json(&ensemble, "shell get /a/y")[0]["stat"]["version"], 1);
+    assert_has(&succeed(&mut undo), "nothing to restore");
+}
+
+#[test]
+fn the_advice_for_an_overwrite_leaves_what_its_session_created_and_deleted() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/1 good; create /a/2 good; create /a/done; create /a/ids 1");
+    let [mut job, mut other] = ["job", "other"].map(|name| application(&ensemble, name));
+    set(&mut job, "/a/1", "bad");
+    create(&mut job, "/a/new", "");
+    delete(&mut job, "/a/done");
+    set(&mut other, "/a/ids", "2");
+    set(&mut job, "/a/2", "bad");
+    succeed(&mut advised(&zk(&ensemble, "history /a"), "made 2 changes"));
+    assert_eq!(
+        script(&ensemble, "ls /a; get /a/1; get /a/2; get /a/ids"),
+        "[1, 2, ids, new]\ngood\ngood\n2\n"
+    );
+}
+
+#[test]
+fn a_deletion_is_offered_before_an_earlier_edit_whose_undo_is_refused() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /t/x/metadata 1; create /t/x/columns c; create /t/y");
+    script(&ensemble, "set /t/x/metadata 2");
+    let before = script(&ensemble, "export /t");
+    let mut client = application(&ensemble, "server");
+    for path in ["/t/x/columns", "/t/x/metadata", "/t/x"] {
+        delete(&mut client, path);
+    }
+
+    for path in ["/", "/t", "/t/x", "/t/x/metadata"] {
+        let summary = zk_json(&ensemble, &format!("history {path}")).pop().unwrap();
+        let first = &summary["summary"]["accidents"][0];
+        assert_eq!(json!([first["operation"], first["path"]]), json!(["delete", "/t/x"]), "{path}");
+    }
+    let history = zk(&ensemble, "history /t/x/metadata");
+    let refused = exit_with(1, &mut advised(&history, "changed /t/x/metadata"));
+    assert_has(&refused, "discard /t/x  deleted by digest:server@");
+    assert_eq!(script(&ensemble, "ls /t"), "[y]\n");
+    succeed(&mut advised(&history, ACCIDENTS));
+    assert_eq!(script(&ensemble, "export /t"), before);
+}
+
+#[test]
+fn a_path_that_is_gone_was_deleted_whatever_people_deleted_before() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /x/obsolete; create /x/config; delete /x/obsolete");
+    let mut client = application(&ensemble, "server");
+    delete(&mut client, "/x/config");
+    delete(&mut client, "/x");
+    succeed(&mut advised(&zk(&ensemble, "history /x"), ACCIDENTS));
+    assert_eq!(script(&ensemble, "ls /x"), "[config]\n");
+}
+
+#[test]
+fn an_undo_does_not_overwrite_a_node_that_was_created_again() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/ids 1000; create /a/config good");
+    let undo = zk_json(&ensemble, "shell deleteall /a")[0]["undo"].to_string();
+    let undo = undo.trim_matches('"');
+    let mut client = application(&ensemble, "broker");
+    create(&mut client, "/a", "");
+    create(&mut client, "/a/ids", "0");
+    assert_has(&exit_with(1, &mut advised(undo, "")), "later writes to 1 node,");
+    assert_eq!(script(&ensemble, "ls /a"), "[ids]\n");
+    succeed(&mut advised(&format!("{undo} --discard-later-writes"), ""));
+    assert_eq!(script(&ensemble, "get /a/ids; get /a/config"), "1000\ngood\n");
+}
+
+#[test]
+fn an_undo_brings_back_a_container_that_the_accident_emptied() {
+    let ensemble = crate::tools::start(
+        "S",
+        &format!("{}\nznode.container.checkIntervalMs=50", crate::tools::SUPERUSER_CONFIG),
+    );
+    script(&ensemble, "create -c /box; create /box/1 x; delete /box/1");
+    let is_gone = || script(&ensemble, "ls /") == "[zookeeper]\n";
+    harness::wait_until("the container's end", harness::PATIENCE, is_gone).unwrap();
+    succeed(&mut advised(&zk(&ensemble, "history /box"), ACCIDENTS));
+    assert_eq!(script(&ensemble, "get /box/1"), "x\n");
+}
+
+#[test]
+fn what_the_deleting_session_wrote_too_needs_consent() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/again 1000; create /a/gone 1000");
+    let at = last_change(&ensemble);
+    let mut client = application(&ensemble, "broker");
+    set(&mut client, "/a/gone", "2000");
+    delete(&mut client, "/a/gone");
+    delete(&mut client, "/a/again");
+    create(&mut client, "/a/again", "2000");
+    let culprit = format!("--deleted-by {:#x}", client.session.id);
+    let restore = |options| command(&ensemble, &format!("restore --yes --at {at} {options}"));
+    assert_has(&exit_with(1, &mut restore("/a/gone".to_owned())), "discard /a/gone");
+    assert_has(&exit_with(1, &mut restore(format!("/a {culprit}"))), "discard /a/again");
+    succeed(&mut restore(format!("/a/gone {culprit}")));
+    assert_eq!(script(&ensemble, "get /a/gone; get /a/again"), "2000\n2000\n");
+}
+
+#[test]
+fn overwrites_by_several_sessions_are_undone_the_latest_first() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a good");
+    let [mut first, mut second] = ["first", "second"].map(|name| application(&ensemble, name));
+    set(&mut first, "/a", "bad");
+    set(&mut first, "/a", "worse");
+    set(&mut second, "/a", "worst");
+    let history = zk(&ensemble, "history /a");
+    let accidents = history.split_once(ACCIDENTS).unwrap().1;
+    let undo = |name| advised(accidents, name);
+    exit_with(1, &mut undo("digest:first"));
+    succeed(&mut undo("digest:second"));
+    succeed(&mut undo("digest:first"));
+    assert_eq!(script(&ensemble, "get /a"), "good\n");
+}
+
+#[test]
+fn only_the_ephemeral_nodes_that_the_accident_took_are_reported() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/config");
+    let [mut owner, mut job, mut other] =
+        ["owner", "job", "other"].map(|name| application(&ensemble, name));
+    owner.create("/a/lock", b"", create_mode::EPHEMERAL).unwrap();
+    let at = last_change(&ensemble);
+    delete(&mut job, "/a/config");
+    delete(&mut other, "/a/lock");
+    let undo = |client: &Client| {
+        command(
+            &ensemble,
+            &format!("restore --yes /a --at {at} --deleted-by {:#x}", client.session.id),
+        )
+    };
+    succeed(&mut undo(&job));
+    assert_has(&exit_with(3, &mut undo(&other)), "omit    /a/lock  ephemeral, of digest:owner");
+}
+
+#[test]
+fn a_session_that_has_taken_nothing_is_a_mistake() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a");
+    let at = last_change(&ensemble);
+    script(&ensemble, "delete /a");
+    for (options, code, reason) in [
+        ("--deleted-by 0xff00000000000001", 4, "has lost nothing"),
+        ("--deleted-by jane", 2, "not a session id"),
+        ("--until latest", 2, "--deleted-by"),
+    ] {
+        let mut restore = command(&ensemble, &format!("restore --yes /a --at {at} {options}"));
+        assert_has(&exit_with(code, &mut restore), reason);
+    }
+}
+
+#[test]
+fn history_names_the_pod_that_had_the_address_then() {
+    let cluster = Cluster::start();
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    socket.bind(&SocketAddr::from(([127, 0, 0, 9], 0)).into()).unwrap();
+    socket.connect(&cluster.ensemble.members[0].client.into()).unwrap();
+    let mut client = Client::open(TcpStream::from(socket), &Connect::default()).unwrap();
+    create(&mut client, "/a", "");
+
+    let time =
+        |hours: i64| (jiff::Timestamp::now() + jiff::SignedDuration::from_hours(hours)).to_string();
+    let pod = |name: &str, state| json!({"metadata": {"namespace": "jobs", "name": name}, "status": {"containerStatuses": [{"state": state}]}});
+    let ended =
+        |start, end| json!({"terminated": {"startedAt": time(start), "finishedAt": time(end)}});
+    let mut pods = vec![
+        pod("earlier", ended(-3, -2)),
+        pod("later", json!({"running": {"startedAt": time(2)}})),
+    ];
+    let history = |pods: &[_]| {
+        cluster.write("pods", json!({"items": pods}));
+        run(&mut cluster.zk("history", "/a")).1
+    };
+    assert_has(&history(&pods), "anonymous@127.0.0.9  create");
+    pods.push(pod("cleanup", ended(-1, 1)));
+    assert_has(&history(&pods), "anonymous@127.0.0.9 (pod jobs/cleanup)  create");
+    assert_has(&cluster.read("calls"), "status.podIP=127.0.0.9 ");
+}

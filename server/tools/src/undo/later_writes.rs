@@ -1,0 +1,146 @@
+//! Who has written to the nodes after a restore's moment, and which of those writes the restore
+//! would discard. No I/O.
+
+use super::authors::{Author, Authors, join_first};
+use super::nodes::has_same_content;
+use super::plan::{Action, Difference};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, HashSet};
+use zk_protocol::ids::SessionId;
+
+/// Clients in a line of text.
+const NAMES_MAX: usize = 3;
+
+/// The writes after the moment.
+#[derive(Default)]
+pub(super) struct LaterWrites {
+    by_path: BTreeMap<String, Writes>,
+    closed: HashSet<SessionId>,
+}
+
+/// The writes to one node.
+#[derive(Default)]
+struct Writes {
+    /// The last one of each session, sorted by session.
+    writers: Vec<Author>,
+    /// Whether any of them is no deletion.
+    has_content: bool,
+}
+
+/// A node whose content a restore replaces, with the later writes that this discards.
+pub(super) struct Loss<'a> {
+    pub(super) path: &'a str,
+    /// Whether the restore only brings the node back, and those writes are only deletions.
+    is_deletion: bool,
+    pub(super) writers: Vec<Author>,
+    /// Whether a write to it may be in a gap of the history.
+    has_unknown_writer: bool,
+}
+
+impl LaterWrites {
+    /// Records a write. It has no `writer` if it belongs to the accident, or if the ensemble itself
+    /// has made it, for example by deleting an empty container.
+    pub(super) fn add(&mut self, path: &str, writer: Option<Author>, is_deletion: bool) {
+        let Writes { writers, has_content } = self.by_path.entry(path.to_owned()).or_default();
+        *has_content |= !is_deletion;
+        let Some(writer) = writer else { return };
+        match writers.binary_search_by_key(&writer.session, |other| other.session) {
+            Ok(index) => writers[index] = writer,
+            Err(index) => writers.insert(index, writer),
+        }
+    }
+
+    pub(super) fn has_writers(&self, path: &str) -> bool {
+        self.by_path.get(path).is_some_and(|writes| !writes.writers.is_empty())
+    }
+
+    /// Forgets the writes to a node that have left no trace.
+    pub(super) fn forget(&mut self, path: &str) {
+        self.by_path.remove(path);
+    }
+
+    pub(super) fn close(&mut self, session: SessionId) {
+        self.closed.insert(session);
+    }
+
+    fn is_open(&self, session: SessionId) -> bool {
+        !self.closed.contains(&session)
+    }
+
+    /// What the `differences` of a plan discard.
+    pub(super) fn losses<'a>(
+        &self,
+        differences: &[Difference<'a>],
+        has_gap: bool,
+    ) -> Vec<Loss<'a>> {
+        let losses = differences.iter().filter(|difference| replaces_content(difference));
+        let losses = losses.map(|&Difference { path, now, .. }| {
+            let writes = self.by_path.get(path);
+            Loss {
+                path,
+                is_deletion: now.is_none() && writes.is_none_or(|writes| !writes.has_content),
+                writers: writes.map(|writes| writes.writers.clone()).unwrap_or_default(),
+                has_unknown_writer: has_gap && (now.is_some() || writes.is_none()),
+            }
+        });
+        losses.collect()
+    }
+}
+
+impl Loss<'_> {
+    /// Who has written the node, and who still uses it, as JSON and as text.
+    pub(super) fn describe(
+        &self,
+        watchers: &[Author],
+        authors: &Authors,
+        writes: &LaterWrites,
+    ) -> (Value, String) {
+        let names = self.writers.iter().map(|&writer| match writes.is_open(writer.session) {
+            true => format!("{} (still connected)", authors.name(writer)),
+            false => authors.name(writer),
+        });
+        let unknown =
+            self.has_unknown_writer.then(|| "a client in a gap of the history".to_owned());
+        let verb = if self.is_deletion { "deleted" } else { "written" };
+        let mut text = format!("{verb} by {}", join_first(names.chain(unknown), NAMES_MAX));
+        if !watchers.is_empty() {
+            let names = watchers.iter().map(|&watcher| authors.name(watcher));
+            text += &format!("; watched by {}", join_first(names, NAMES_MAX));
+        }
+        let writers = self.writers.iter().map(|&writer| {
+            json!({"client": authors.json(writer), "connected": writes.is_open(writer.session)})
+        });
+        let json = json!({
+            "writers": Value::from_iter(writers),
+            "inGap": self.has_unknown_writer,
+            "watchers": Value::from_iter(watchers.iter().map(|&watcher| authors.json(watcher))),
+        });
+        (json, text)
+    }
+}
+
+/// Whether a restore changes more of a node than its versions and its counter.
+fn replaces_content(difference: &Difference<'_>) -> bool {
+    match (difference.then, difference.now) {
+        (Some(then), Some(now)) => !now.kind.is_session() && !has_same_content(then, now),
+        _ => difference.action != Action::Keep,
+    }
+}
+
+/// Whether one session's deletions are all that a restore undoes. Then they are the accident, even if
+/// no option names them.
+pub(super) fn is_one_deletion(losses: &[Loss<'_>]) -> bool {
+    let sessions = losses.iter().flat_map(|loss| {
+        let known = loss.writers.iter().map(|writer| Some(writer.session));
+        known.chain(loss.has_unknown_writer.then_some(None))
+    });
+    losses.iter().all(|loss| loss.is_deletion) && HashSet::<_>::from_iter(sessions).len() <= 1
+}
+
+/// Leaves only the writes that need consent: those that are not `is_own`.
+pub(super) fn keep_foreign(losses: &mut Vec<Loss<'_>>, is_own: impl Fn(Author) -> bool) {
+    losses.retain_mut(|loss| {
+        loss.writers.retain(|writer| !is_own(*writer));
+        loss.has_unknown_writer || !loss.writers.is_empty()
+    });
+}
