@@ -3,7 +3,6 @@
 import argparse
 import contextlib
 import faulthandler
-import importlib.util
 import itertools
 import os
 import select
@@ -13,6 +12,7 @@ from pathlib import Path
 
 from kazoo.client import KazooClient
 
+from harness import load_engine
 from proxy import MULTI_READ, Proxy, has_mode
 
 FAIL_OVERS = 3
@@ -30,12 +30,6 @@ def wait_until(what, holds):
     while not holds():
         assert time.monotonic() < deadline, f"timed out waiting for {what}"
         time.sleep(0.1)
-
-
-def load_engine():
-    """Skips chdb's __init__.py. It starts and stops an engine, after which S3Queue cannot be created."""
-    sys.path += importlib.util.find_spec("chdb").submodule_search_locations
-    return importlib.import_module("_chdb")
 
 
 class ClickHouse:

@@ -8,11 +8,26 @@
   <artifactId>hbase-application</artifactId>
   <version>0</version>
   <packaging>pom</packaging>
+  <!-- The first release of Hadoop whose logins work on Java 25. -->
+  <dependencyManagement>
+    <dependencies>
+      <dependency>
+        <groupId>org.apache.hadoop</groupId>
+        <artifactId>hadoop-common</artifactId>
+        <version>3.4.3</version>
+      </dependency>
+      <dependency>
+        <groupId>org.apache.hadoop</groupId>
+        <artifactId>hadoop-auth</artifactId>
+        <version>3.4.3</version>
+      </dependency>
+    </dependencies>
+  </dependencyManagement>
   <dependencies>
     <dependency>
       <groupId>org.apache.hbase</groupId>
       <artifactId>hbase-server</artifactId>
-      <version>2.6.3</version>
+      <version>2.6.4-hadoop3</version>
     </dependency>
   </dependencies>
   <build>

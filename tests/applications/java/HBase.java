@@ -1,5 +1,5 @@
 // HBase 2.6 on an ensemble: a master and two region servers, a table written and read; then the
-// ensemble's leader is killed, each member restarts, and at last a region server leaves.
+// ensemble's leader is killed, each member restarts, an accident is undone, and at last a region server leaves.
 //
 //   java -cp JARS HBase CONNECT-STRING DIRECTORY
 //
@@ -138,6 +138,18 @@ public class HBase {
         var owner = new ACL(Perms.ALL, new Id("sasl", "hbase"));
         Program.expect("ACL of /hbase/running", List.of(owner), session.getAcl("/hbase/running", null));
         Program.say("another table after a rolling restart");
+        Configuration impatient = new Configuration(config);
+        impatient.setInt("hbase.client.retries.number", 1);
+        Program.Condition newClientReads = () -> {
+            try (Connection other = ConnectionFactory.createConnection(impatient)) {
+                return count(other, first) == 2 * ROWS;
+            }
+        };
+        Program.zabra("shell delete /hbase/meta-region-server", 0);
+        Program.expect("a new client fails without the znode", true, Program.fails(newClientReads));
+        Program.followFirstAdvice("/hbase");
+        Program.await("a new client reads", newClientReads);
+        Program.say("the location of hbase:meta is back");
         // Stopped, not killed: on a local file system its log would be lost with it. Its node in
         // the ensemble goes with its session, and the master moves its regions.
         cluster.getRegionServer(1).stop("the test is done with it");

@@ -6,6 +6,7 @@
 // Prints `kill the leader` and waits for a line on standard input.
 import java.io.File;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.Properties;
@@ -138,6 +139,7 @@ public class Kafka {
         consume("second", "readers", RECORDS);
         Program.say("all of it again on another leader");
 
+        Instant beforeRestarts = Instant.now();
         for (int id : new int[] {0, 1}) {
             brokers[id].shutdown();
             brokers[id].awaitShutdown();
@@ -155,6 +157,21 @@ public class Kafka {
         }
         consume("first", "the last", 2 * RECORDS);
         Program.say("all " + 2 * RECORDS + " records are there");
+        for (KafkaServer broker : brokers) {
+            broker.shutdown();
+            broker.awaitShutdown();
+        }
+
+        // If the producer ids went back, the brokers would take new records for duplicates.
+        Program.zabra("restore /kafka --yes --at " + beforeRestarts, 1);
+        Program.zabra("restore /kafka/latest_producer_id_block --yes --at " + beforeRestarts, 1);
+        Program.zabra("shell deleteall /kafka/brokers/topics/first", 0);
+        Program.followFirstAdvice("/kafka");
+        brokers = new KafkaServer[] {broker(0, ports[0], connect, directory), broker(1, ports[1], connect, directory)};
+        awaitInSync();
+        produce("first", 2 * RECORDS);
+        consume("first", "after the accident", 3 * RECORDS);
+        Program.say("a deleted topic is back");
         for (KafkaServer broker : brokers) {
             broker.shutdown();
         }

@@ -53,11 +53,32 @@ final class Program {
         request("restart each member");
     }
 
-    private static void request(String fault) throws IOException {
+    /** Runs one of the tools as the superuser, and expects its exit code. */
+    static void zabra(String arguments, int exitCode) throws IOException {
+        expect(arguments, Integer.toString(exitCode), request("zabra " + arguments));
+    }
+
+    /** Runs the first command that `history` suggests for the path. */
+    static void followFirstAdvice(String path) throws IOException {
+        expect("the undo of " + path, "0", request("undo " + path));
+    }
+
+    /** Whether it throws an exception. */
+    static boolean fails(Condition attempt) {
+        try {
+            attempt.holds();
+            return false;
+        } catch (Exception e) {
+            return true;
+        }
+    }
+
+    private static String request(String fault) throws IOException {
         System.out.println(fault);
         System.out.flush();
-        ANSWERS.readLine();
+        String answer = ANSWERS.readLine();
         began = System.nanoTime();
+        return answer;
     }
 
     interface Condition {

@@ -1,5 +1,5 @@
 // Solr 9 in cloud mode on an ensemble: two nodes, a collection of two shards, documents there and
-// back; then the ensemble's leader is killed, and at last each node restarted.
+// back; then the ensemble's leader is killed, each member and each node restarted, and an accident undone.
 //
 //   java -cp JARS Solr CONNECT-STRING DIRECTORY
 //
@@ -7,6 +7,7 @@
 import java.io.File;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
+import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
@@ -96,6 +97,7 @@ public class Solr {
         JettySolrRunner[] nodes = {node(homes[0]), node(homes[1])};
         Program.say("two nodes");
         try (CloudSolrClient client = new CloudSolrClient.Builder(List.of(connect.split(",")), Optional.empty()).build()) {
+            Instant withoutCollection = Instant.now();
             CollectionAdminRequest.createCollection("it", "it", 2, 2).process(client);
             client.connect();
             index(client, 0);
@@ -105,6 +107,18 @@ public class Solr {
             index(client, DOCUMENTS);
             await(client, 2 * DOCUMENTS);
             Program.say("as many again on another leader");
+            Program.restartEachMember();
+            await(client, 2 * DOCUMENTS);
+
+            // Without its state.json, Solr would erase the index.
+            Program.zabra("restore /collections --yes --at " + withoutCollection, 1);
+            Program.Condition reload = () -> CollectionAdminRequest.reloadCollection("it").process(client).isSuccess();
+            Program.zabra("shell deleteall /configs/it", 0);
+            Program.expect("a reload without the configset fails", true, Program.fails(reload) || !reload.holds());
+            Program.followFirstAdvice("/configs");
+            Program.await("a reload", reload);
+            await(client, 2 * DOCUMENTS);
+            Program.say("the configset is back");
             for (int n = 0; n < 2; n++) {
                 nodes[n].stop();
                 nodes[n] = node(homes[n]);

@@ -2,19 +2,22 @@
 //!
 //! `ZABRA_SERVER` names this project's binary, and `EXAMPLE_COMMANDS` has the book's commands for
 //! `examples/`. A class such as `HBase` needs the directory with its jars in `HBASE_JARS`. `clickhouse::*`
-//! need `S3_SERVER` and `ZOOKEEPER_CLASSPATH`. `LAYOUT=JJJ` runs a case on Apache's servers instead.
+//! need `S3_SERVER` and `ZOOKEEPER_CLASSPATH`. `LAYOUT=JJJ` runs a case on Apache's servers instead,
+//! unless it uses the tools.
 //! Paths in this package are relative to its directory.
 
 mod clickhouse;
 mod examples;
 mod process;
+mod production;
+mod undo;
 
 use harness::{Context, Ensemble, Kdc, Outcome, Programs, suite};
 use libtest_mimic::{Arguments, Trial};
 use process::{Process, replace_leader, restart_each_member, run_to_end};
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode, Output, Stdio};
 use std::{env, fs};
 
 const CONFIG: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=120000\n\
@@ -32,7 +35,7 @@ const OPEN_PACKAGES: [&str; 6] = [
 type Case = fn(&mut Ensemble) -> Outcome;
 
 /// Each case has a name, and the layout of its ensemble.
-const CASES: [(&str, &str, Case); 14] = [
+const CASES: [(&str, &str, Case); 16] = [
     ("recipes", "SSS", |ensemble| run_java(ensemble, "Recipes")),
     ("c_client", "SSS", run_c_client),
     ("examples", "SSS", examples::run),
@@ -43,9 +46,17 @@ const CASES: [(&str, &str, Case); 14] = [
     }),
     ("clickhouse::with_apaches_leader", "SSJ", clickhouse::run_mixed),
     ("clickhouse::with_apaches_follower", "SJS", clickhouse::run_mixed),
-    ("long::kafka", "SSS", |ensemble| run_java(ensemble, "Kafka")),
+    ("long::clickhouse::with_tls_and_a_login", "SSS", clickhouse::run_secured),
+    ("long::clickhouse::replicas", "SSS", clickhouse::run_replicas),
+    ("long::kafka", "SSS", |ensemble| {
+        undo::enable(ensemble)?;
+        run_java(ensemble, "Kafka")
+    }),
     ("long::bookkeeper", "SSS", |ensemble| run_java(ensemble, "BookKeeper")),
-    ("long::solr", "SSS", |ensemble| run_java(ensemble, "Solr")),
+    ("long::solr", "SSS", |ensemble| {
+        let access = production::require_login(ensemble, "solr")?;
+        run_java_with(ensemble, "Solr", &access.connect_string, &access.java_options("solr")?)
+    }),
     ("long::hbase", "SSS", run_hbase),
     ("long::hadoop", "SSS", |ensemble| run_java(ensemble, "Hadoop")),
     ("long::flink", "SSS", |ensemble| run_java(ensemble, "Flink")),
@@ -74,10 +85,10 @@ fn run_case(layout: &str, case: Case) -> Outcome {
 }
 
 fn run_java(ensemble: &mut Ensemble, class: &str) -> Outcome {
-    run_java_with(ensemble, class, &[])
+    run_java_with(ensemble, class, &ensemble.connect_string(), &[])
 }
 
-/// With Kerberos, in a realm that has only the cipher that FreeIPA prefers.
+/// With TLS and Kerberos, in a realm that has only the cipher that FreeIPA prefers.
 fn run_hbase(ensemble: &mut Ensemble) -> Outcome {
     let kdc = Kdc::start_with_cipher("EXAMPLE.COM", "aes256-cts-hmac-sha384-192")?;
     let options = |section: &str, principal: &str| -> Outcome<Vec<String>> {
@@ -97,13 +108,15 @@ fn run_hbase(ensemble: &mut Ensemble) -> Outcome {
     for member in &mut ensemble.members {
         member.options.extend(server_options.clone());
     }
-    ensemble.restart_each_with(
-        "",
-        "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
-         kerberos.removeHostFromPrincipal=true\nkerberos.removeRealmFromPrincipal=true\n\
-         sessionRequireClientSASLAuth=true\n",
-    )?;
-    run_java_with(ensemble, "HBase", &options("Client", "hbase/localhost")?)
+    for member in &ensemble.members {
+        member.edit_config(|text| {
+            text + "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n\
+            kerberos.removeHostFromPrincipal=true\nkerberos.removeRealmFromPrincipal=true\n"
+        })?;
+    }
+    let access = production::require_login(ensemble, "unused")?;
+    let options = [options("Client", "hbase/localhost")?, access.java_options("hbase")?].concat();
+    run_java_with(ensemble, "HBase", &access.connect_string, &options)
 }
 
 /// The examples of the book's page on test suites. Each starts its own server.
@@ -128,7 +141,12 @@ fn run_test_suites() -> Outcome {
 }
 
 /// Runs a class in `java/`, with the connect string and a directory for its files as arguments.
-fn run_java_with(ensemble: &mut Ensemble, class: &str, options: &[String]) -> Outcome {
+fn run_java_with(
+    ensemble: &mut Ensemble,
+    class: &str,
+    connect_string: &str,
+    options: &[String],
+) -> Outcome {
     let variable = format!("{}_JARS", class.to_uppercase());
     let jars = env::var(&variable).context(variable)?;
     let classes = ensemble.dir().join("classes");
@@ -142,7 +160,7 @@ fn run_java_with(ensemble: &mut Ensemble, class: &str, options: &[String]) -> Ou
     java.args(OPEN_PACKAGES.map(|package| format!("--add-opens={package}=ALL-UNNAMED")))
         .args(options)
         .args(["-Xmx800m", "-XX:TieredStopAtLevel=1", "-cp", &class_path, class])
-        .arg(ensemble.connect_string())
+        .arg(connect_string)
         .arg(ensemble.dir().join("application"));
     run_with_fail_overs(ensemble, &mut java)
 }
@@ -156,22 +174,25 @@ fn run_c_client(ensemble: &mut Ensemble) -> Outcome {
 }
 
 /// Runs a program to its end. Whenever it prints the name of a fault, that fault happens, and then the
-/// program receives an empty line.
+/// program receives an empty line. For `zabra ARGUMENTS` and `undo PATH`, it receives the tool's exit code.
 fn run_with_fail_overs(ensemble: &mut Ensemble, command: &mut Command) -> Outcome {
     let mut process = Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
     let mut input = process.child.stdin.take().expect("a pipe");
     let output = process.child.stdout.take().expect("a pipe");
     for line in BufReader::new(output).lines() {
         let line = line.context("read the program's output")?;
-        match line.trim() {
-            "kill the leader" => replace_leader(ensemble)?,
-            "restart each member" => restart_each_member(ensemble)?,
+        let exit_code = |output: Output| output.status.code().unwrap_or(-1).to_string();
+        let answer = match (line.trim(), line.split_once(' ')) {
+            ("kill the leader", _) => replace_leader(ensemble).map(|()| String::new())?,
+            ("restart each member", _) => restart_each_member(ensemble).map(|()| String::new())?,
+            (_, Some(("zabra", arguments))) => exit_code(undo::run_tool(ensemble, arguments)?),
+            (_, Some(("undo", path))) => exit_code(undo::follow_first_advice(ensemble, path)?),
             _ => {
                 println!("  {line}");
                 continue;
             }
-        }
-        writeln!(input).context("answer the program")?;
+        };
+        writeln!(input, "{answer}").context("answer the program")?;
     }
     process.wait_for_success()
 }

@@ -62,6 +62,14 @@ impl Authority {
         self.sign(&params)
     }
 
+    /// Issues a certificate for a host name.
+    #[must_use]
+    pub fn issue_for_host(&self, host: &str) -> Holder {
+        let mut params = with_common_name(host);
+        params.subject_alt_names = vec![SanType::DnsName(host.try_into().expect("an ASCII name"))];
+        self.sign(&params)
+    }
+
     /// Issues a certificate with this serial number.
     #[must_use]
     pub fn issue_with_serial(&self, name: &str, serial: Vec<u8>) -> Holder {

@@ -395,6 +395,7 @@ impl Session<'_> {
             .env("CARGO_TARGET_DIR", target);
         if self.form == Form::Long {
             self.install_kerberos()?;
+            self.ensure_installed(&[debian("/usr/sbin/clickhouse-server", "clickhouse-server")])?;
             for name in ["bookkeeper", "flink", "hadoop", "hbase", "kafka", "solr"] {
                 tests.env(
                     format!("{}_JARS", name.to_uppercase()),
