@@ -86,7 +86,7 @@ fn write_request<'a>(rng: &mut Rng, op: i32, out: &'a mut Encoder) -> &'a mut En
     match op {
         op::PING | op::WHO_AM_I | op::CLOSE_SESSION => return out,
         op::SASL => return out.null(),
-        op::AUTH => return out.int(0).string("digest").string("b.ledger:secret"),
+        op::AUTH => return out.int(0).string("digest").string("b.ledger:guess"),
         op::RECONFIG => return out.null().string("1").null().long(-1),
         op::MULTI | op::MULTI_READ => {
             let parts = if op == op::MULTI { &MULTI_OPS[..] } else { &MULTI_READ_OPS };

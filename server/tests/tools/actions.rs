@@ -23,7 +23,11 @@ advance() {
 }
 case "$*" in
 *--all-namespaces*) echo 'error: pods is forbidden: User "b"' >&2; exit 1 ;;
-*podIP=127.0.0.1,*) echo '{"items": [{"metadata": {"namespace": "shop", "name": "job-1"}}]}'; exit ;;
+*podIP=127.0.0.1\ *)
+    echo '{"items": [
+        {"metadata": {"namespace": "shop", "name": "job-0"}, "status": {"phase": "Succeeded"}},
+        {"metadata": {"namespace": "shop", "name": "job-1"}, "status": {"phase": "Running"}}]}'
+    exit ;;
 "get pods"*) advance; exec cat pods ;;
 "get zookeeperbackups"*) advance; exec cat backup ;;
 *--dry-run=server*) exec cat changed ;;

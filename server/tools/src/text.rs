@@ -9,6 +9,21 @@ pub(crate) fn as_strs(texts: &[String]) -> Vec<&str> {
     texts.iter().map(String::as_str).collect()
 }
 
+/// Formats data as lines of 16 bytes, each with the offset, the hexadecimal bytes and their ASCII
+/// text.
+pub(crate) fn hex_dump(data: &[u8]) -> Vec<String> {
+    let line = |(index, bytes): (usize, &[u8])| {
+        let hex: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let shown = |byte: &u8| match byte {
+            b' '..=b'~' => char::from(*byte),
+            _ => '.',
+        };
+        let text: String = bytes.iter().map(shown).collect();
+        format!("{:08x}  {:47}  |{text}|", index * 16, hex.join(" "))
+    };
+    data.chunks(16).enumerate().map(line).collect()
+}
+
 /// The text as one word of a POSIX shell, for a person to copy.
 pub fn shell_quoted(text: &str) -> String {
     if !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "/-_.,:@".contains(c)) {

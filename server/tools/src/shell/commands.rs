@@ -1,13 +1,14 @@
 //! The commands for one node, the session and the ensemble. Source of the requests: `zookeeper.jute`.
 
 use super::acl::format_entry;
-use super::print::{Printer, Printout, hex_dump, node_json};
+use super::print::{Printer, Printout, node_json};
 use super::syntax::{
     Command, Create, Get, ReadOptions, Reconfig, RemoveWatches, Set, SetAcl, WatchMode,
 };
 use super::{Outcome, file_error, read_file, refuse, refuse_as};
 use crate::process::Exit;
 use crate::target::Target;
+use crate::text::hex_dump;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
 use zk_admin_api::member::VERSION;

@@ -10,8 +10,6 @@ mod subtree;
 mod syntax;
 mod transfer;
 
-pub(crate) use print::hex_dump;
-
 use crate::arguments::Printing;
 use crate::command_line::{definition, parse_words, usage_message};
 use crate::process::{Exit, Failure};

@@ -2,7 +2,7 @@
 
 use super::Outcome;
 use crate::arguments::Output;
-use crate::text::{json_line, printable};
+use crate::text::{hex_dump, json_line, printable};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::io::{self, IsTerminal, Write};
@@ -95,19 +95,4 @@ pub(super) fn node_json(path: &str, data: Option<&[u8]>, is_binary: bool) -> Val
         Ok(text) if !is_binary => json!({"path": path, "data": text}),
         _ => json!({"path": path, "dataBase64": data.map(|data| BASE64_STANDARD.encode(data))}),
     }
-}
-
-/// Formats data as lines of 16 bytes, each with the offset, the hexadecimal bytes and their ASCII
-/// text.
-pub(crate) fn hex_dump(data: &[u8]) -> Vec<String> {
-    let line = |(index, bytes): (usize, &[u8])| {
-        let hex: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        let shown = |byte: &u8| match byte {
-            b' '..=b'~' => char::from(*byte),
-            _ => '.',
-        };
-        let text: String = bytes.iter().map(shown).collect();
-        format!("{:08x}  {:47}  |{text}|", index * 16, hex.join(" "))
-    };
-    data.chunks(16).enumerate().map(line).collect()
 }
