@@ -608,14 +608,19 @@ impl Writer {
         self.publish(&event, &resource.object_ref(&())).await;
     }
 
-    /// Records a warning Event on an object that is not a ZooKeeperCluster: pravega's ZookeeperCluster, or
-    /// its owner.
-    pub(crate) async fn warn_about(&self, object: &ObjectReference, reason: &str, note: String) {
+    /// Records a warning Event on an object that is not a ZooKeeperCluster.
+    pub(crate) async fn warn_about(
+        &self,
+        object: &ObjectReference,
+        reason: &str,
+        action: &str,
+        note: String,
+    ) {
         let event = Event {
             type_: EventType::Warning,
             reason: reason.to_owned(),
             note: Some(shorten_note(note)),
-            action: "Translate".to_owned(),
+            action: action.to_owned(),
             secondary: None,
         };
         self.publish(&event, object).await;

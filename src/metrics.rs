@@ -6,6 +6,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 #[derive(Clone, Debug, EncodeLabelSet, Eq, Hash, PartialEq)]
@@ -17,6 +19,13 @@ struct OutcomeLabel {
 struct ClusterLabels {
     namespace: String,
     name: String,
+}
+
+#[derive(Clone, Debug, EncodeLabelSet, Eq, Hash, PartialEq)]
+struct UserLabels {
+    namespace: String,
+    name: String,
+    user: String,
 }
 
 /// The metrics with their registry.
@@ -33,6 +42,9 @@ pub struct Metrics {
     restoring: Family<ClusterLabels, Gauge>,
     archiver_missing: Family<ClusterLabels, Gauge>,
     left_alone: Family<ClusterLabels, Gauge>,
+    quota_used: Family<UserLabels, Gauge>,
+    /// The users that each cluster has in `quota_used`.
+    users: Mutex<HashMap<ClusterLabels, Vec<UserLabels>>>,
 }
 
 fn register<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &str) -> M {
@@ -77,6 +89,12 @@ impl Default for Metrics {
                 "cluster_archiver_missing",
                 "1 while spec.backup is set and no serving member can archive",
             ),
+            quota_used: register(
+                all,
+                "user_quota_used_percent",
+                "Share of a ZooKeeperUser's fullest quota",
+            ),
+            users: Mutex::default(),
             registry,
         }
     }
@@ -101,7 +119,11 @@ impl Drop for Active<'_> {
             restoring,
             archiver_missing,
             left_alone,
+            quota_used,
+            users,
         } = self.0;
+        quota_used.clear();
+        users.lock().unwrap_or_else(PoisonError::into_inner).clear();
         reconciles.clear();
         for counters in [restarts, changes] {
             counters.clear();
@@ -183,6 +205,24 @@ impl Metrics {
         self.archiver_missing.get_or_create(&cluster).set(lacks_archiver.into());
     }
 
+    /// Replaces the shares of their quotas that a cluster's ZooKeeperUsers have used.
+    pub fn set_quota_use(&self, namespace: &str, name: &str, percents: &BTreeMap<String, i64>) {
+        let mut all = self.users.lock().unwrap_or_else(PoisonError::into_inner);
+        let former = all.remove(&cluster(namespace, name)).unwrap_or_default();
+        for labels in former.iter().filter(|labels| !percents.contains_key(&labels.user)) {
+            self.quota_used.remove(labels);
+        }
+        for (user, percent) in percents {
+            let labels = UserLabels {
+                namespace: namespace.to_owned(),
+                name: name.to_owned(),
+                user: user.clone(),
+            };
+            self.quota_used.get_or_create(&labels).set(*percent);
+            all.entry(cluster(namespace, name)).or_default().push(labels);
+        }
+    }
+
     /// Records that the operator of another namespace is responsible for a cluster.
     pub fn set_left_alone(&self, namespace: &str, name: &str) {
         self.left_alone.get_or_create(&cluster(namespace, name)).set(1);
@@ -204,6 +244,7 @@ impl Metrics {
         self.restoring.remove(&cluster);
         self.archiver_missing.remove(&cluster);
         self.left_alone.remove(&cluster);
+        self.set_quota_use(namespace, name, &BTreeMap::new());
     }
 
     /// All metrics in the OpenMetrics text format.

@@ -325,6 +325,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="ZooKeeperWritesRefused", name="bad", severity="critical"}', value: 1}
           - {labels: '{alertname="ZooKeeperWritesRefused", name="memory", severity="critical"}', value: 1}
+  - name: UserNearQuota
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'zookeeper_operator_user_quota_used_percent{name="good", user="a.app"}', values: '89x60'}
+      - {series: 'zookeeper_operator_user_quota_used_percent{name="bad", user="a.app"}', values: '90x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperUserNearQuota", name="bad", severity="warning"}', value: 1}
   - name: FileDamaged
     interval: 1m
     input_series:

@@ -4,6 +4,7 @@
 use crate::session::{log_in, log_in_as_superuser};
 use harness::{Ensemble, Programs};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -15,7 +16,7 @@ use zk_client::{Login, Session};
 use zk_protocol::client::create::CreateMode;
 use zk_protocol::client::{Acl, ErrorCode, Id, OPEN_ACL, Perms};
 use zk_protocol::ids::Zxid;
-use zk_protocol::tenant::{ROOT, SETTINGS_ROOT};
+use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, USAGE_NODE, Usage};
 
 /// All passwords are `test`. Strangers are admitted, so that only the nodes' access lists stop them.
 const CONFIG: &str = "sasl.user.a.app=test\nsasl.user.b.app=test\npreAllocSize=64\n\
@@ -108,7 +109,18 @@ async fn limits_and_grants_apply_until_their_user_is_removed_and_unchanged_nodes
     let users = [user("a", json!({"nodes": 2, "grants": grants})), user("b", json!({}))];
     maintain_nodes(&operator, Some(&users)).await.expect("nodes");
     let tenant = users[0].tenant();
-    assert_eq!(read_settings(&operator, tenant).await, Ok(Some(users[0].settings.clone())));
+    let stored = read_settings(&operator, tenant).await.expect("the settings");
+    assert_eq!(stored.settings, Some(users[0].settings.clone()));
+    let counts = |all: BTreeMap<String, Usage>| {
+        json!(BTreeMap::from_iter(all.into_iter().map(|(name, usage)| (name, usage.nodes))))
+    };
+    assert_eq!(counts(stored.usage.tenants), json!({"a.app": 2, "b.app": 1}));
+    assert_eq!(counts(stored.usage.namespaces), json!({"a": 2, "b": 1}));
+    let nodes = read_nodes(&operator, &users, &[].into()).await.expect("the nodes");
+    assert!(nodes[USAGE_NODE].data.starts_with(b"{\"namespaces\":{\"a\":"));
+    for other in [&stranger, &a] {
+        assert_eq!(read(other, USAGE_NODE).await, Err(ErrorCode::NO_AUTH));
+    }
     assert_eq!(read(&a, &tenant.settings_path()).await, Ok(()));
     assert_eq!(read(&b, &tenant.settings_path()).await, Err(ErrorCode::NO_AUTH));
     assert_eq!(read(&b, OWN).await, Ok(()));

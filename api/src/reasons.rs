@@ -199,6 +199,8 @@ named_enum! {
     UserReason {
         /// Clients can log in.
         LoginAvailable,
+        /// The user has used most of a quota.
+        QuotaAlmostUsed,
         /// The cluster does not exist, or its owner does not share it with this namespace.
         NotAllowed,
         /// A limit or a grant is invalid, and is ignored.
@@ -297,6 +299,10 @@ named_enum! {
         UserUnreadable,
         /// The operator cannot create or correct the nodes of ZooKeeperUsers.
         SharedNodesUnverified,
+        /// ZooKeeperUsers have used most of a quota.
+        UsersNearQuota,
+        /// Namespaces that may no longer share the ensemble have left nodes.
+        FormerTeamsHaveData,
         /// A shared ensemble serves clients without a login.
         SharedWithoutLogin,
         /// A foreign ConfigMap has the name of the discovery ConfigMap.

@@ -8,7 +8,7 @@ use crate::kerberos::{PRINCIPAL_PATTERN, PRINCIPALS_MAX};
 use crate::rules;
 use crate::status::Binding;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,12 @@ custom_resource! {
             type_ = "string",
             json_path = ".status.path",
             description = "Node below which the user's nodes are"
+        ),
+        printcolumn(
+            name = "Quota%",
+            type_ = "integer",
+            json_path = ".status.usage.quotaPercent",
+            description = "How much of its fullest quota the user has used"
         ),
         printcolumn(
             name = "Secret",
@@ -186,7 +192,7 @@ pub struct ZooKeeperUserStatus {
     /// Generation of the resource that this status describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Ready: the Secret, the node and its quota are as the spec says.
+    /// Ready: the Secret, the node and its quota are as the spec says. Degraded: a quota is almost used.
     #[schemars(schema_with = "conditions")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conditions: Option<Vec<Condition>>,
@@ -197,4 +203,23 @@ pub struct ZooKeeperUserStatus {
     /// Secret with everything that a client needs to connect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub binding: Option<Binding>,
+    /// What the user stores. It is updated about every ten minutes, and when a quota is almost used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usage: Option<UserUsage>,
+}
+
+/// What a user stores, counted as for its quota.
+#[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UserUsage {
+    /// Number of the user's nodes.
+    pub nodes: i64,
+    /// Their size.
+    pub bytes: i64,
+    /// Size of the nodes of all users of the namespace, including former ones.
+    pub namespace_bytes: i64,
+    /// Share of its limit, for whichever of these three is nearest to that.
+    pub quota_percent: i64,
+    /// When this was read.
+    pub time: Time,
 }

@@ -193,7 +193,9 @@ impl Operator {
         let awaits_timeout = observed.pods.values().any(|pod| !pod.ready)
             || pending_expansions(observed, &plan.facts.roster).any(|expansion| !expansion.is_late);
         // No report shows that a restore has changed the nodes of ZooKeeperUsers.
-        let checks_nodes = plan.shared_nodes.is_shared || plan.shared_nodes.problem.is_some();
+        let nodes = &plan.shared_nodes;
+        let checks_nodes =
+            nodes.is_shared || nodes.problem.is_some() || nodes.quotas.left_behind.is_some();
         // While a new CA for clients is prepared, the status lists the clients with old certificates. A
         // person waits for that list to become empty, so it has to stay current.
         let lists_clients = cluster.prepared_since.is_some()

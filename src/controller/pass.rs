@@ -123,7 +123,7 @@ impl Operator {
         }
     }
 
-    /// Updates the cluster's metrics about its quorum, its members and its archive.
+    /// Updates the cluster's metrics about its quorum, its members, its users and its archive.
     fn record_state(&self, cluster: &RequestedCluster, observed: &Observed, plan: &Plan) {
         let (namespace, name) = (&cluster.namespace, &cluster.name);
         let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
@@ -136,6 +136,9 @@ impl Operator {
             serving,
             wanted,
         );
+        if let Some(percents) = &plan.shared_nodes.quotas.percents {
+            self.metrics.set_quota_use(namespace, name, percents);
+        }
         let lacks_archiver = cluster.backup.is_some() && plan.archiving.member.is_none();
         let runs = !cluster.is_stopped();
         self.metrics.set_archive_state(

@@ -81,7 +81,12 @@ impl Operator {
         {
             for object in with_owners(resource) {
                 self.writer
-                    .warn_about(&object, reason, format!("ZookeeperCluster {name}: {message}"))
+                    .warn_about(
+                        &object,
+                        reason,
+                        "Translate",
+                        format!("ZookeeperCluster {name}: {message}"),
+                    )
                     .await;
             }
         }

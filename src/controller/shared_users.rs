@@ -4,13 +4,15 @@ use super::Operator;
 use crate::apply::{ApplyError, WriteOutcome, issue_credentials};
 use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
 use crate::observe::{observe_access, read_requested_cluster};
+use crate::plan::quotas::QuotaUse;
 use crate::plan::shared_nodes::reported_problem;
 use crate::plan::shared_users::{
     Grant, UserProblem, check_members, grant, is_known_to_members, secret_to_write,
 };
 use crate::reasons::UserReason;
 use crate::spec::RequestedCluster;
-use crate::status::user_status;
+use crate::status::{quota_warning, user_status};
+use kube::Resource;
 use kube::runtime::reflector::ObjectRef;
 use std::fmt::Display;
 use std::time::Duration;
@@ -61,6 +63,12 @@ impl Operator {
         let status = user_status(resource, (self.clock)(), &result);
         if resource.status.as_ref() != Some(&status) {
             self.writer.write_status(resource, &status).await?;
+        }
+        if let (None, Some(new)) =
+            (resource.status.as_ref().and_then(quota_warning), quota_warning(&status))
+        {
+            let (object, note) = (resource.object_ref(&()), new.message.clone());
+            self.writer.warn_about(&object, &new.reason, "CheckQuota", note).await;
         }
         Ok(match result.map_err(|problem| problem.reason) {
             Err(UserReason::WaitingForCluster | UserReason::RequestFailed) => RETRY_INTERVAL,
@@ -122,7 +130,9 @@ impl Operator {
         }
 
         let stored = self.reader.read_settings(&leader, grant.nodes.tenant()).await;
-        grant.confirm(stored.map_err(failed)?)?;
+        let stored = stored.map_err(failed)?;
+        grant.confirm(stored.settings)?;
+        grant.quota_use = QuotaUse::of(&grant.nodes, &stored.usage);
         Ok(grant)
     }
 }

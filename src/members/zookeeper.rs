@@ -4,7 +4,7 @@
 
 mod nodes;
 
-pub use nodes::{read_nodes, read_settings, write_nodes};
+pub use nodes::{StoredTenant, read_nodes, read_settings, write_nodes};
 
 use crate::members::http::{ConnectionError, send_request, socket_address};
 use crate::members::tls::OperatorTls;
@@ -28,7 +28,7 @@ use zk_client::http::{Method, Response};
 use zk_client::{Connector, Handshake, Login, RequestError, Session, SessionOptions, within};
 use zk_protocol::client::ErrorCode;
 use zk_protocol::client::change::ReconfigRequest;
-use zk_protocol::tenant::{Tenant, TenantSettings};
+use zk_protocol::tenant::Tenant;
 
 const RECONFIG_TIMEOUT: Duration = Duration::from_secs(20);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -103,7 +103,7 @@ pub trait EnsembleAdmin: Send + Sync {
         tls: &'a OperatorTls,
         password: &'a Password,
         tenant: Tenant<'a>,
-    ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>>;
+    ) -> BoxFuture<'a, Result<StoredTenant, EnsembleError>>;
 
     /// Commits many transactions that change no znode, through the member at this address. A revert of an
     /// adoption uses them to push older transactions out of the cache of Apache's members.
@@ -181,7 +181,7 @@ impl EnsembleAdmin for EnsembleClient {
         tls: &'a OperatorTls,
         password: &'a Password,
         tenant: Tenant<'a>,
-    ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>> {
+    ) -> BoxFuture<'a, Result<StoredTenant, EnsembleError>> {
         with_timeout(CONNECT_TIMEOUT, async move {
             read_settings(&connect(leader_ip, tls, password).await?, tenant).await
         })

@@ -2,18 +2,18 @@
 
 use super::{LeaderAccess, Reader};
 use crate::crd::ZooKeeperClusterStatus;
-use crate::members::zookeeper::{EnsembleError, known_password};
+use crate::members::zookeeper::{EnsembleError, StoredTenant, known_password};
 use crate::plan::observed::{PodView, ReportError};
 use crate::plan::own_objects::OwnObjects;
-use crate::plan::shared_nodes::{ObservedNodes, reported_problem};
+use crate::plan::shared_nodes::{ObservedNodes, has_open_warning};
 use crate::plan::shared_users::{SharedUsers, has_former_tenant};
 use crate::spec::{ServerId, ValidCluster};
 use std::collections::BTreeMap;
 use zk_admin_api::member::{MemberReport, MemberState};
-use zk_protocol::tenant::{Tenant, TenantSettings};
+use zk_protocol::tenant::Tenant;
 
 /// Whether this pass has to read the znodes of tenants (ZooKeeperUsers). It does if the cluster allows
-/// tenants, still has the login of a former one, or has reported a problem with these znodes. It does not
+/// tenants, still has the login of a former one, or has a warning about these znodes. It does not
 /// while the cluster is paused, or may run Apache's server.
 pub(super) fn are_due(
     cluster: &ValidCluster,
@@ -22,7 +22,7 @@ pub(super) fn are_due(
     pods: &BTreeMap<String, PodView>,
 ) -> bool {
     let may_have_tenants = !cluster.user_namespaces.is_empty()
-        || reported_problem(status).is_some()
+        || has_open_warning(status)
         || has_former_tenant(cluster, objects);
     // Apache's server does not isolate tenants.
     let may_run_apache =
@@ -73,12 +73,12 @@ impl Reader {
         }
     }
 
-    /// The settings that apply to a tenant. `None` if they or its subtree are missing.
+    /// The settings that apply to a tenant, and what the teams store.
     pub(crate) async fn read_settings(
         &self,
         LeaderAccess { ip, tls, superuser }: &LeaderAccess,
         tenant: Tenant<'_>,
-    ) -> Result<Option<TenantSettings>, EnsembleError> {
+    ) -> Result<StoredTenant, EnsembleError> {
         self.ensemble.read_settings(ip, tls, known_password(superuser)?, tenant).await
     }
 }

@@ -28,6 +28,7 @@ pub(crate) mod ownership;
 mod protection;
 pub(crate) mod questions;
 pub(crate) mod quorum;
+pub(crate) mod quotas;
 pub(crate) mod recovery;
 pub(crate) mod restart_permit;
 pub(crate) mod retention;

@@ -4,6 +4,7 @@
 //! might be neither isolated nor limited.
 
 use super::Observed;
+use super::quotas::Quotas;
 use super::teams::Teams;
 use super::tenants::UserNodes;
 use crate::crd::ZooKeeperClusterStatus;
@@ -12,7 +13,7 @@ use crate::spec::ValidCluster;
 use std::collections::{BTreeMap, BTreeSet};
 use zk_protocol::client::{Acl, Id, Perms, Stat};
 use zk_protocol::quota::QUOTA_ROOT;
-use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant};
+use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant, USAGE_NODE};
 
 /// A znode as the superuser has read it.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +26,7 @@ pub struct Znode {
     pub stat: Stat,
 }
 
-/// The existing znodes that sharing depends on, by path.
+/// The existing znodes that sharing depends on, and [`USAGE_NODE`], by path.
 pub type Znodes = BTreeMap<String, Znode>;
 
 /// A change of one znode.
@@ -228,6 +229,8 @@ pub(crate) struct SharedNodes {
     pub is_shared: bool,
     /// The message of the warning `SharedNodesUnverified`.
     pub problem: Option<String>,
+    /// What the teams store.
+    pub quotas: Quotas,
     /// Whether that message is about something that only a person can correct.
     has_obstacle: bool,
 }
@@ -238,12 +241,22 @@ impl SharedNodes {
     pub(super) fn plan(cluster: &ValidCluster, observed: &Observed) -> Self {
         let is_shared = !cluster.user_namespaces.is_empty();
         let problem = reported_problem(observed.status.as_ref()).cloned();
-        let mut plan = Self { is_shared, problem, ..Self::default() };
+        let last = |reason| reported_warning(observed.status.as_ref(), reason).cloned();
+        let quotas = Quotas {
+            percents: None,
+            near: last(WarningReason::UsersNearQuota),
+            left_behind: last(WarningReason::FormerTeamsHaveData),
+        };
+        let mut plan = Self { is_shared, problem, quotas, ..Self::default() };
         match &observed.shared_nodes {
             ObservedNodes::NotRead => {}
             ObservedNodes::Failed(failure) => plan.record(Err(failure)),
             ObservedNodes::Read { nodes, .. } => {
                 let mut users = observed.shared_users.nodes(cluster);
+                // Without the node, sharing has ended, or the leader is of an earlier release.
+                let usage =
+                    nodes.get(USAGE_NODE).and_then(|node| serde_json::from_slice(&node.data).ok());
+                plan.quotas.update(&users, &cluster.user_namespaces, &usage.unwrap_or_default());
                 let teams = Teams::check(cluster, &observed.shared_users, &users, nodes);
                 users.retain(|user| !teams.recreated.contains(&user.namespace));
                 let mut difference = Difference::new(nodes, is_shared.then_some(&users));
@@ -286,6 +299,23 @@ fn describe_problem(cause: &str) -> String {
 
 /// The problem that an earlier pass has found.
 pub(crate) fn reported_problem(status: Option<&ZooKeeperClusterStatus>) -> Option<&String> {
-    let reason = WarningReason::SharedNodesUnverified.name();
+    reported_warning(status, WarningReason::SharedNodesUnverified)
+}
+
+/// Whether an earlier pass has left a warning that only a read of the znodes can end.
+pub(crate) fn has_open_warning(status: Option<&ZooKeeperClusterStatus>) -> bool {
+    let reasons = [
+        WarningReason::SharedNodesUnverified,
+        WarningReason::UsersNearQuota,
+        WarningReason::FormerTeamsHaveData,
+    ];
+    reasons.into_iter().any(|reason| reported_warning(status, reason).is_some())
+}
+
+fn reported_warning(
+    status: Option<&ZooKeeperClusterStatus>,
+    reason: WarningReason,
+) -> Option<&String> {
+    let reason = reason.name();
     Some(&status?.warnings.iter().flatten().find(|warning| warning.reason == reason)?.message)
 }

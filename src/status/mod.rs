@@ -16,7 +16,7 @@ mod user;
 mod warnings;
 
 pub(crate) use archive::{BackupProgress, backup_reason, backup_status};
-pub(crate) use user::user_status;
+pub(crate) use user::{quota_warning, user_status};
 
 use crate::crd::RELEASE;
 use crate::crd::names::{ANNOTATION_UPDATE, LABEL_ROLE};

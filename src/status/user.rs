@@ -2,10 +2,51 @@
 
 use super::{single_condition, stalled};
 use crate::crd::status::Binding;
+use crate::crd::user::UserUsage;
 use crate::crd::{ZooKeeperUser, ZooKeeperUserStatus};
+use crate::plan::quotas::QuotaUse;
 use crate::plan::shared_users::{Grant, UserProblem};
 use crate::reasons::UserReason;
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+
+const DEGRADED: &str = "Degraded";
+/// Each write of the status causes another reconciliation, so new figures alone wait this long.
+const USAGE_AGE_MIN: SignedDuration = SignedDuration::from_mins(5);
+
+/// The condition that says that a quota is almost used.
+pub(crate) fn quota_warning(status: &ZooKeeperUserStatus) -> Option<&Condition> {
+    status.conditions.iter().flatten().find(|condition| condition.type_ == DEGRADED)
+}
+
+/// Updates the usage in `status` if that is due. Returns the message of the condition `Degraded`.
+fn update_usage(
+    status: &mut ZooKeeperUserStatus,
+    used: Option<&QuotaUse>,
+    now: Timestamp,
+) -> Option<String> {
+    let last = quota_warning(status).map(|condition| condition.message.clone());
+    let Some(used) = used else { return last };
+    let is_near = used.is_near(last.is_some());
+    let is_recent = |usage: &UserUsage| now.duration_since(usage.time.0) < USAGE_AGE_MIN;
+    if is_near == last.is_some() && status.usage.as_ref().is_some_and(is_recent) {
+        return last;
+    }
+    status.usage = Some(UserUsage {
+        nodes: used.own.nodes,
+        bytes: used.own.bytes,
+        namespace_bytes: used.namespace_bytes,
+        quota_percent: used.percent,
+        time: Time(now),
+    });
+    is_near.then(|| {
+        format!(
+            "the user stores {}. Beyond that, writes fail with QuotaExceeded: delete nodes, raise \
+             spec.quota, or ask the ensemble's owner for more",
+            used.fullest
+        )
+    })
+}
 
 /// Derives the new status from the previous one and the result of a reconciliation.
 pub(crate) fn user_status(
@@ -39,10 +80,13 @@ pub(crate) fn user_status(
         }
         Err(problem) => (problem.reason, problem.message.clone()),
     };
+    let used = result.as_ref().ok().and_then(|grant| grant.quota_use.as_ref());
+    let mut near_quota = update_usage(&mut status, used, now);
     if reason == UserReason::NotAllowed {
         // `check_members` takes a set `path` as proof that the members accept tenants. That has to be checked
         // again once the user is allowed again.
         status.path = None;
+        (status.usage, near_quota) = (None, None);
     }
     let (old, generation) = (status.conditions.as_deref(), resource.metadata.generation);
     let condition = |type_, is_true| {
@@ -56,6 +100,10 @@ pub(crate) fn user_status(
     ) {
         conditions.push(condition(stalled::CONDITION, true));
     }
+    conditions.extend(near_quota.map(|message| {
+        let why = (UserReason::QuotaAlmostUsed.name(), message.as_str());
+        single_condition(old, DEGRADED, true, why, generation, now)
+    }));
     (status.observed_generation, status.conditions) = (generation, Some(conditions));
     status
 }

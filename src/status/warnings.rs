@@ -235,6 +235,11 @@ fn setting_warnings(
     if let Some(problem) = &plan.shared_nodes.problem {
         all.push((WarningReason::SharedNodesUnverified, problem.clone()));
     }
+    let quotas = &plan.shared_nodes.quotas;
+    all.extend(quotas.near.clone().map(|message| (WarningReason::UsersNearQuota, message)));
+    all.extend(
+        quotas.left_behind.clone().map(|message| (WarningReason::FormerTeamsHaveData, message)),
+    );
     if !cluster.user_namespaces.is_empty() && !plan.facts.effective.authentication_required {
         let message = "the ensemble is shared, and a team can avoid its limits by connecting without \
                        a login: set auth.requireAuthentication to true";

@@ -22,6 +22,7 @@ mod network_policy;
 mod objects;
 mod ownership;
 mod placement;
+mod quotas;
 mod releases;
 mod restore;
 mod rollout;

@@ -10,12 +10,13 @@ use zabra_operator::crd::ZooKeeperUser;
 use zk_auth::users::file_version;
 use zk_protocol::tenant::{ROOT, Tenant, TenantSettings};
 
-const USER: &str = "/apis/zookeeper.ensemble.dev/v1beta1/namespaces/team-a/zookeeperusers/orders";
+pub(super) const USER: &str =
+    "/apis/zookeeper.ensemble.dev/v1beta1/namespaces/team-a/zookeeperusers/orders";
 const SECRET: &str = "/api/v1/namespaces/team-a/secrets/orders-zookeeper";
-const PATH: &str = "/namespaces/team-a/orders";
+pub(super) const PATH: &str = "/namespaces/team-a/orders";
 
 /// An ensemble that `team-a` may use, and its ZooKeeperUser `orders`.
-async fn shared_cluster() -> TestCluster {
+pub(super) async fn shared_cluster() -> TestCluster {
     let spec = json!({"replicas": 3, "auth": {"userNamespaces": ["team-a"]}});
     let cluster = TestCluster::ready(spec).await;
     create_user(&cluster, "orders");
@@ -37,7 +38,7 @@ pub(super) fn create_user(cluster: &TestCluster, name: &str) -> String {
     path
 }
 
-async fn reconcile_user(cluster: &TestCluster) -> (String, String) {
+pub(super) async fn reconcile_user(cluster: &TestCluster) -> (String, String) {
     reconcile(cluster, USER).await
 }
 
@@ -52,7 +53,7 @@ async fn reconcile(cluster: &TestCluster, user: &str) -> (String, String) {
 }
 
 /// Reconciles the user and the cluster until the login is available.
-async fn provide_login(cluster: &mut TestCluster) {
+pub(super) async fn provide_login(cluster: &mut TestCluster) {
     assert_eq!(reconcile_user(cluster).await.0, "WaitingForCluster");
     cluster.settle_ready().await;
     assert_eq!(reconcile_user(cluster).await.0, "LoginAvailable");

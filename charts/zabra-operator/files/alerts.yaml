@@ -109,6 +109,14 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} refuses writes, because its disks or its memory are nearly full"
           description: "Run `kubectl zk doctor -n {{ $labels.namespace }} {{ $labels.name }}`. Then increase the size in spec.storage or the memory limit in spec.pod.resources, or delete the nodes that it names."
+      - alert: ZooKeeperUserNearQuota
+        expr: max by (namespace, name, user) (zookeeper_operator_user_quota_used_percent) >= 90
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.user }} has used {{ $value }} % of a quota in {{ $labels.namespace }}/{{ $labels.name }}"
+          description: "At the quota, its writes fail. The condition Degraded of its ZooKeeperUser names the quota."
       - alert: ZooKeeperFileDamaged
         # increase() misses damage that a member finds before it is first scraped.
         expr: |-

@@ -101,6 +101,9 @@ annotations: {{- toYaml . | nindent 2 }}
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create, patch]
 {{- end -}}
 
 {{- /* The operator's permissions in the namespaces that it manages. */ -}}
@@ -168,9 +171,6 @@ annotations: {{- toYaml . | nindent 2 }}
 - apiGroups: [cert-manager.io]
   resources: [certificates]
   verbs: [get, create, patch, delete]
-- apiGroups: [events.k8s.io]
-  resources: [events]
-  verbs: [create, patch]
 {{- if .Values.pravega.enabled }}
 - apiGroups: [zookeeper.pravega.io]
   resources: [zookeeperclusters]

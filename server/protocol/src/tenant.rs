@@ -9,6 +9,7 @@ use crate::paths;
 use serde::de::Error;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::num::NonZeroU64;
 
@@ -17,6 +18,8 @@ pub const ROOT: &str = "/namespaces";
 /// Has a child with the [`TenantSettings`] of each tenant. Only the superuser can create it, because
 /// of the access list of its parent.
 pub const SETTINGS_ROOT: &str = "/zookeeper/config/tenants";
+/// For this path, getData returns a [`SharedUsage`] as JSON, to the superuser only. No node has it.
+pub const USAGE_NODE: &str = "/zookeeper/config/tenants/usage";
 /// By creating this node, the superuser agrees that sharing begins although sessions have Apache's
 /// passwords. Those sessions expire at their next reconnect.
 pub const CONSENT_NODE: &str = "/zookeeper/config/share-now";
@@ -259,6 +262,15 @@ pub struct Usage {
     pub nodes: i64,
     /// Their paths, data and access lists, and a fixed amount for each.
     pub bytes: i64,
+}
+
+/// What the teams of a shared ensemble store.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedUsage {
+    /// Each namespace that has nodes, including those of its former tenants.
+    pub namespaces: BTreeMap<String, Usage>,
+    /// Each tenant that has settings, by the name of its user.
+    pub tenants: BTreeMap<String, Usage>,
 }
 
 impl std::ops::Add for Usage {

@@ -9,7 +9,9 @@ use futures::future::{join_all, try_join_all};
 use std::collections::BTreeSet;
 use zk_client::{RequestError, Session};
 use zk_protocol::client::ErrorCode;
-use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, SHARING_WAITS, Tenant, TenantSettings};
+use zk_protocol::tenant::{
+    ROOT, SETTINGS_ROOT, SHARING_WAITS, SharedUsage, Tenant, TenantSettings, USAGE_NODE,
+};
 
 const ANY_VERSION: i32 = -1;
 
@@ -37,7 +39,16 @@ pub async fn read_nodes(
     let nodes = try_join_all(paths.into_iter().map(|path| async move {
         if_exists(read_node(session, &path).await.map(|node| (path, node)))
     }));
-    Ok(nodes.await?.into_iter().flatten().collect())
+    let mut nodes = Znodes::from_iter(nodes.await?.into_iter().flatten());
+    if let Some(data) = read_usage(session).await? {
+        nodes.insert(USAGE_NODE.to_owned(), Znode { data, ..Znode::default() });
+    }
+    Ok(nodes)
+}
+
+/// `None` if the ensemble is not shared, or its leader is of a release without that node.
+async fn read_usage(session: &Session) -> Result<Option<Vec<u8>>, RequestError> {
+    Ok(if_exists(session.data(USAGE_NODE).await)?.and_then(|(data, _)| data))
 }
 
 /// Reads a znode's ACL, stat and data. The data of a tenant's root is not read, and is left empty.
@@ -111,18 +122,33 @@ async fn delete_if_empty(session: &Session, path: &str) -> Result<(), RequestErr
     }
 }
 
-/// The settings that apply to a tenant. `None` until the cluster's pass has created both the settings and the
-/// tenant's subtree.
+/// What the ensemble knows about a tenant.
+#[derive(Debug, Default)]
+pub struct StoredTenant {
+    /// The settings that apply. `None` until the cluster's pass has created both the settings and the
+    /// tenant's subtree.
+    pub settings: Option<TenantSettings>,
+    /// What all teams store.
+    pub usage: SharedUsage,
+}
+
+/// Reads a tenant's settings and usage.
 ///
 /// # Errors
 /// The ensemble refused a request.
 pub async fn read_settings(
     session: &Session,
     tenant: Tenant<'_>,
-) -> Result<Option<TenantSettings>, EnsembleError> {
+) -> Result<StoredTenant, EnsembleError> {
     let root = if_exists(session.stat(&tenant.path()).await)?;
     let settings = if_exists(session.data(&tenant.settings_path()).await)?;
-    Ok(root.and(settings).and_then(|(data, _)| TenantSettings::parse_stored(&data?).ok()))
+    let usage = read_usage(session).await?.and_then(|data| serde_json::from_slice(&data).ok());
+    Ok(StoredTenant {
+        settings: root
+            .and(settings)
+            .and_then(|(data, _)| TenantSettings::parse_stored(&data?).ok()),
+        usage: usage.unwrap_or_default(),
+    })
 }
 
 /// Turns the error `NO_NODE` into `Ok(None)`.

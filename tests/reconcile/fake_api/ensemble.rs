@@ -16,7 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use zabra_operator::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
 use zabra_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
 use zabra_operator::members::tls::OperatorTls;
-use zabra_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
+use zabra_operator::members::zookeeper::{
+    EnsembleAdmin, EnsembleError, MembershipChange, StoredTenant,
+};
 use zabra_operator::objects::{Password, peer_login_in, peer_tls_in, text_files};
 use zabra_operator::observe::MemberReader;
 use zabra_operator::plan::Write;
@@ -34,7 +36,7 @@ use zk_admin_api::member::{
 use zk_admin_api::settings::{SettingsReport, live_settings};
 use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Role;
-use zk_protocol::tenant::{Tenant, TenantSettings};
+use zk_protocol::tenant::Tenant;
 
 /// The replicated state of the ensemble and the state of its disks. Members are named by server id.
 #[derive(Clone, Debug, Default)]
@@ -953,9 +955,11 @@ impl EnsembleAdmin for FakeApi {
         _: &'a OperatorTls,
         _: &'a Password,
         tenant: Tenant<'a>,
-    ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>> {
-        let settings = self.state().settings_of(tenant);
-        std::future::ready(Ok(settings)).boxed()
+    ) -> BoxFuture<'a, Result<StoredTenant, EnsembleError>> {
+        let state = self.state();
+        let stored =
+            StoredTenant { settings: state.settings_of(tenant), usage: state.shared_usage() };
+        std::future::ready(Ok(stored)).boxed()
     }
 
     fn hand_over<'a>(

@@ -25,7 +25,9 @@ use zabra_operator::clients::Clients;
 use zabra_operator::controller::Operator;
 use zabra_operator::crd::names::LABEL_CLUSTER;
 use zabra_operator::members::tls::OperatorTls;
-use zabra_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
+use zabra_operator::members::zookeeper::{
+    EnsembleAdmin, EnsembleError, MembershipChange, StoredTenant,
+};
 use zabra_operator::objects::Password;
 use zabra_operator::observe::MemberReader;
 use zabra_operator::plan::archive::ArchiveCommand;
@@ -34,7 +36,7 @@ use zabra_operator::plan::shared_nodes::{NodeWrite, Znodes};
 use zabra_operator::plan::tenants::UserNodes;
 use zabra_operator::spec::ClusterMember;
 use zk_admin_api::member::MemberReport;
-use zk_protocol::tenant::{Tenant, TenantSettings};
+use zk_protocol::tenant::Tenant;
 
 /// The duration of each request, to the API server or to a member.
 pub(crate) const LATENCY: Duration = Duration::from_millis(10);
@@ -452,7 +454,7 @@ impl EnsembleAdmin for Fleet {
         _: &'a OperatorTls,
         _: &'a Password,
         _: Tenant<'a>,
-    ) -> BoxFuture<'a, Result<Option<TenantSettings>, EnsembleError>> {
+    ) -> BoxFuture<'a, Result<StoredTenant, EnsembleError>> {
         unreachable!("a fleet has no ZooKeeperUsers")
     }
 

@@ -4,7 +4,9 @@ use super::State;
 use zabra_operator::members::zookeeper::EnsembleError;
 use zabra_operator::plan::Write;
 use zabra_operator::plan::shared_nodes::{NodeChange, NodeWrite, Znode, Znodes};
-use zk_protocol::tenant::{ROOT, SETTINGS_ROOT, Tenant, TenantSettings};
+use zk_protocol::tenant::{
+    ROOT, SETTINGS_ROOT, SharedUsage, Tenant, TenantSettings, USAGE_NODE, Usage,
+};
 
 impl State {
     /// The settings of a tenant that also has its own znode.
@@ -26,10 +28,31 @@ impl State {
         self.znodes.keys().filter(is_child).count()
     }
 
+    /// As the server counts it, for znodes with the open ACL.
+    pub(super) fn shared_usage(&self) -> SharedUsage {
+        let mut all = SharedUsage::default();
+        for tenant in self.znodes.keys().filter_map(|path| Tenant::of_settings_path(path)) {
+            all.tenants.insert(tenant.to_string(), Usage::default());
+        }
+        for (path, node) in &self.znodes {
+            let Some((tenant, _)) = Tenant::of_path(path) else { continue };
+            let own = Usage { nodes: 1, bytes: (200 + path.len() + node.data.len()) as i64 };
+            let namespace = all.namespaces.entry(tenant.namespace.to_owned()).or_default();
+            for sum in all.tenants.get_mut(&tenant.to_string()).into_iter().chain([namespace]) {
+                *sum = *sum + own;
+            }
+        }
+        all
+    }
+
     pub(super) fn read_nodes(&self) -> Znodes {
         let mut nodes = self.znodes.clone();
         for (path, node) in &mut nodes {
             node.stat.num_children = self.child_count(path).try_into().expect("few children");
+        }
+        if nodes.contains_key(SETTINGS_ROOT) {
+            let data = serde_json::to_vec(&self.shared_usage()).expect("JSON");
+            nodes.insert(USAGE_NODE.to_owned(), Znode { data, ..Znode::default() });
         }
         nodes
     }

@@ -19,7 +19,7 @@ use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::jute::{JuteError, Reader, Record, Writer};
 use zk_protocol::paths::{canonical, is_same_or_below};
 use zk_protocol::quota::UNENFORCED_NODE;
-use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, Usage};
+use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, USAGE_NODE};
 use zk_tree::{
     Database, FrozenDatabase, NodeRef, PreviousWatches, Tenants, WatchEvent, WatchMode,
     WatcherType, Watches, session_cost,
@@ -413,9 +413,12 @@ impl<'a> ReadContext<'a, '_, '_> {
                 if is_enforced { Err(err) } else { Ok(VirtualNode::default()) }
             }
             OpCode::GET_DATA if err == ErrorCode::NO_NODE && tree.tenants().is_some() => {
-                let tenant = Tenant::of_usage_path(path).ok_or(err)?;
-                let Usage { nodes, bytes } = tree.usage(&tenant.path());
-                Ok(VirtualNode::with_data(format!(r#"{{"nodes":{nodes},"bytes":{bytes}}}"#)))
+                let json = match Tenant::of_usage_path(path) {
+                    Some(tenant) => serde_json::to_string(&tree.usage(&tenant.path())),
+                    None if path == USAGE_NODE => serde_json::to_string(&tree.shared_usage()),
+                    None => return Err(err),
+                };
+                json.map(VirtualNode::with_data).map_err(|_| err)
             }
             _ => Err(err),
         }

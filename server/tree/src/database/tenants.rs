@@ -10,7 +10,8 @@ use zk_protocol::client::Id;
 use zk_protocol::paths::{CONFIG_NODE, canonical, is_same_or_below};
 use zk_protocol::quota::QUOTA_ROOT;
 use zk_protocol::tenant::{
-    Access, NamespaceQuota, Principal, ROOT, SETTINGS_ROOT, Tenant, TenantSettings, Usage,
+    Access, NamespaceQuota, Principal, ROOT, SETTINGS_ROOT, SharedUsage, Tenant, TenantSettings,
+    Usage,
 };
 
 /// The settings of a shared ensemble's tenants.
@@ -160,6 +161,20 @@ impl Tree {
     #[must_use]
     pub fn usage(&self, root: &str) -> Usage {
         self.usage.get(root)
+    }
+
+    /// What all namespaces and all present tenants take.
+    #[must_use]
+    pub fn shared_usage(&self) -> SharedUsage {
+        let namespaces = self.get(ROOT).into_iter().flat_map(|root| root.children());
+        let namespaces = namespaces.map(|node| (node.name().to_owned(), self.usage(&node.path())));
+        let tenants = self.tenants.iter().flat_map(|tenants| tenants.iter());
+        SharedUsage {
+            namespaces: namespaces.filter(|(_, usage)| usage.nodes > 0).collect(),
+            tenants: tenants
+                .map(|(tenant, _)| (tenant.to_string(), self.usage(&tenant.path())))
+                .collect(),
+        }
     }
 
     /// Follows the change of a node, if it has settings of tenants.
