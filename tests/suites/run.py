@@ -308,6 +308,8 @@ def prepare_curator(arguments, scratch):
     sources = [HERE / "curator" / "Suite.java"]
     java = ["java", "-ea", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]
     java += ["-cp", classpath, f"-Djava.io.tmpdir={scratch}", "-Dorg.slf4j.simpleLogger.showDateTime=true"]
+    if arguments.unpatched:
+        java.append("-Dsuite.unpatched=true")
     if arguments.server:
         sources.append(HERE / "curator" / "ZooKeeperServerEmbeddedAdapter.java")
         java.append(f"-Dsuite.server={arguments.server.resolve()}")
@@ -415,6 +417,7 @@ def main():
     parser.add_argument("--suite", choices=SUITES, action="append", help="run only this suite")
     parser.add_argument("--only", metavar="PART", help="run only files, Go tests and classes whose names contain this")
     parser.add_argument("--curator-jars", type=pathlib.Path, help="directory with the jars of curator/pom.xml")
+    parser.add_argument("--unpatched", action="store_true", help="run Curator and Apache's client as users do")
     parser.add_argument("--jobs", type=int, default=4, help="number of kazoo's files that run in parallel (4)")
     parser.add_argument("--ports", type=int, default=20000, help="first port of kazoo's servers (20000)")
     parser.add_argument("--patience", dest="timeout_factor", type=int, default=1, help="factor of all timeouts (1)")

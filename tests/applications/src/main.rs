@@ -1,7 +1,8 @@
 //! Applications of ZooKeeper against an ensemble of three, whose leader is killed in the meantime.
 //!
 //! `ZABRA_SERVER` names this project's binary, and `EXAMPLE_COMMANDS` has the book's commands for
-//! `examples/`. A class such as `HBase` needs the directory with its jars in `HBASE_JARS`. `clickhouse::*`
+//! `examples/`. A class such as `HBase` needs the directory with its jars in `HBASE_JARS`, and
+//! `PINOT_JDK` has the programs of an older Java. `clickhouse::*`
 //! need `S3_SERVER` and `ZOOKEEPER_CLASSPATH`. `LAYOUT=JJJ` runs a case on Apache's servers instead,
 //! unless it uses the tools.
 //! Paths in this package are relative to its directory.
@@ -16,7 +17,7 @@ use harness::{Context, Ensemble, Kdc, Outcome, Programs, suite};
 use libtest_mimic::{Arguments, Trial};
 use process::{Process, replace_leader, restart_each_member, run_to_end};
 use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Output, Stdio};
 use std::{env, fs};
 
@@ -35,7 +36,7 @@ const OPEN_PACKAGES: [&str; 6] = [
 type Case = fn(&mut Ensemble) -> Outcome;
 
 /// Each case has a name, and the layout of its ensemble.
-const CASES: [(&str, &str, Case); 16] = [
+const CASES: [(&str, &str, Case); 17] = [
     ("recipes", "SSS", |ensemble| run_java(ensemble, "Recipes")),
     ("c_client", "SSS", run_c_client),
     ("examples", "SSS", examples::run),
@@ -56,6 +57,10 @@ const CASES: [(&str, &str, Case); 16] = [
     ("long::solr", "SSS", |ensemble| {
         let access = production::require_login(ensemble, "solr")?;
         run_java_with(ensemble, "Solr", &access.connect_string, &access.java_options("solr")?)
+    }),
+    ("long::pinot", "SSS", |ensemble| {
+        let access = production::require_login(ensemble, "pinot")?;
+        run_java_with(ensemble, "Pinot", &access.connect_string, &access.java_options("pinot")?)
     }),
     ("long::hbase", "SSS", run_hbase),
     ("long::hadoop", "SSS", |ensemble| run_java(ensemble, "Hadoop")),
@@ -151,12 +156,13 @@ fn run_java_with(
     let jars = env::var(&variable).context(variable)?;
     let classes = ensemble.dir().join("classes");
     fs::create_dir(&classes).context(classes.display())?;
-    let mut javac = Command::new("javac");
+    let jdk = PathBuf::from(env::var(format!("{}_JDK", class.to_uppercase())).unwrap_or_default());
+    let mut javac = Command::new(jdk.join("javac"));
     javac.args(["-nowarn", "-cp", &format!("{jars}/*"), "-d"]).arg(&classes);
     run_to_end(javac.args([&format!("java/{class}.java"), "java/Program.java"]))?;
     // `java/` has the settings of the logger.
     let class_path = format!("{}:{jars}/*:java", classes.display());
-    let mut java = Command::new("java");
+    let mut java = Command::new(jdk.join("java"));
     java.args(OPEN_PACKAGES.map(|package| format!("--add-opens={package}=ALL-UNNAMED")))
         .args(options)
         .args(["-Xmx800m", "-XX:TieredStopAtLevel=1", "-cp", &class_path, class])

@@ -44,16 +44,19 @@ public class Suite {
         var spec = ClassPool.getDefault().get("org.apache.curator.test.InstanceSpec");
         spec.getDeclaredMethod("getRandomPort").setBody("return org.apache.curator.test.Suite.nextPort();");
         spec.writeFile(directory);
-        makeInjectedExpiryAtomic(directory);
-        keepNextSessionConnected(directory);
+        // The other patches change only tests.
+        if (!Boolean.getBoolean("suite.unpatched")) {
+            makeInjectedExpiryAtomic(directory);
+            keepNextSessionConnected(directory);
+            notifyOnlyEarlierListeners(directory);
+            noticeRecreatedNodes(directory);
+        }
         countLeaseBeforeWakingTest(directory);
         waitForQueuedCallbacks(directory);
         startLatchOnceConnected(directory);
         countOnlyRetriesOfTest(directory);
         paceProducersByTheirEvents(directory);
         holdLockUntilContenderGivesUp(directory);
-        notifyOnlyEarlierListeners(directory);
-        noticeRecreatedNodes(directory);
         if (System.getProperty("suite.server") != null) {
             // The client's jar contains Apache's server. No test may pass by using that one.
             var server = ClassPool.getDefault().get("org.apache.zookeeper.server.ZooKeeperServer");

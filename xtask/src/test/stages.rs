@@ -9,7 +9,7 @@ use local_cluster::prerequisites::{self, GO, Prerequisite, debian};
 use local_cluster::progress::{Progress, Step};
 use local_cluster::project::Project;
 use local_cluster::tools::Tools;
-use local_cluster::{Cluster, command};
+use local_cluster::{Cluster, command, conda};
 
 use super::{Form, Stage, next_dialect, nextest, upgrades};
 use crate::names::{VERSION, server_image};
@@ -396,7 +396,12 @@ impl Session<'_> {
         if self.form == Form::Long {
             self.install_kerberos()?;
             self.ensure_installed(&[debian("/usr/sbin/clickhouse-server", "clickhouse-server")])?;
-            for name in ["bookkeeper", "flink", "hadoop", "hbase", "kafka", "solr"] {
+            // Pinot 0.11 predates Java 17.
+            tests.env(
+                "PINOT_JDK",
+                conda::download(self.project, self.progress, "Java 11", &["openjdk=11"])?,
+            );
+            for name in ["bookkeeper", "flink", "hadoop", "hbase", "kafka", "pinot", "solr"] {
                 tests.env(
                     format!("{}_JARS", name.to_uppercase()),
                     java::application_jars(self.project, self.progress, name)?,
