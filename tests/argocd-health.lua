@@ -36,3 +36,6 @@ expect("a failed backup is degraded", 2, status{Ready = "False", Stalled = "True
 local open = status{Ready = "True"}
 table.insert(open.conditions, {type = "Degraded", status = "True", reason = "AccessUndecided"})
 expect("an upgraded ensemble that is still open is healthy", 2, open, "Healthy", "Ready")
+local full = status{Ready = "True"}
+table.insert(full.conditions, {type = "Degraded", status = "True", reason = "QuotaAlmostUsed"})
+expect("a user near its quota is healthy", 2, full, "Healthy", "Ready")

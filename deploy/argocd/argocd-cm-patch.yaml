@@ -25,8 +25,9 @@ data:
       {condition = "Ready", health = "Healthy"},
     }) do
       local condition = conditions[rule.condition]
-      -- An ensemble that is still open to everybody works as before, and must not hold up later waves.
-      if condition and condition.status == "True" and condition.reason ~= "AccessUndecided" then
+      -- An ensemble that is still open to everybody, or a user near its quota, must not hold up later waves.
+      local works = {AccessUndecided = true, QuotaAlmostUsed = true}
+      if condition and condition.status == "True" and not works[condition.reason or ""] then
         return {status = rule.health, message = condition.message}
       end
     end

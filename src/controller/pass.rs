@@ -12,6 +12,7 @@ use crate::spec::RequestedCluster;
 use crate::status::{Outcome, has_failed};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 impl Operator {
@@ -136,7 +137,9 @@ impl Operator {
             serving,
             wanted,
         );
-        if let Some(percents) = &plan.shared_nodes.quotas.percents {
+        if cluster.is_stopped() || cluster.paused {
+            self.metrics.set_quota_use(namespace, name, &BTreeMap::new());
+        } else if let Some(percents) = &plan.shared_nodes.quotas.percents {
             self.metrics.set_quota_use(namespace, name, percents);
         }
         let lacks_archiver = cluster.backup.is_some() && plan.archiving.member.is_none();

@@ -52,15 +52,16 @@ impl Operator {
         let parse =
             |cluster: &ZooKeeperCluster| RequestedCluster::parse(cluster, &self.settings).ok();
         let valid = cluster.as_ref().ok().and_then(|cluster| parse(cluster.as_ref()?));
+        let mut quota_use = None;
         let result = match (&cluster, grant(resource, valid.as_deref())) {
             (Err(error), _) => Err(failed(error)),
             (Ok(Some(cluster)), Ok(grant)) => {
-                Box::pin(self.provide_login(resource, cluster, grant)).await
+                Box::pin(self.provide_login(resource, cluster, grant, &mut quota_use)).await
             }
             (Ok(_), refused) => refused,
         };
 
-        let status = user_status(resource, (self.clock)(), &result);
+        let status = user_status(resource, (self.clock)(), &result, quota_use.as_ref());
         if resource.status.as_ref() != Some(&status) {
             self.writer.write_status(resource, &status).await?;
         }
@@ -79,12 +80,13 @@ impl Operator {
 
     /// Writes the user's Secret with its password and certificate. The cluster's own pass then adds the
     /// user's znodes and gives the members the login. Until both are in effect, this fails with
-    /// `WaitingForCluster`.
+    /// `WaitingForCluster`. Sets `quota_use` also if a field of the user is invalid.
     async fn provide_login<'a>(
         &self,
         resource: &ZooKeeperUser,
         cluster: &ZooKeeperCluster,
         mut grant: Grant<'a>,
+        quota_use: &mut Option<QuotaUse>,
     ) -> Result<Grant<'a>, UserProblem> {
         if grant.cluster.paused {
             return Err(waiting("spec.paused is set in the ZooKeeperCluster"));
@@ -131,8 +133,11 @@ impl Operator {
 
         let stored = self.reader.read_settings(&leader, grant.nodes.tenant()).await;
         let stored = stored.map_err(failed)?;
-        grant.confirm(stored.settings)?;
-        grant.quota_use = QuotaUse::of(&grant.nodes, &stored.usage);
-        Ok(grant)
+        let confirmed = grant.confirm(stored.settings);
+        if confirmed.as_ref().err().is_none_or(|problem| problem.reason == UserReason::InvalidField)
+        {
+            *quota_use = QuotaUse::of(&grant.nodes, &stored.usage);
+        }
+        confirmed.map(|()| grant)
     }
 }

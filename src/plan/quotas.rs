@@ -2,12 +2,14 @@
 
 use super::tenants::UserNodes;
 use std::collections::{BTreeMap, BTreeSet};
-use zk_protocol::tenant::{ROOT, SharedUsage, Usage};
+use zk_protocol::tenant::{ROOT, SharedUsage, Tenant, Usage};
 
 /// From this share on, a quota is almost used. Which write fails first depends on its size.
 const NEAR_PERCENT: i64 = 90;
 /// It then stays so down to this share, so that a queue near the limit causes no flood of Events.
-const RELIEVED_PERCENT: i64 = 85;
+const RELIEVED_PERCENT: i64 = 75;
+/// The most namespaces that a warning names.
+const NAMED_MAX: usize = 10;
 
 /// What a user stores, and its fullest quota.
 #[derive(Clone, Debug, PartialEq)]
@@ -78,7 +80,16 @@ impl Quotas {
         });
         self.percents = Some(uses.into_iter().map(|(user, used)| (user, used.percent)).collect());
 
-        let former = usage.namespaces.iter().filter(|(name, _)| !namespaces.contains(*name));
+        // The empty roots of tenants that are being removed go with them.
+        let roots = |name: &str| {
+            let tenants = usage.tenants.keys().filter_map(|user| Tenant::of_user(user));
+            tenants.filter(|tenant| tenant.namespace == name).count() as i64
+        };
+        let former = usage
+            .namespaces
+            .iter()
+            .filter(|(name, used)| !namespaces.contains(*name) && used.nodes > roots(name));
+        let former = former.take(NAMED_MAX);
         let former = former.map(|(name, Usage { nodes, bytes })| {
             format!("{ROOT}/{name} ({nodes} nodes, {bytes} bytes)")
         });

@@ -95,7 +95,7 @@ impl Difference {
             return self.add(SETTINGS_ROOT, NodeChange::SetToken { version: stat.version });
         }
 
-        let owns_root = nodes.get(ROOT).is_none_or(|root| root.data == *token);
+        let owns_root = owns_root(nodes);
         for user in users {
             self.ensure_settings(nodes, user, owns_root);
         }
@@ -192,6 +192,12 @@ impl Difference {
     }
 }
 
+/// Whether [`ROOT`] is missing, or has the operator's token.
+fn owns_root(nodes: &Znodes) -> bool {
+    let token = |path| nodes.get(path).map(|node: &Znode| &node.data);
+    token(ROOT).is_none_or(|own| Some(own) == token(SETTINGS_ROOT))
+}
+
 fn for_anyone(perms: Perms) -> [Acl; 1] {
     [Acl { perms, id: Id::new("world", "anyone") }]
 }
@@ -253,9 +259,10 @@ impl SharedNodes {
             ObservedNodes::Failed(failure) => plan.record(Err(failure)),
             ObservedNodes::Read { nodes, .. } => {
                 let mut users = observed.shared_users.nodes(cluster);
-                // Without the node, sharing has ended, or the leader is of an earlier release.
-                let usage =
-                    nodes.get(USAGE_NODE).and_then(|node| serde_json::from_slice(&node.data).ok());
+                // Without the node, sharing has ended, or the leader is of an earlier release. What is
+                // below a stranger's root belongs to no team.
+                let usage = nodes.get(USAGE_NODE).filter(|_| owns_root(nodes));
+                let usage = usage.and_then(|node| serde_json::from_slice(&node.data).ok());
                 plan.quotas.update(&users, &cluster.user_namespaces, &usage.unwrap_or_default());
                 let teams = Teams::check(cluster, &observed.shared_users, &users, nodes);
                 users.retain(|user| !teams.recreated.contains(&user.namespace));

@@ -3,7 +3,6 @@
 use super::drift::user_secret_differs;
 use super::observed::UserPassword;
 use super::own_objects::OwnObjects;
-use super::quotas::QuotaUse;
 use super::shared_nodes::SharedNodes;
 use super::tenants::UserNodes;
 use super::users::needs_certificate;
@@ -179,8 +178,6 @@ pub(crate) struct Grant<'a> {
     pub user: ValidUser,
     /// The nodes.
     pub nodes: UserNodes,
-    /// What it stores, once that is read.
-    pub quota_use: Option<QuotaUse>,
     /// How to correct the fields that are ignored.
     mistakes: Vec<String>,
 }
@@ -230,7 +227,7 @@ pub(crate) fn grant<'a>(
     };
     let tenant = Tenant { namespace: &user.namespace, name: &resource.name_any() };
     let (nodes, mistakes) = UserNodes::new(cluster, tenant, &resource.spec);
-    Ok(Grant { cluster, user, nodes, quota_use: None, mistakes })
+    Ok(Grant { cluster, user, nodes, mistakes })
 }
 
 /// The objects that a user's login depends on.

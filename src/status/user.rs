@@ -11,7 +11,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 const DEGRADED: &str = "Degraded";
-/// Each write of the status causes another reconciliation, so new figures alone wait this long.
+/// Each write of the status causes another reconciliation, so new figures wait this long, unless they
+/// raise the warning.
 const USAGE_AGE_MIN: SignedDuration = SignedDuration::from_mins(5);
 
 /// The condition that says that a quota is almost used.
@@ -29,7 +30,7 @@ fn update_usage(
     let Some(used) = used else { return last };
     let is_near = used.is_near(last.is_some());
     let is_recent = |usage: &UserUsage| now.duration_since(usage.time.0) < USAGE_AGE_MIN;
-    if is_near == last.is_some() && status.usage.as_ref().is_some_and(is_recent) {
+    if (last.is_some() || !is_near) && status.usage.as_ref().is_some_and(is_recent) {
         return last;
     }
     status.usage = Some(UserUsage {
@@ -53,6 +54,7 @@ pub(crate) fn user_status(
     resource: &ZooKeeperUser,
     now: Timestamp,
     result: &Result<Grant<'_>, UserProblem>,
+    used: Option<&QuotaUse>,
 ) -> ZooKeeperUserStatus {
     let mut status = resource.status.clone().unwrap_or_default();
     let (reason, message) = match result {
@@ -80,7 +82,14 @@ pub(crate) fn user_status(
         }
         Err(problem) => (problem.reason, problem.message.clone()),
     };
-    let used = result.as_ref().ok().and_then(|grant| grant.quota_use.as_ref());
+    // A new spec may have another quota.
+    if resource
+        .status
+        .as_ref()
+        .is_some_and(|old| old.observed_generation != resource.metadata.generation)
+    {
+        status.usage = None;
+    }
     let mut near_quota = update_usage(&mut status, used, now);
     if reason == UserReason::NotAllowed {
         // `check_members` takes a set `path` as proof that the members accept tenants. That has to be checked

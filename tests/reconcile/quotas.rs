@@ -25,14 +25,11 @@ async fn a_user_near_its_quota_is_reported_once_to_its_team_and_to_the_owner() {
     let first = cluster.object(USER)["status"].clone();
     assert_eq!(first["usage"]["nodes"], 1);
     assert_eq!(store(&mut cluster, 89).await, first, "new figures alone wait");
-    {
-        let mut state = cluster.state();
-        state.now += SignedDuration::from_mins(10);
-    }
+    cluster.state().now += SignedDuration::from_mins(10);
     assert_eq!(store(&mut cluster, 89).await["usage"]["quotaPercent"], 89);
     assert_eq!(cluster.warning("UsersNearQuota"), None);
 
-    for nodes in [100, 86, 95] {
+    for nodes in [100, 76, 95] {
         let degraded = &store(&mut cluster, nodes).await["conditions"][1];
         assert_eq!(
             json!([degraded["type"], degraded["reason"]]),
@@ -49,7 +46,8 @@ async fn a_user_near_its_quota_is_reported_once_to_its_team_and_to_the_owner() {
         r#"user_quota_used_percent{namespace="default",name="demo",user="team-a.orders"} 95"#;
     assert!(cluster.metrics().await.contains(line));
 
-    assert_eq!(store(&mut cluster, 84).await["conditions"][1], Value::Null);
+    cluster.state().now += SignedDuration::from_mins(10);
+    assert_eq!(store(&mut cluster, 74).await["conditions"][1], Value::Null);
     assert_eq!(cluster.warning("UsersNearQuota"), None);
 }
 

@@ -256,6 +256,7 @@ fn check_permissions(chart: &Chart) -> Result<()> {
     let is_for_users = |resource: &Value| {
         resource == "secrets"
             || resource == "namespaces"
+            || resource == "events"
             || text(resource).starts_with("zookeeperusers")
     };
     ensure!(rules.all(|rule| is_for_users(&rule["resources"][0])), "a team's namespace has {role}");

@@ -219,6 +219,31 @@ fn overwrites_by_several_sessions_are_undone_the_latest_first() {
 }
 
 #[test]
+fn an_applications_later_write_of_the_accidents_value_needs_consent() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a active; set /a down");
+    let history = zk(&ensemble, "history /a");
+    let mut client = application(&ensemble, "server");
+    set(&mut client, "/a", "recovering");
+    set(&mut client, "/a", "down");
+    assert_has(&exit_with(1, &mut advised(&history, ACCIDENTS)), "discard /a ");
+}
+
+#[test]
+fn parents_that_a_lock_has_created_again_do_not_stop_an_undo() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/locks; create /a/config good; deleteall /a");
+    script(&ensemble, "create -c /a; create -c /a/locks");
+    let mut client = application(&ensemble, "server");
+    client.create("/a/locks/1", b"", create_mode::EPHEMERAL).unwrap();
+    assert_has(
+        &exit_with(3, &mut advised(&zk(&ensemble, "history /a"), ACCIDENTS)),
+        "keep 2 nodes",
+    );
+    assert_eq!(script(&ensemble, "get /a/config"), "good\n");
+}
+
+#[test]
 fn only_the_ephemeral_nodes_that_the_accident_took_are_reported() {
     let ensemble = start_with("S", "");
     script(&ensemble, "create -p /a/config");

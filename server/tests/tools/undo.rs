@@ -578,6 +578,21 @@ fn a_gap_is_what_no_disk_has_and_shows_the_result_of_its_changes() {
 }
 
 #[test]
+fn a_write_in_a_gap_needs_consent_although_the_node_was_deleted_later() {
+    const VALUE: &[u8] = b"two-thousand";
+    let ensemble = start_with("S", "");
+    let mut restore = make_mistake(&ensemble, "create /a 1000", "set /a two-thousand");
+    let member = &ensemble.members[0];
+    let path = wait_for("the log", PATIENCE, || member.find_log_with(VALUE)).unwrap();
+    take_snapshot(member);
+    let bytes = fs::read(&path).unwrap();
+    let at = bytes.windows(VALUE.len()).position(|window| window == VALUE).unwrap() as u64;
+    fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", at).unwrap();
+    script(&ensemble, "delete /a");
+    assert_has(&exit_with(1, restore.arg("--yes")), "written by a client in a gap");
+}
+
+#[test]
 fn a_kind_that_an_ephemeral_child_preserves_is_a_failure() {
     let ensemble = start_with("S", "");
     let mut restore = make_mistake(&ensemble, "create /a old", "delete /a; create -c /a");

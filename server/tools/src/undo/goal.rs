@@ -5,7 +5,7 @@ use super::accidents::Change;
 use super::authors::{Author, ENSEMBLE};
 use super::culprit::Culprit;
 use super::later_writes::LaterWrites;
-use super::nodes::{Nodes, has_same_content, raise_counter, replay};
+use super::nodes::{Nodes, has_same_content, paths_of_both, raise_counter, replay};
 use super::timeline::{Gap, Visitor};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use zk_admin_api::history::{Item, Node};
@@ -128,10 +128,9 @@ impl Goal {
     /// the lost ephemeral nodes that their sessions have created again.
     pub(super) fn finish(&mut self, now: &Nodes) {
         self.observe(now);
-        // The later writes to these nodes have been undone already.
         for (path, left) in &self.left {
             if now.get(path).is_some_and(|now| has_same_content(now, left)) {
-                self.later_writes.forget(path);
+                self.later_writes.mark_as_left(path);
             }
         }
         for (path, used) in self.used.drain() {
@@ -201,6 +200,12 @@ impl Visitor for Goal {
     fn skip(&mut self, Gap { from, to, .. }: Gap) {
         self.gaps.push(Range { from, to: to.position });
         self.observe(&to.nodes);
+        for path in paths_of_both(&self.nodes, &to.nodes) {
+            match (self.nodes.get(path), to.nodes.get(path)) {
+                (Some(held), Some(later)) if has_same_content(held, later) => {}
+                (_, later) => self.later_writes.add_in_gap(path, later.is_none()),
+            }
+        }
         for (path, owner) in std::mem::replace(&mut self.owners, owners(&to.nodes)) {
             if self.owners.get(&path) != Some(&owner) {
                 self.lost_ephemerals.entry(owner).or_default().push(path);

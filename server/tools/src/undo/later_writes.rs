@@ -2,7 +2,7 @@
 //! would discard. No I/O.
 
 use super::authors::{Author, Authors, join_first};
-use super::nodes::has_same_content;
+use super::nodes::{data, has_same_content};
 use super::plan::{Action, Difference};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashSet};
@@ -25,6 +25,10 @@ struct Writes {
     writers: Vec<Author>,
     /// Whether any of them is no deletion.
     has_content: bool,
+    /// Whether one of them may be in a gap of the history.
+    has_unknown_writer: bool,
+    /// Whether the node is again as the accident has left it.
+    is_as_left: bool,
 }
 
 /// A node whose content a restore replaces, with the later writes that this discards.
@@ -33,21 +37,34 @@ pub(super) struct Loss<'a> {
     /// Whether the restore only brings the node back, and those writes are only deletions.
     is_deletion: bool,
     pub(super) writers: Vec<Author>,
-    /// Whether a write to it may be in a gap of the history.
     has_unknown_writer: bool,
+    is_as_left: bool,
 }
 
 impl LaterWrites {
     /// Records a write. It has no `writer` if it belongs to the accident, or if the ensemble itself
     /// has made it, for example by deleting an empty container.
     pub(super) fn add(&mut self, path: &str, writer: Option<Author>, is_deletion: bool) {
-        let Writes { writers, has_content } = self.by_path.entry(path.to_owned()).or_default();
+        let Writes { writers, has_content, .. } = self.by_path.entry(path.to_owned()).or_default();
         *has_content |= !is_deletion;
         let Some(writer) = writer else { return };
         match writers.binary_search_by_key(&writer.session, |other| other.session) {
             Ok(index) => writers[index] = writer,
             Err(index) => writers.insert(index, writer),
         }
+    }
+
+    /// Records that a node differs after a gap. A missing node is news only if no write explains it.
+    pub(super) fn add_in_gap(&mut self, path: &str, is_deletion: bool) {
+        if !is_deletion || !self.by_path.contains_key(path) {
+            let writes = self.by_path.entry(path.to_owned()).or_default();
+            writes.has_unknown_writer = true;
+            writes.has_content |= !is_deletion;
+        }
+    }
+
+    pub(super) fn mark_as_left(&mut self, path: &str) {
+        self.by_path.entry(path.to_owned()).or_default().is_as_left = true;
     }
 
     pub(super) fn has_writers(&self, path: &str) -> bool {
@@ -68,20 +85,17 @@ impl LaterWrites {
     }
 
     /// What the `differences` of a plan discard.
-    pub(super) fn losses<'a>(
-        &self,
-        differences: &[Difference<'a>],
-        has_gap: bool,
-    ) -> Vec<Loss<'a>> {
+    pub(super) fn losses<'a>(&self, differences: &[Difference<'a>]) -> Vec<Loss<'a>> {
         let losses = differences.iter().filter(|difference| replaces_content(difference));
-        let losses = losses.map(|&Difference { path, now, .. }| {
-            let writes = self.by_path.get(path);
-            Loss {
+        let losses = losses.filter_map(|&Difference { path, now, .. }| {
+            let writes = self.by_path.get(path)?;
+            Some(Loss {
                 path,
-                is_deletion: now.is_none() && writes.is_none_or(|writes| !writes.has_content),
-                writers: writes.map(|writes| writes.writers.clone()).unwrap_or_default(),
-                has_unknown_writer: has_gap && (now.is_some() || writes.is_none()),
-            }
+                is_deletion: now.is_none() && !writes.has_content,
+                writers: writes.writers.clone(),
+                has_unknown_writer: writes.has_unknown_writer,
+                is_as_left: writes.is_as_left,
+            })
         });
         losses.collect()
     }
@@ -122,7 +136,11 @@ impl Loss<'_> {
 /// Whether a restore changes more of a node than its versions and its counter.
 fn replaces_content(difference: &Difference<'_>) -> bool {
     match (difference.then, difference.now) {
-        (Some(then), Some(now)) => !now.kind.is_session() && !has_same_content(then, now),
+        // A kept node keeps its kind.
+        (Some(then), Some(now)) if difference.action == Action::Keep => {
+            !now.kind.is_session() && (data(then) != data(now) || then.acl != now.acl)
+        }
+        (Some(then), Some(now)) => !has_same_content(then, now),
         _ => difference.action != Action::Keep,
     }
 }
@@ -137,10 +155,19 @@ pub(super) fn is_one_deletion(losses: &[Loss<'_>]) -> bool {
     losses.iter().all(|loss| loss.is_deletion) && HashSet::<_>::from_iter(sessions).len() <= 1
 }
 
-/// Leaves only the writes that need consent: those that are not `is_own`.
-pub(super) fn keep_foreign(losses: &mut Vec<Loss<'_>>, is_own: impl Fn(Author) -> bool) {
+/// Leaves only the writes that need consent. With `excuses_own`, those that are `is_own` need none.
+/// Nor do writes that an own one has undone already, back to what the accident left.
+pub(super) fn keep_foreign(
+    losses: &mut Vec<Loss<'_>>,
+    is_own: impl Fn(Author) -> bool,
+    excuses_own: bool,
+) {
     losses.retain_mut(|loss| {
-        loss.writers.retain(|writer| !is_own(*writer));
+        let last = loss.writers.iter().max_by_key(|writer| writer.at.zxid);
+        if loss.is_as_left && last.is_some_and(|last| is_own(*last)) {
+            return false;
+        }
+        loss.writers.retain(|writer| !(excuses_own && is_own(*writer)));
         loss.has_unknown_writer || !loss.writers.is_empty()
     });
 }

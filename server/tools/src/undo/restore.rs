@@ -361,21 +361,18 @@ impl Restore<'_> {
     /// If no option names the accident, it is one session's deletions, or else what the person who
     /// restores has written.
     async fn find_later_writes(&self) -> Result<Vec<Loss<'_>>, Failure> {
-        let (Goal { later_writes, gaps, .. }, options) = (self.goal, self.options);
-        let mut losses = later_writes.losses(&self.plan.differences, !gaps.is_empty());
+        let options = self.options;
+        let mut losses = self.goal.later_writes.losses(&self.plan.differences);
         if !options.culprit.is_named() && is_one_deletion(&losses) {
             return Ok(Vec::new());
         }
         // An interrupted restore may have written a part of a node.
-        let person = match !options.culprit.is_named() || options.resume.is_some() {
-            true => self.sources.target.person().await,
-            false => None,
-        };
+        let excuses_own = !options.culprit.is_named() || options.resume.is_some();
+        let person = self.sources.target.person().await;
         let writers = Vec::from_iter(losses.iter().flat_map(|loss| &loss.writers).copied());
         let authors = Authors::read(self.sources, &writers).await?;
-        keep_foreign(&mut losses, |writer| {
-            person.as_ref().is_some_and(|person| authors.is_of(writer, person))
-        });
+        let is_own = |writer| person.as_ref().is_some_and(|person| authors.is_of(writer, person));
+        keep_foreign(&mut losses, is_own, excuses_own);
         Ok(losses)
     }
 
