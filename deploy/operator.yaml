@@ -45,6 +45,9 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create, patch]
   - apiGroups: [zookeeper.ensemble.dev]
     resources: [zookeeperclusters, zookeeperbackups]
     verbs: [get, list, watch]
@@ -107,9 +110,6 @@ rules:
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, create, patch, delete]
-  - apiGroups: [events.k8s.io]
-    resources: [events]
-    verbs: [create, patch]
   # To check whether volumes can be expanded. A Role cannot grant this. Without the permission, the operator tries to
   # expand them and reports the error.
   - apiGroups: [storage.k8s.io]

@@ -32,6 +32,10 @@ spec:
       jsonPath: .status.path
       name: Path
       type: string
+    - description: How much of its fullest quota the user has used
+      jsonPath: .status.usage.quotaPercent
+      name: Quota%
+      type: integer
     - description: Secret with everything that a client needs to connect
       jsonPath: .status.binding.name
       name: Secret
@@ -190,7 +194,7 @@ spec:
                 - name
                 type: object
               conditions:
-                description: 'Ready: the Secret, the node and its quota are as the spec says.'
+                description: 'Ready: the Secret, the node and its quota are as the spec says. Degraded: a quota is almost used.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -234,6 +238,36 @@ spec:
                   Node below which the user's nodes are. It is part of the connect strings, so that clients
                   see it as `/`.
                 type: string
+              usage:
+                description: What the user stores. It is updated about every ten minutes, and when a quota is almost used.
+                properties:
+                  bytes:
+                    description: Their size.
+                    format: int64
+                    type: integer
+                  namespaceBytes:
+                    description: Size of the nodes of all users of the namespace, including former ones.
+                    format: int64
+                    type: integer
+                  nodes:
+                    description: Number of the user's nodes.
+                    format: int64
+                    type: integer
+                  quotaPercent:
+                    description: Share of its limit, for whichever of these three is nearest to that.
+                    format: int64
+                    type: integer
+                  time:
+                    description: When this was read.
+                    format: date-time
+                    type: string
+                required:
+                - bytes
+                - namespaceBytes
+                - nodes
+                - quotaPercent
+                - time
+                type: object
             type: object
         required:
         - spec
