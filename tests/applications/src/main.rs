@@ -47,22 +47,22 @@ const CASES: [(&str, &str, Case); 17] = [
     }),
     ("clickhouse::with_apaches_leader", "SSJ", clickhouse::run_mixed),
     ("clickhouse::with_apaches_follower", "SJS", clickhouse::run_mixed),
-    ("long::clickhouse::with_tls_and_a_login", "SSS", clickhouse::run_secured),
-    ("long::clickhouse::replicas", "SSS", clickhouse::run_replicas),
-    ("long::kafka", "SSS", |ensemble| {
+    ("clickhouse::with_tls_and_a_login", "SSS", clickhouse::run_secured),
+    ("clickhouse::replicas", "SSS", clickhouse::run_replicas),
+    ("kafka", "SSS", |ensemble| {
         undo::enable(ensemble)?;
         run_java(ensemble, "Kafka")
     }),
     ("long::bookkeeper", "SSS", |ensemble| run_java(ensemble, "BookKeeper")),
-    ("long::solr", "SSS", |ensemble| {
+    ("solr", "SSS", |ensemble| {
         let access = production::require_login(ensemble, "solr")?;
         run_java_with(ensemble, "Solr", &access.connect_string, &access.java_options("solr")?)
     }),
-    ("long::pinot", "SSS", |ensemble| {
+    ("pinot", "SSS", |ensemble| {
         let access = production::require_login(ensemble, "pinot")?;
         run_java_with(ensemble, "Pinot", &access.connect_string, &access.java_options("pinot")?)
     }),
-    ("long::hbase", "SSS", run_hbase),
+    ("hbase", "SSS", run_hbase),
     ("long::hadoop", "SSS", |ensemble| run_java(ensemble, "Hadoop")),
     ("long::flink", "SSS", |ensemble| run_java(ensemble, "Flink")),
 ];

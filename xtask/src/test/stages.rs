@@ -393,22 +393,20 @@ impl Session<'_> {
             .env("ZOOKEEPER_CLASSPATH", java::classpath(self.project, self.progress)?)
             .env("EXAMPLE_COMMANDS", commands.join("\n"))
             .env("CARGO_TARGET_DIR", target);
+        self.install_kerberos()?;
+        self.ensure_installed(&[debian("/usr/sbin/clickhouse-server", "clickhouse-server")])?;
+        // Pinot 0.11 predates Java 17.
+        let old_java = conda::download(self.project, self.progress, "Java 11", &["openjdk=11"])?;
+        tests.env("PINOT_JDK", old_java);
+        let mut names = vec!["hbase", "kafka", "pinot", "solr"];
         if self.form == Form::Long {
-            self.install_kerberos()?;
-            self.ensure_installed(&[debian("/usr/sbin/clickhouse-server", "clickhouse-server")])?;
-            // Pinot 0.11 predates Java 17.
-            tests.env(
-                "PINOT_JDK",
-                conda::download(self.project, self.progress, "Java 11", &["openjdk=11"])?,
-            );
-            for name in ["bookkeeper", "flink", "hadoop", "hbase", "kafka", "pinot", "solr"] {
-                tests.env(
-                    format!("{}_JARS", name.to_uppercase()),
-                    java::application_jars(self.project, self.progress, name)?,
-                );
-            }
+            names.extend(["bookkeeper", "flink", "hadoop"]);
         } else {
             tests.arg("--skip=long::");
+        }
+        for name in names {
+            let jars = java::application_jars(self.project, self.progress, name)?;
+            tests.env(format!("{}_JARS", name.to_uppercase()), jars);
         }
         command::run_logged(&mut tests, log)
     }
