@@ -107,9 +107,8 @@ class S3Queue:
         self.run(f"""CREATE TABLE {mode} (step UInt64)
             ENGINE S3Queue('{self.options.endpoint}/bucket/{mode}/*', '{key}', '{secret}', 'CSV')
             SETTINGS mode = '{mode}', keeper_path = '/queues/{mode}', processing_threads_num = 1,
-                polling_min_timeout_ms = 50, polling_max_timeout_ms = 50, polling_backoff_ms = 0""")
+                commit_on_select = 1""")
         self.run(f"CREATE TABLE {mode}_rows (step UInt64) ENGINE Memory")
-        self.run(f"CREATE MATERIALIZED VIEW {mode}_view TO {mode}_rows AS SELECT step FROM {mode}")
 
     def write(self, step):
         # The queue must not see a partial file.
@@ -117,19 +116,24 @@ class S3Queue:
         partial.write_text(f"{step}\n")
         partial.rename(self.options.bucket / self.mode / f"{step:06}.csv")
         self.files.append(step)
+        self.consume()
+
+    def consume(self):
+        """A view would do this in the background, but in chdb 26.12 a queue does not find its views."""
+        self.run(f"""INSERT INTO {self.mode}_rows SELECT step FROM {self.mode}
+            SETTINGS stream_like_engine_allow_direct_select = 1""")
 
     def rows(self):
         return self.run(f"SELECT step FROM {self.mode}_rows ORDER BY step")
 
     def drain(self):
-        wait_until(f"the {self.mode} queue's files", lambda: set(self.rows()) >= set(self.files))
+        wait_until(f"the {self.mode} queue's files", lambda: self.consume() or set(self.rows()) >= set(self.files))
         with self.kazoo() as client:
             claims = f"/queues/{self.mode}/processing"
             wait_until(f"the {self.mode} queue's commit", lambda: not client.get_children(claims))
 
     def verify(self):
         self.drain()
-        self.run(f"DROP TABLE {self.mode}_view SYNC")
         self.run(f"DROP TABLE {self.mode} SYNC")
         check(f"the {self.mode} queue", self.rows(), self.files)
         print(f"S3Queue, {self.mode}: {len(self.files)} files")
