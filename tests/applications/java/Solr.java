@@ -1,5 +1,6 @@
 // Solr 9 in cloud mode on an ensemble: two nodes, a collection of two shards, documents there and
-// back; then the ensemble's leader is killed, each member and each node restarted, and an accident undone.
+// back; then the ensemble's leader is killed, and at last each node restarted. With
+// -Daccident=true, the members restart in between, and an accident is undone.
 //
 //   java -cp JARS Solr CONNECT-STRING DIRECTORY
 //
@@ -82,6 +83,22 @@ public class Solr {
         }
     }
 
+    /** After a rolling restart. */
+    static void undoAccident(CloudSolrClient client, Instant withoutCollection) throws Exception {
+        Program.restartEachMember();
+        await(client, 2 * DOCUMENTS);
+
+        // Without its state.json, Solr would erase the index.
+        Program.zabra("restore /collections --yes --at " + withoutCollection, 1);
+        Program.Condition reload = () -> CollectionAdminRequest.reloadCollection("it").process(client).isSuccess();
+        Program.zabra("shell deleteall /configs/it", 0);
+        Program.expect("a reload without the configset fails", true, Program.fails(reload) || !reload.holds());
+        Program.followFirstAdvice("/configs");
+        Program.await("a reload", reload);
+        await(client, 2 * DOCUMENTS);
+        Program.say("the configset is back");
+    }
+
     public static void main(String[] args) {
         Program.main("Solr", args, Solr::run);
     }
@@ -107,18 +124,9 @@ public class Solr {
             index(client, DOCUMENTS);
             await(client, 2 * DOCUMENTS);
             Program.say("as many again on another leader");
-            Program.restartEachMember();
-            await(client, 2 * DOCUMENTS);
-
-            // Without its state.json, Solr would erase the index.
-            Program.zabra("restore /collections --yes --at " + withoutCollection, 1);
-            Program.Condition reload = () -> CollectionAdminRequest.reloadCollection("it").process(client).isSuccess();
-            Program.zabra("shell deleteall /configs/it", 0);
-            Program.expect("a reload without the configset fails", true, Program.fails(reload) || !reload.holds());
-            Program.followFirstAdvice("/configs");
-            Program.await("a reload", reload);
-            await(client, 2 * DOCUMENTS);
-            Program.say("the configset is back");
+            if (Boolean.getBoolean("accident")) {
+                undoAccident(client, withoutCollection);
+            }
             for (int n = 0; n < 2; n++) {
                 nodes[n].stop();
                 nodes[n] = node(homes[n]);

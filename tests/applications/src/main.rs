@@ -56,7 +56,8 @@ const CASES: [(&str, &str, Case); 17] = [
     ("long::bookkeeper", "SSS", |ensemble| run_java(ensemble, "BookKeeper")),
     ("solr", "SSS", |ensemble| {
         let access = production::require_login(ensemble, "solr")?;
-        run_java_with(ensemble, "Solr", &access.connect_string, &access.java_options("solr")?)
+        let options = [access.java_options("solr")?, vec!["-Daccident=true".to_owned()]].concat();
+        run_java_with(ensemble, "Solr", &access.connect_string, &options)
     }),
     ("pinot", "SSS", |ensemble| {
         let access = production::require_login(ensemble, "pinot")?;
