@@ -74,7 +74,7 @@ impl Quotas {
         let near = Vec::from_iter(near.map(|(user, _)| user.as_str()));
         self.near = (!near.is_empty()).then(|| {
             format!(
-                "writes of these ZooKeeperUsers fail soon, because a quota is almost used: {}",
+                "these ZooKeeperUsers have used most or all of a quota, at which writes fail; see `kubectl get zkuser -A`: {}",
                 near.join(", ")
             )
         });

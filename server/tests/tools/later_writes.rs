@@ -145,6 +145,21 @@ fn a_deletion_is_offered_before_an_earlier_edit_whose_undo_is_refused() {
 }
 
 #[test]
+fn no_advice_winds_back_an_applications_counter_unless_a_person_overwrote_it() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/next-invoice 0");
+    let offers = || zk_json(&ensemble, "history /a").pop().unwrap()["summary"]["accidents"].clone();
+    let [mut first, mut restarted] = [(); 2].map(|()| application(&ensemble, "ledger"));
+    ["1", "2", "3"].into_iter().for_each(|number| set(&mut first, "/a/next-invoice", number));
+    set(&mut restarted, "/a/next-invoice", "4");
+    assert_eq!(offers(), json!([]));
+
+    script(&ensemble, "set /a/next-invoice 0");
+    succeed(&mut advised(&zk(&ensemble, "history /a"), ACCIDENTS));
+    assert_eq!(script(&ensemble, "get /a/next-invoice"), "4\n");
+}
+
+#[test]
 fn a_path_that_is_gone_was_deleted_whatever_people_deleted_before() {
     let ensemble = start_with("S", "");
     script(&ensemble, "create -p /x/obsolete; create /x/config; delete /x/obsolete");

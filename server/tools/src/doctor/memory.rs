@@ -66,7 +66,7 @@ pub(super) fn check(facts: &EnsembleFacts, report: &mut DoctorReport) {
                 .to_owned()
         }
         (false, Some(fullest)) => {
-            format!("{fullest}. If the data grows, writes will soon be refused.")
+            format!("{fullest}. Writes are refused from about {REFUSED_PERCENT} %.")
         }
         (false, None) => return,
     };

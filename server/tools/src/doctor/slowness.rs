@@ -123,7 +123,7 @@ impl Cause {
             ),
             Cause::CpuLimit => (
                 "is stopped by its CPU limit",
-                "Remove the CPU limit (spec.pod.resources), or raise it.",
+                "Raise the CPU limit (spec.pod.resources). Removing it is better, but restarts the members.",
             ),
             Cause::BusyMachine => (
                 "waits for a CPU on a busy machine",

@@ -18,6 +18,8 @@ pub(super) const PAUSE_MS: i64 = 60_000;
 /// A busy application must not displace the series of other sessions.
 const SERIES_PER_SESSION: usize = 3;
 const OFFERS_MAX: usize = 5;
+/// A node that one session overwrites this often in a row holds an application's state, such as a counter.
+const LIVE_OVERWRITES: usize = 3;
 
 /// The zxid that names the state just before a transaction. For the first transaction of an epoch,
 /// that is the epoch's start, which `--at` accepts too.
@@ -108,6 +110,8 @@ pub(super) struct Series {
     sample: Option<(String, Content)>,
     /// Whether each of its changes has reverted the node's previous overwrite, as a restore does.
     pub(super) is_reversal: bool,
+    /// Whether it overwrote an application's state, which an undo would wind back.
+    has_live_node: bool,
     /// The creation of its oldest node.
     oldest: Zxid,
     /// The session's first create since the series began.
@@ -167,8 +171,33 @@ pub(super) struct Accidents {
     largest_deletion: Option<Series>,
     /// A node that has existed for long seldom is deleted by routine.
     oldest_node_deletion: Option<Series>,
-    /// By path, what the last overwrite of each existing node has destroyed.
-    overwritten: HashMap<String, Content>,
+    /// By path, for each existing node that was overwritten.
+    overwritten: HashMap<String, Overwrites>,
+}
+
+/// The overwrites of one node.
+#[derive(Default)]
+struct Overwrites {
+    /// What the last one has destroyed.
+    destroyed: Option<Content>,
+    /// Its session, and how many that has made in a row. The count stays once the node is live.
+    session: Option<SessionId>,
+    count: usize,
+}
+
+impl Overwrites {
+    /// Records an overwrite. Returns whether it has reverted the one before.
+    fn add(&mut self, session: Option<SessionId>, destroyed: Content, written: Content) -> bool {
+        if self.session != session && !self.is_live() {
+            (self.session, self.count) = (session, 0);
+        }
+        self.count += 1;
+        self.destroyed.replace(destroyed) == Some(written)
+    }
+
+    fn is_live(&self) -> bool {
+        self.count >= LIVE_OVERWRITES
+    }
 }
 
 impl Accidents {
@@ -192,8 +221,9 @@ impl Accidents {
 
         let victim = change.victim()?;
         let destroyed = Content::of(victim);
-        let is_reversal = change.after.as_ref().is_some_and(|after| {
-            self.overwritten.insert(change.path.clone(), destroyed) == Some(Content::of(after))
+        let (is_reversal, is_live) = change.after.as_ref().map_or((false, false), |after| {
+            let overwrites = self.overwritten.entry(change.path.clone()).or_default();
+            (overwrites.add(session, destroyed, Content::of(after)), overwrites.is_live())
         });
         let recent = self.recent.entry((session, is_deletion)).or_default();
         let continued = recent.pop_if(|series| match session {
@@ -214,6 +244,7 @@ impl Accidents {
             count: 0,
             sample: None,
             is_reversal,
+            has_live_node: false,
             oldest: victim.czxid,
             first_create: None,
             is_interrupted: false,
@@ -224,6 +255,7 @@ impl Accidents {
         series.count += 1;
         series.is_interrupted = false;
         series.is_reversal &= is_reversal;
+        series.has_live_node |= is_live;
         if !victim.kind.is_session() {
             series.sample.get_or_insert_with(|| (change.path.clone(), destroyed));
         }
@@ -264,6 +296,7 @@ impl Accidents {
     /// `removal` comes first. People's last series follow, then the deletion of the oldest node and
     /// the largest deletion, the last deletion of each other session, and its last overwrites, which
     /// are most often routine. Series that are outdated in the current `nodes` come last.
+    /// An application's updates of its own state are left out.
     pub(super) fn likely(
         &self,
         nodes: &Nodes,
@@ -279,6 +312,7 @@ impl Accidents {
         let (mut sessions, mut offered) = (HashSet::new(), HashSet::new());
         by_people.truncate(OFFERS_MAX - 2);
         let unusual = self.oldest_node_deletion.iter().chain(&self.largest_deletion);
+        others.retain(|series| !series.has_live_node);
         others.sort_by_key(|series| Reverse(series.is_deletion));
         let others = others.into_iter().filter(|series| {
             sessions.insert((series.author.map(|author| author.session), series.is_deletion))
