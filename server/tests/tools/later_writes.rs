@@ -6,7 +6,7 @@ use crate::tools::undo::{advised, assert_has, command, connect, delete, exit_wit
 use crate::tools::undo::{log_in, script, start_with, succeed, zk, zk_json};
 use harness::wire::{code, create_mode, op};
 use harness::{Client, Connect, Encoder, Ensemble};
-use serde_json::json;
+use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
 use std::net::{SocketAddr, TcpStream};
 
@@ -16,6 +16,20 @@ fn application(ensemble: &Ensemble, name: &str) -> Client {
     let mut client = connect(&ensemble.members[0]);
     log_in(&mut client, name);
     client
+}
+
+/// A session of somebody who uses the superuser's login, but not these tools.
+fn administrator(ensemble: &Ensemble, name: &str) -> Client {
+    let mut client = application(ensemble, name);
+    client.add_digest_auth("super:change-me").unwrap();
+    client
+}
+
+fn suggestions(ensemble: &Ensemble, path: &str) -> Vec<String> {
+    let summary = zk_json(ensemble, &format!("history {path}")).pop().unwrap();
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let accidents = summary["summary"]["accidents"].as_array().unwrap().iter();
+    accidents.map(|found| text(&found["operation"]) + " " + &text(&found["path"])).collect()
 }
 
 fn set(client: &mut Client, path: &str, data: &str) {
@@ -107,7 +121,7 @@ fn the_advice_brings_back_a_deletion_and_leaves_all_other_work() {
 fn the_advice_for_an_overwrite_leaves_what_its_session_created_and_deleted() {
     let ensemble = start_with("S", "");
     script(&ensemble, "create -p /a/1 good; create /a/2 good; create /a/done; create /a/ids 1");
-    let [mut job, mut other] = ["job", "other"].map(|name| application(&ensemble, name));
+    let (mut job, mut other) = (administrator(&ensemble, "job"), application(&ensemble, "other"));
     set(&mut job, "/a/1", "bad");
     create(&mut job, "/a/new", "");
     delete(&mut job, "/a/done");
@@ -157,6 +171,83 @@ fn no_advice_winds_back_an_applications_counter_unless_a_person_overwrote_it() {
     script(&ensemble, "set /a/next-invoice 0");
     succeed(&mut advised(&zk(&ensemble, "history /a"), ACCIDENTS));
     assert_eq!(script(&ensemble, "get /a/next-invoice"), "4\n");
+}
+
+#[test]
+fn an_applications_overwrite_needs_consent_although_the_command_names_it() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /kafka/producer-ids 1000");
+    set(&mut application(&ensemble, "broker"), "/kafka/producer-ids", "2000");
+    let history = zk(&ensemble, "history /kafka");
+    let refused = exit_with(1, &mut advised(&history, ACCIDENTS));
+    assert_has(&refused, "discard /kafka/producer-ids  written by digest:broker@");
+    assert_eq!(script(&ensemble, "get /kafka/producer-ids"), "2000\n");
+}
+
+#[test]
+fn a_queues_consumed_items_are_no_accident_but_the_deletion_of_the_queue_is_one() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /q; create -s /q/job- 1; create -s /q/job- 2; create -s /q/job- 3");
+    let at = last_change(&ensemble);
+    let [mut consumer, mut job] = ["consumer", "job"].map(|name| application(&ensemble, name));
+    delete(&mut consumer, "/q/job-0000000000");
+    assert_eq!(suggestions(&ensemble, "/q"), [""; 0]);
+    for culprit in [String::new(), format!("--deleted-by {:#x}", consumer.session.id)] {
+        let mut restore = command(&ensemble, &format!("restore --yes /q --at {at} {culprit}"));
+        assert_has(&exit_with(1, &mut restore), "discard /q/job-0000000000  deleted by digest:");
+    }
+
+    for path in ["/q/job-0000000001", "/q/job-0000000002", "/q"] {
+        delete(&mut job, path);
+    }
+    succeed(&mut advised(&zk(&ensemble, "history /"), ACCIDENTS));
+    assert_eq!(script(&ensemble, "ls /q"), "[job-0000000001, job-0000000002]\n");
+}
+
+#[test]
+fn the_deletion_of_an_old_subtree_is_offered_before_an_earlier_edit_beside_it() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /t/x/columns; create /t/config 1");
+    script(&ensemble, "set /t/config 2");
+    let mut client = application(&ensemble, "server");
+    ["/t/temporary", "/t/temporary/1"].into_iter().for_each(|path| create(&mut client, path, ""));
+    delete(&mut client, "/t/temporary/1");
+    delete(&mut client, "/t/temporary");
+    assert_eq!(suggestions(&ensemble, "/t")[0], "change /t/config");
+
+    let mut client = application(&ensemble, "server");
+    delete(&mut client, "/t/x/columns");
+    delete(&mut client, "/t/x");
+    assert_eq!(suggestions(&ensemble, "/t")[..2], ["delete /t/x", "change /t/config"]);
+}
+
+#[test]
+fn a_node_that_an_undo_brought_back_is_still_its_applications_write() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a");
+    let restore = format!("restore --yes /a --at {}", last_change(&ensemble));
+    create(&mut application(&ensemble, "solr"), "/a/state", "active");
+    script(&ensemble, "deleteall /a");
+    succeed(&mut advised(&zk(&ensemble, "history /a"), ACCIDENTS));
+    let refused = exit_with(1, &mut command(&ensemble, &restore));
+    assert_has(&refused, "discard /a/state  written by digest:solr@");
+}
+
+#[test]
+fn a_resumed_undo_finishes_a_half_written_node_and_keeps_a_repair_by_hand() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/half good; create /a/repaired good");
+    let before = script(&ensemble, "export /a/half");
+    script(&ensemble, "set /a/half bad; setAcl /a/half world:anyone:r; set /a/repaired bad");
+    let undo = |path: &str| {
+        let summary = zk_json(&ensemble, &format!("history {path}")).pop().unwrap();
+        format!("{} --resume 0x1:/a", summary["summary"]["accidents"][0]["undo"].as_str().unwrap())
+    };
+    let [half, repaired] = ["/a/half", "/a/repaired"].map(undo);
+    script(&ensemble, "set /a/half good; set /a/repaired better");
+    assert_has(&exit_with(1, &mut advised(&repaired, "")), "discard /a/repaired");
+    succeed(&mut advised(&half, ""));
+    assert_eq!(script(&ensemble, "export /a/half"), before);
 }
 
 #[test]
@@ -220,7 +311,7 @@ fn what_the_deleting_session_wrote_too_needs_consent() {
 fn overwrites_by_several_sessions_are_undone_the_latest_first() {
     let ensemble = start_with("S", "");
     script(&ensemble, "create /a good");
-    let [mut first, mut second] = ["first", "second"].map(|name| application(&ensemble, name));
+    let [mut first, mut second] = ["first", "second"].map(|name| administrator(&ensemble, name));
     set(&mut first, "/a", "bad");
     set(&mut first, "/a", "worse");
     set(&mut second, "/a", "worst");

@@ -886,7 +886,7 @@ fn a_small_accident_is_offered_before_the_work_of_jobs() {
 }
 
 #[test]
-fn an_applications_overwrite_is_offered_and_its_restore_is_called_a_repair() {
+fn an_applications_overwrite_is_offered_and_its_repair_is_not() {
     let ensemble = start_with("S", "");
     script(&ensemble, "create -p /app/config good");
     let mut client = connect(&ensemble.members[0]);
@@ -896,11 +896,11 @@ fn an_applications_overwrite_is_offered_and_its_restore_is_called_a_repair() {
 
     let history = zk(&ensemble, "history /app");
     let offer = "digest:job@127.0.0.1 changed /app/config (perhaps an application's normal work)";
-    succeed(&mut advised(&history, offer));
+    succeed(&mut advised(&history.replace(" --at ", " --discard-later-writes --at "), offer));
     assert_eq!(script(&ensemble, "get /app/config"), "good\n");
 
     let history = zk(&ensemble, "history /app");
-    assert_has(&history, "changed /app/config (perhaps a repair: it wrote earlier values back)");
+    assert_eq!(history.matches(" restore ").count(), 1, "{history}");
     assert_has(&history, "(perhaps already undone: /app/config has its earlier value again)");
     assert_has(&zk(&ensemble, "history /app/config --node-only"), "Without --node-only");
 }

@@ -1,6 +1,7 @@
 """Runs two ClickHouse servers with a replicated table: work, faults, an accident and its undo."""
 
 import contextlib
+import os
 import subprocess
 import sys
 import urllib.error
@@ -55,7 +56,7 @@ def insert(replicas, key):
         wait_for("the rows", lambda replica=replica: replica.run("SELECT key FROM orders ORDER BY key"), expected)
 
 
-def work(replicas):
+def work(replicas, shell):
     for number, replica in enumerate(replicas):
         wait_for("the start", lambda replica=replica: replica.run("SELECT 1"), "1")
         replica.run(f"CREATE TABLE orders (key UInt64) ENGINE ReplicatedMergeTree('{TABLE}', 'r{number}') ORDER BY key")
@@ -65,9 +66,9 @@ def work(replicas):
     request("restart each member")
     insert(replicas, 2)
 
-    # A person's edit precedes the accident, and must not be the first advice.
+    # A person's edit precedes a deletion with the application's login, and must not be the first advice.
     run_tool(f"zabra shell set {TABLE}/replicas/r0/flags checked")
-    run_tool(f"zabra shell deleteall {TABLE}")
+    subprocess.run([*shell, "deleteall", TABLE], stdout=2, check=True)
     with contextlib.suppress(RuntimeError):
         replicas[0].run("INSERT INTO orders VALUES (99)")
         raise AssertionError("the table works without its znodes")
@@ -88,7 +89,8 @@ def main(members, password, directory, *ports):
         for number in range(2):
             replica = Replica(Path(directory, f"replica-{number}"), *ports[3 * number :][:3], zookeeper)
             replicas.append(stack.enter_context(contextlib.closing(replica)))
-        work(replicas)
+        login = ["--user=clickhouse", "--digest", f"--password-file={password}"]
+        work(replicas, [os.environ["ZABRA_SERVER"], "shell", f"--server={members}", *login])
 
 
 main(*sys.argv[1:])

@@ -2,7 +2,7 @@
 
 use super::authors::{Author, ENSEMBLE};
 use super::culprit::Culprit;
-use super::nodes::{Nodes, replay};
+use super::nodes::{Nodes, is_sequential, replay};
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -27,7 +27,7 @@ pub(super) fn preceding(zxid: Zxid) -> Zxid {
     Zxid(zxid.0.max(1) - 1)
 }
 
-/// A hash of a node's data and ACL. It only chooses a remark, so a collision does no harm.
+/// A hash of a node's data and ACL. It only chooses what to suggest, so a collision does no harm.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Content(u64);
 
@@ -109,9 +109,13 @@ pub(super) struct Series {
     /// Its first node that a restore can bring back, with the content that the series destroyed.
     sample: Option<(String, Content)>,
     /// Whether each of its changes has reverted the node's previous overwrite, as a restore does.
-    pub(super) is_reversal: bool,
+    is_reversal: bool,
     /// Whether it overwrote an application's state, which an undo would wind back.
     has_live_node: bool,
+    /// Whether it has only deleted sequential nodes, as a queue's consumer does.
+    is_consumption: bool,
+    /// Whether it has deleted `root`, and nodes below it.
+    is_whole_subtree: bool,
     /// The creation of its oldest node.
     oldest: Zxid,
     /// The session's first create since the series began.
@@ -245,6 +249,8 @@ impl Accidents {
             sample: None,
             is_reversal,
             has_live_node: false,
+            is_consumption: is_deletion,
+            is_whole_subtree: false,
             oldest: victim.czxid,
             first_create: None,
             is_interrupted: false,
@@ -256,6 +262,7 @@ impl Accidents {
         series.is_interrupted = false;
         series.is_reversal &= is_reversal;
         series.has_live_node |= is_live;
+        series.is_consumption &= is_sequential(&change.path);
         if !victim.kind.is_session() {
             series.sample.get_or_insert_with(|| (change.path.clone(), destroyed));
         }
@@ -264,8 +271,9 @@ impl Accidents {
         while series.root.len() > 1 && !is_same_or_below(&change.path, &series.root) {
             series.root = parent(&series.root).to_owned();
         }
+        series.is_whole_subtree = is_deletion && series.count > 1 && series.root == change.path;
 
-        if is_listed && is_deletion {
+        if is_listed && is_deletion && !series.is_consumption {
             if self.largest_deletion.iter().all(|largest| series.count >= largest.count) {
                 self.largest_deletion = Some(series.clone());
             }
@@ -292,11 +300,16 @@ impl Accidents {
         all
     }
 
-    /// The series that were most likely mistakes, at most [`OFFERS_MAX`]. The series with the deletion
-    /// `removal` comes first. People's last series follow, then the deletion of the oldest node and
-    /// the largest deletion, the last deletion of each other session, and its last overwrites, which
-    /// are most often routine. Series that are outdated in the current `nodes` come last.
-    /// An application's updates of its own state are left out.
+    /// The series that were most likely mistakes, at most [`OFFERS_MAX`], in this order:
+    ///
+    /// 1. The series with the deletion `removal`.
+    /// 2. If people's last series is an edit, a later deletion of a subtree that is older than the edit.
+    /// 3. People's last series.
+    /// 4. The deletion of the oldest node, and the largest deletion.
+    /// 5. The last deletion of each other session, and then its last overwrites.
+    /// 6. Series that are outdated in the current `nodes`.
+    ///
+    /// Repairs are left out, and so is an application's work on its own state or queue.
     pub(super) fn likely(
         &self,
         nodes: &Nodes,
@@ -304,15 +317,25 @@ impl Accidents {
         is_person: impl Fn(Author) -> bool,
     ) -> Vec<&Series> {
         let mut candidates = self.candidates();
+        candidates.retain(|series| !series.is_reversal);
         candidates.sort_by_key(|series| series.is_outdated(nodes));
         let asked =
-            candidates.iter().copied().find(|series| removal.is_some_and(|it| series.has(it)));
+            removal.and_then(|removal| candidates.iter().find(|series| series.has(removal)));
+        let asked = asked.copied();
         let (mut by_people, mut others): (Vec<_>, Vec<_>) =
             candidates.into_iter().partition(|series| series.author.is_some_and(&is_person));
         let (mut sessions, mut offered) = (HashSet::new(), HashSet::new());
         by_people.truncate(OFFERS_MAX - 2);
+        if let Some(edit) = by_people.first().filter(|series| !series.is_deletion)
+            && let Some(deletion) = others.iter().find(|series| {
+                series.is_whole_subtree
+                    && (series.oldest..series.start.zxid).contains(&edit.start.zxid)
+            })
+        {
+            by_people.insert(0, deletion);
+        }
         let unusual = self.oldest_node_deletion.iter().chain(&self.largest_deletion);
-        others.retain(|series| !series.has_live_node);
+        others.retain(|series| !series.has_live_node && !series.is_consumption);
         others.sort_by_key(|series| Reverse(series.is_deletion));
         let others = others.into_iter().filter(|series| {
             sessions.insert((series.author.map(|author| author.session), series.is_deletion))

@@ -5,9 +5,9 @@ use super::accidents::Change;
 use super::authors::{Author, ENSEMBLE};
 use super::culprit::Culprit;
 use super::later_writes::LaterWrites;
-use super::nodes::{Nodes, has_same_content, paths_of_both, raise_counter, replay};
+use super::nodes::{Nodes, data, has_same_content, paths_of_both, raise_counter, replay};
 use super::timeline::{Gap, Visitor};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use zk_admin_api::history::{Item, Node};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::SessionId;
@@ -34,6 +34,8 @@ pub(super) struct Goal {
     has_victim: bool,
     /// The overwritten nodes as the culprit has left them, unless another client wrote in between.
     left: Nodes,
+    /// The paths that exist now, and did not at the moment.
+    added: HashSet<String>,
     /// Only for paths of `nodes`.
     used: HashMap<String, UsedVersions>,
     /// The ephemeral nodes that exist.
@@ -41,8 +43,9 @@ pub(super) struct Goal {
 }
 
 impl Goal {
-    pub(super) fn new(nodes: Nodes, culprit: Culprit) -> Self {
-        Goal { owners: owners(&nodes), nodes, culprit, ..Goal::default() }
+    pub(super) fn new(nodes: Nodes, now: &Nodes, culprit: Culprit) -> Self {
+        let added = now.keys().filter(|path| !nodes.contains_key(*path)).cloned().collect();
+        Goal { owners: owners(&nodes), added, nodes, culprit, ..Goal::default() }
     }
 
     /// Whether the options name a culprit that has taken nothing.
@@ -116,9 +119,13 @@ impl Goal {
             return;
         }
         self.mark_used(&path, used.unwrap_or_default());
-        if is_deletion && !self.nodes.contains_key(&path) {
+        // A node that exists now may be back through an undo, and is still its first writer's.
+        if is_deletion && !self.nodes.contains_key(&path) && !self.added.contains(&path) {
             self.later_writes.forget(&path);
         } else {
+            if is_selected {
+                self.later_writes.blame(&path, Author { session, at }, is_deletion);
+            }
             let is_foreign = !is_selected && session != ENSEMBLE;
             self.later_writes.add(&path, is_foreign.then_some(Author { session, at }), is_deletion);
         }
@@ -128,8 +135,10 @@ impl Goal {
     /// the lost ephemeral nodes that their sessions have created again.
     pub(super) fn finish(&mut self, now: &Nodes) {
         self.observe(now);
-        for (path, left) in &self.left {
-            if now.get(path).is_some_and(|now| has_same_content(now, left)) {
+        for path in &self.taken {
+            if let (Some(then), Some(now)) = (self.nodes.get(path), now.get(path))
+                && is_between(self.left.get(path), then, now)
+            {
                 self.later_writes.mark_as_left(path);
             }
         }
@@ -212,6 +221,13 @@ impl Visitor for Goal {
             }
         }
     }
+}
+
+/// Whether `now` is a state on a restore's way from `left` to `then`. It writes a node's data and its
+/// ACL apart, and creates a very large node empty.
+fn is_between(left: Option<&Node>, then: &Node, now: &Node) -> bool {
+    let has_known_data = [data(then), left.map_or(&[][..], data)].contains(&data(now));
+    has_known_data && (now.acl == then.acl || left.is_some_and(|left| now.acl == left.acl))
 }
 
 /// The session of each ephemeral node, by path.

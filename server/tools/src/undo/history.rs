@@ -393,9 +393,6 @@ impl Listing<'_> {
             let state = if series.is_deletion { "exists" } else { "has its earlier value" };
             return Some(format!("already undone: {} {state} again", printable(&cut(path))));
         }
-        if series.is_reversal {
-            return Some("a repair: it wrote earlier values back".to_owned());
-        }
         let is_application = !self.authors.is_person(series.author?);
         is_application.then(|| "an application's normal work".to_owned())
     }

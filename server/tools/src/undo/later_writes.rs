@@ -2,11 +2,12 @@
 //! would discard. No I/O.
 
 use super::authors::{Author, Authors, join_first};
-use super::nodes::{data, has_same_content};
+use super::nodes::{Nodes, data, has_same_content, is_sequential};
 use super::plan::{Action, Difference};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashSet};
 use zk_protocol::ids::SessionId;
+use zk_protocol::paths::parent;
 
 /// Clients in a line of text.
 const NAMES_MAX: usize = 3;
@@ -27,8 +28,12 @@ struct Writes {
     has_content: bool,
     /// Whether one of them may be in a gap of the history.
     has_unknown_writer: bool,
-    /// Whether the node is again as the accident has left it.
+    /// Whether the node has nothing but what the accident has left, and what a restore writes.
     is_as_left: bool,
+    /// The last overwrite that belongs to the accident.
+    overwrite: Option<Author>,
+    /// The last deletion that belongs to the accident.
+    deletion: Option<Author>,
 }
 
 /// A node whose content a restore replaces, with the later writes that this discards.
@@ -39,6 +44,10 @@ pub(super) struct Loss<'a> {
     pub(super) writers: Vec<Author>,
     has_unknown_writer: bool,
     is_as_left: bool,
+    /// Whether the node was taken from a queue that still exists.
+    is_consumed: bool,
+    /// A write of the accident that may be an application's normal work, unless a person made it.
+    pub(super) doubtful: Option<Author>,
 }
 
 impl LaterWrites {
@@ -51,6 +60,15 @@ impl LaterWrites {
         match writers.binary_search_by_key(&writer.session, |other| other.session) {
             Ok(index) => writers[index] = writer,
             Err(index) => writers.insert(index, writer),
+        }
+    }
+
+    /// Records who has made a write that belongs to the accident.
+    pub(super) fn blame(&mut self, path: &str, culprit: Author, is_deletion: bool) {
+        let writes = self.by_path.entry(path.to_owned()).or_default();
+        match is_deletion {
+            true => writes.deletion = Some(culprit),
+            false => writes.overwrite = Some(culprit),
         }
     }
 
@@ -84,14 +102,23 @@ impl LaterWrites {
         !self.closed.contains(&session)
     }
 
-    /// What the `differences` of a plan discard.
-    pub(super) fn losses<'a>(&self, differences: &[Difference<'a>]) -> Vec<Loss<'a>> {
+    /// What the `differences` of a plan discard from the nodes `current`.
+    pub(super) fn losses<'a>(
+        &self,
+        differences: &[Difference<'a>],
+        current: &Nodes,
+    ) -> Vec<Loss<'a>> {
         let losses = differences.iter().filter(|difference| replaces_content(difference));
         let losses = losses.filter_map(|&Difference { path, now, .. }| {
             let writes = self.by_path.get(path)?;
+            let is_consumed =
+                now.is_none() && is_sequential(path) && current.contains_key(parent(path));
+            let consumer = if is_consumed { writes.deletion } else { None };
             Some(Loss {
                 path,
                 is_deletion: now.is_none() && !writes.has_content,
+                is_consumed,
+                doubtful: writes.overwrite.or(consumer),
                 writers: writes.writers.clone(),
                 has_unknown_writer: writes.has_unknown_writer,
                 is_as_left: writes.is_as_left,
@@ -146,28 +173,32 @@ fn replaces_content(difference: &Difference<'_>) -> bool {
 }
 
 /// Whether one session's deletions are all that a restore undoes. Then they are the accident, even if
-/// no option names them.
+/// no option names them. A queue's consumer makes no accident.
 pub(super) fn is_one_deletion(losses: &[Loss<'_>]) -> bool {
     let sessions = losses.iter().flat_map(|loss| {
         let known = loss.writers.iter().map(|writer| Some(writer.session));
         known.chain(loss.has_unknown_writer.then_some(None))
     });
-    losses.iter().all(|loss| loss.is_deletion) && HashSet::<_>::from_iter(sessions).len() <= 1
+    losses.iter().all(|loss| loss.is_deletion && !loss.is_consumed)
+        && HashSet::<_>::from_iter(sessions).len() <= 1
 }
 
 /// Leaves only the writes that need consent. With `excuses_own`, those that are `is_own` need none.
-/// Nor do writes that an own one has undone already, back to what the accident left.
+/// Nor do writes that an own one has undone already. The accident's own overwrites, and the items that
+/// it took from a queue, need consent unless their author `is_person`.
 pub(super) fn keep_foreign(
     losses: &mut Vec<Loss<'_>>,
     is_own: impl Fn(Author) -> bool,
+    is_person: impl Fn(Author) -> bool,
     excuses_own: bool,
 ) {
     losses.retain_mut(|loss| {
         let last = loss.writers.iter().max_by_key(|writer| writer.at.zxid);
         if loss.is_as_left && last.is_some_and(|last| is_own(*last)) {
-            return false;
+            (loss.writers, loss.has_unknown_writer) = (Vec::new(), false);
         }
         loss.writers.retain(|writer| !(excuses_own && is_own(*writer)));
+        loss.writers.extend(loss.doubtful.filter(|culprit| !is_person(*culprit)));
         loss.has_unknown_writer || !loss.writers.is_empty()
     });
 }

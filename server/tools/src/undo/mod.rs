@@ -76,12 +76,11 @@ enum UndoError {
     NeedsConsent,
     #[error("nothing was changed")]
     Declined,
-    /// The nodes as a phrase, and the command that lists the accidents.
+    /// The nodes as a phrase, and lines of advice.
     #[error(
         "nothing was changed: the restore would delete or wind back later writes to {0}, which the \
          lines with `discard` list. An application that relies on them can lose data, also outside \
-         of ZooKeeper.\nTo undo only an accident, take its command from:\n  {1}\nTo discard \
-         those writes, stop their clients and add --discard-later-writes"
+         of ZooKeeper.\n{1}To discard those writes, stop their clients and add --discard-later-writes"
     )]
     LaterWrites(String, String),
     /// What is missing, and what to do.

@@ -24,6 +24,11 @@ pub(super) fn paths_of_both<'a>(first: &'a Nodes, second: &'a Nodes) -> Vec<&'a 
     paths
 }
 
+/// Whether the name ends with the ten digits that a sequential create appends, as a queue's items do.
+pub(super) fn is_sequential(path: &str) -> bool {
+    path.as_bytes().last_chunk::<10>().is_some_and(|end| end.iter().all(u8::is_ascii_digit))
+}
+
 /// Raises the sequence counter of the node at `path` to at least `counter`, if the node exists.
 pub(super) fn raise_counter(nodes: &mut Nodes, path: &str, counter: i32) {
     if let Some(node) = nodes.get_mut(path) {

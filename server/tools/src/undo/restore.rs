@@ -93,26 +93,25 @@ impl<L: Location> RestoreCommand<L> {
     /// Derives the wanted state from the history, compares it with the current nodes, and runs the
     /// resulting plan.
     async fn run(self) -> Result<(), Failure> {
-        let (options, sources) =
-            (&self.options, &Sources::find(self.target.resolve().await?).await?);
+        let (options, mut sources) =
+            (&self.options, Sources::find(self.target.resolve().await?).await?);
         let path = &options.path;
         let selection =
             Selection { path: path.clone(), recursive: true, context: true, brief: false };
-        let mut timeline = Timeline { sources, selection };
+        let timeline = Timeline { sources: &sources, selection: selection.clone() };
         let State { nodes, position: moment } = timeline.state(options.at).await?;
         let included = match options.culprit.is_named() {
             true => None,
             false => IncludedChange::find(&timeline, options.at, moment).await?,
         };
 
-        let mut goal = Goal::new(nodes, options.culprit.clone());
-        timeline.selection.brief = !options.culprit.is_named();
-        let reached = timeline.walk(moment, Moment::Latest, &mut goal).await?;
-        let current = &sources.read_current(&timeline.selection).await?;
-        if reached.zxid < current.zxid {
-            // Every write that the current nodes show must have its author.
-            timeline.walk(reached, Moment::Latest, &mut goal).await?;
-        }
+        // The history is read last, so that every write in the current nodes has its author.
+        let current = &sources.read_current(&selection).await?;
+        sources.require_applied(current.zxid);
+        let (sources, brief) = (&sources, !options.culprit.is_named());
+        let timeline = Timeline { sources, selection: Selection { brief, ..selection } };
+        let mut goal = Goal::new(nodes, &current.nodes, options.culprit.clone());
+        timeline.walk(moment, Moment::Latest, &mut goal).await?;
         goal.finish(&current.nodes);
 
         if goal.is_innocent() {
@@ -173,7 +172,11 @@ impl Restore<'_> {
         self.print_summary()?;
         if discarded > 0 && !self.options.discard_later_writes {
             let history = self.sources.target.command("history", &[&self.options.path]);
-            return Err(UndoError::LaterWrites(count(discarded, "node"), history).into());
+            let advice = match self.options.culprit.is_named() {
+                true => String::new(),
+                false => format!("To undo only an accident, take its command from:\n  {history}\n"),
+            };
+            return Err(UndoError::LaterWrites(count(discarded, "node"), advice).into());
         }
 
         let mut low_numbers = None;
@@ -357,22 +360,20 @@ impl Restore<'_> {
         Position { zxid: self.current.zxid.next(), time: now() }
     }
 
-    /// The later writes that the restore would discard, although they are no part of the accident.
-    /// If no option names the accident, it is one session's deletions, or else what the person who
-    /// restores has written.
+    /// The later writes that the restore would discard, although they are no part of the accident, or
+    /// may be an application's normal work. If no option names the accident, it is one session's
+    /// deletions, or else what the person who restores has written.
     async fn find_later_writes(&self) -> Result<Vec<Loss<'_>>, Failure> {
-        let options = self.options;
-        let mut losses = self.goal.later_writes.losses(&self.plan.differences);
-        if !options.culprit.is_named() && is_one_deletion(&losses) {
+        let is_named = self.options.culprit.is_named();
+        let mut losses = self.goal.later_writes.losses(&self.plan.differences, &self.current.nodes);
+        if !is_named && is_one_deletion(&losses) {
             return Ok(Vec::new());
         }
-        // An interrupted restore may have written a part of a node.
-        let excuses_own = !options.culprit.is_named() || options.resume.is_some();
         let person = self.sources.target.person().await;
-        let writers = Vec::from_iter(losses.iter().flat_map(|loss| &loss.writers).copied());
-        let authors = Authors::read(self.sources, &writers).await?;
+        let writers = losses.iter().flat_map(|loss| loss.writers.iter().chain(&loss.doubtful));
+        let authors = Authors::read(self.sources, &Vec::from_iter(writers.copied())).await?;
         let is_own = |writer| person.as_ref().is_some_and(|person| authors.is_of(writer, person));
-        keep_foreign(&mut losses, is_own, excuses_own);
+        keep_foreign(&mut losses, is_own, |writer| authors.is_person(writer), !is_named);
         Ok(losses)
     }
 
