@@ -159,8 +159,10 @@ fn the_tools_work_on_a_shared_ensemble_and_words_that_list_its_paths_are_found()
 #[test]
 fn a_wrong_password_is_reported_and_a_tls_option_keeps_it_from_plain_http() {
     let ensemble = start("S", "");
-    let (_, out, _) = run(doctor(&ensemble).env("ZOOKEEPER_PASSWORD", "wrong"));
-    assert!(out.contains("refuses the superuser's login"), "{out}");
+    let (code, out, errors) = run(doctor(&ensemble).env("ZOOKEEPER_PASSWORD", "wrong"));
+    assert_eq!(code, 5, "{out}{errors}");
+    assert!(errors.contains("refuses the superuser's login"), "{errors}");
+    assert!(out.contains("[access]"), "{out}");
     let trusted = ensemble.dir().join("ca.crt");
     fs::write(&trusted, &Authority::new("ca").certificate).unwrap();
     let (_, out, errors) = run(doctor(&ensemble).arg("--cacert").arg(trusted));

@@ -9,10 +9,12 @@ use crate::undo::find_writers;
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use std::sync::OnceLock;
 use zk_admin_api::commands::Diagnostics;
 
 /// The Lease of the cluster's operator. Null if the status names no operator.
@@ -27,17 +29,18 @@ pub(crate) async fn operator_lease(
 }
 
 /// Reads the pages of all members. A member that does not answer becomes a fact, not an error.
-/// `max_fsync_ms` says which members are slow.
+/// `max_fsync_ms` says which members are slow. `refusal` gets the first refusal of the password.
 pub(super) async fn ensemble(
     target: &Target,
     max_fsync_ms: u32,
+    refusal: &OnceLock<TargetError>,
 ) -> Result<EnsembleFacts, TargetError> {
     let all = target.members().await?;
     let pods = match target.kubernetes() {
         Some(kubernetes) => kubernetes.pods().await?,
         None => Vec::new(),
     };
-    let answers = join_all(all.iter().map(|at| member(target, at, &pods))).await;
+    let answers = join_all(all.iter().map(|at| member(target, at, &pods, refusal))).await;
     let (mut members, mut unreachable, mut serving) = (Vec::new(), Vec::new(), None);
     for (at, answer) in all.iter().zip(answers) {
         match answer {
@@ -69,7 +72,7 @@ pub(super) async fn ensemble(
         member.scheduling = scheduling;
     }
     let largest_nodes = match serving {
-        Some(at) => target.get_protected(at, "/commands/largest_nodes").await.map_err(skip_reason),
+        Some(at) => protected_page(target, at, "/commands/largest_nodes", refusal).await,
         None => {
             Err(SkipReason("This check needs a member that answers and serves clients.".to_owned()))
         }
@@ -89,6 +92,7 @@ async fn member(
     target: &Target,
     at: &MemberAddress,
     pods: &[Value],
+    refusal: &OnceLock<TargetError>,
 ) -> Result<MemberFacts, TargetError> {
     let status = target.member_report(at).await?;
     let before_ms = Timestamp::now().as_millisecond();
@@ -101,10 +105,25 @@ async fn member(
         node: pod.and_then(|pod| pod["spec"]["nodeName"].as_str()).map(str::to_owned),
         status,
         monitor,
-        usage: target.get_protected(at, "/commands/usage?window=minute").await.map_err(skip_reason),
+        usage: protected_page(target, at, "/commands/usage?window=minute", refusal).await,
         diagnostics,
         request_ms,
         scheduling: None,
+    })
+}
+
+/// Reads a page that needs the superuser. The other checks still run after a wrong password.
+async fn protected_page<T: DeserializeOwned>(
+    target: &Target,
+    at: &MemberAddress,
+    path: &str,
+    refusal: &OnceLock<TargetError>,
+) -> Result<T, SkipReason> {
+    target.get_protected(at, path).await.map_err(|error| match error {
+        TargetError::NotSuperuser(_) | TargetError::Unproven(_) => {
+            SkipReason(refusal.get_or_init(|| error).to_string())
+        }
+        error => skip_reason(error),
     })
 }
 

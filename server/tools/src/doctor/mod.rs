@@ -43,6 +43,7 @@ use serde_json::{Value, json};
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::OnceLock;
 
 /// Longer lines are hard to read.
 const COLUMNS_MAX: u16 = 100;
@@ -96,7 +97,7 @@ pub struct Doctor<L: Location, D: DataDirectory> {
 
 impl<L: Location, D: DataDirectory> Doctor<L, D> {
     /// Examines the subject and prints the report. The most severe finding decides the exit code.
-    /// If the examination fails midway, prints any findings so far and then fails.
+    /// If the examination fails midway, or the password is wrong, prints any findings and then fails.
     pub(crate) fn execute(mut self) -> Result<ExitCode, Failure> {
         let output = self.printing.output;
         let (skip, mut report) = (std::mem::take(&mut self.skip), DoctorReport::default());
@@ -121,6 +122,9 @@ impl<L: Location, D: DataDirectory> Doctor<L, D> {
         let exit = report.findings.iter().map(|finding| finding.severity).min().map(Severity::exit);
         if examined.is_ok() || exit.is_some() {
             print(&text)?;
+        }
+        if let Some(refusal) = report.refusal {
+            return Err(refusal);
         }
         match examined {
             Ok(()) => Ok(exit.map_or(ExitCode::SUCCESS, ExitCode::from)),
@@ -196,7 +200,9 @@ async fn examine_ensemble(
         manifest::check_status(&cluster.resource.status, report);
         principals.extend(cluster.resource.status.kerberos_principals.iter().flatten().cloned());
     }
-    let facts = gather::ensemble(target, thresholds.max_fsync_ms).await;
+    let refusal = OnceLock::new();
+    let facts = gather::ensemble(target, thresholds.max_fsync_ms, &refusal).await;
+    report.refusal = refusal.into_inner().map(Failure::from);
     match &facts {
         Ok(facts) if facts.observer().is_some() => {
             let release = target.observer.as_ref().and_then(|record| record.release.clone());

@@ -2,7 +2,7 @@
 
 use super::facts::SkipReason;
 use super::observer::{ObserverSummary, Verdict};
-use crate::process::Exit;
+use crate::process::{Exit, Failure};
 use crate::text::{count, printable};
 use clap::ValueEnum;
 use crossterm::style::{Color, Stylize};
@@ -94,6 +94,9 @@ pub(super) struct DoctorReport {
     /// Whether that observer's ensemble could move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) verdict: Option<Verdict>,
+    /// A member has refused the password.
+    #[serde(skip)]
+    pub(super) refusal: Option<Failure>,
 }
 
 /// Serializes the skipped checks as a list of objects. As keys, their kebab-case names would clash
