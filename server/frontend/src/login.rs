@@ -148,6 +148,7 @@ fn user_identities(config: &AuthConfig, user: &str) -> Vec<Id> {
 
 /// The identities that these credentials prove, `None` if they prove none. Unlike in Java, `digest`
 /// credentials with a user's name and password also prove that user: many clients have no other login.
+/// The result then has a marker of the scheme [`Id::USER_DIGEST`].
 /// Source: `DigestAuthenticationProvider.java`, `IPAuthenticationProvider.java`.
 pub fn identities(
     config: &AuthConfig,
@@ -167,6 +168,7 @@ pub fn identities(
                 && config.digest_algorithm.id_of(&format!("{name}:{password}")) == *digest
             {
                 ids = user_identities(config, name);
+                ids.push(Id::new(Id::USER_DIGEST, digest));
             }
             if credentials.super_digest.as_deref() == Some(digest.as_str()) {
                 ids.push(Id::new("super", ""));

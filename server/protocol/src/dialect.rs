@@ -47,6 +47,8 @@ pub enum Capability {
     KeyChanges,
     /// Opens a resumed session before its former connection is known to be closed.
     EarlyResumes,
+    /// Logs a client in as a user if its `digest` login has that user's password.
+    DigestLogins,
 }
 
 /// What a dialect needs for a [`Capability`].
@@ -72,6 +74,7 @@ impl Capability {
             Capability::KeyedPasswords => Requirement::Flag(1 << 0),
             Capability::KeyChanges => Requirement::Flag(1 << 1),
             Capability::EarlyResumes => Requirement::Flag(1 << 2),
+            Capability::DigestLogins => Requirement::Flag(1 << 3),
         }
     }
 }
@@ -101,7 +104,8 @@ impl Dialect {
         Dialect::Zabra(ZabraDialect { version: VERSION, oldest_version: OLDEST_VERSION, flags: 0 })
             .with(Capability::KeyedPasswords, true)
             .with(Capability::KeyChanges, true)
-            .with(Capability::EarlyResumes, true);
+            .with(Capability::EarlyResumes, true)
+            .with(Capability::DigestLogins, true);
 
     /// The least that a member can do if it runs Zabra, and shares a version with this build.
     pub const OLDEST_ZABRA: Dialect = Dialect::Zabra(ZabraDialect {

@@ -141,7 +141,10 @@ impl Engine {
         let learners = member.zab.learners().map(|learner| learner.id);
         let ids: BTreeSet<_> = member.peers.member_ids().chain(learners).collect();
         member.dialects.announced.retain(|id, _| ids.contains(id));
-        let of_all = member.common_dialect(&ids, presumed);
+        // The last leader may have known a member that is down.
+        let had_digest_logins = member.dialects.voters.has(Capability::DigestLogins);
+        let of_all =
+            member.common_dialect(&ids, presumed.with(Capability::DigestLogins, had_digest_logins));
         self.writes.preparer.set_compatibility(member.compatibility(of_all));
 
         if is_leading {

@@ -6,7 +6,7 @@ use crate::security::server::{connect, java, start_with_files};
 use crate::security::tls::{open, start_secure};
 use harness::pki::Authority;
 use harness::wire::{ALL, code, op};
-use harness::{Client, Ensemble, PATIENCE, wait_until};
+use harness::{Client, Connect, Ensemble, PATIENCE, Programs, wait_until};
 use std::fs;
 use std::io::{Read, Write};
 use zk_auth::password_hash::PasswordHash;
@@ -106,13 +106,42 @@ fn a_digest_login_is_revoked_and_the_new_password_has_the_users_nodes() {
     let mut old = by_digest("alice:o:ld");
     assert_eq!(old.who_am_i(), ["sasl:alice", "digest:alice"]);
     assert_eq!(old.create_with_acl("/mine", &[(ALL, "auth", "")]), code::OK);
+    assert_eq!(old.acl("/mine").unwrap(), ["sasl:alice"]);
     assert_eq!(by_digest("bob:his").read("/mine"), code::NO_AUTH);
 
     set_users(&server, "new", "bob=his\nempty=");
     wait_for_disconnection(&mut old);
     assert_eq!(by_digest("alice:new").read("/mine"), code::OK);
+    let mut thief = by_digest("bob:his");
+    assert_eq!(thief.auth("digest", "alice:o:ld"), code::OK);
+    assert_eq!(thief.read("/mine"), code::NO_AUTH);
     for wrong in ["alice:o:ld", "alice:his", "alice:new ", "alice", "carol:new", "empty:", "empty"]
     {
         assert_eq!(by_digest(wrong).read("/"), code::SASL_REQUIRED, "{wrong}");
     }
+}
+
+#[test]
+fn the_acl_auth_omits_only_the_digest_of_a_users_password_on_every_member() {
+    if java().is_some() {
+        return;
+    }
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
+    let config = "sasl.user.alice=secret\naudit.enable=true\naudit.writes=true";
+    let mut ensemble = Ensemble::start(&programs, "SSS", config).unwrap();
+    let other = format!("digest:{}", PasswordHash::Sha1.id_of("alice:other"));
+    for member in &ensemble.members {
+        let mut client = Client::connect(member.client, &Connect::default()).unwrap();
+        for credentials in ["alice:secret", "alice:other"] {
+            assert_eq!(client.auth("digest", credentials), code::OK);
+        }
+        let path = format!("/{}", member.id);
+        assert_eq!(client.create_with_acl(&path, &[(ALL, "auth", "")]), code::OK);
+        assert_eq!(client.acl(&path).unwrap(), ["sasl:alice", &other]);
+    }
+
+    let member = &mut ensemble.members[0];
+    member.stop().unwrap();
+    let log = member.log();
+    assert!(log.contains("digest:alice") && !log.contains("user-digest"), "{log}");
 }

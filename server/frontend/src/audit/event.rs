@@ -141,7 +141,7 @@ pub(super) fn write_events(
         session: request.session,
         ip: Some(author.ip),
         person: author.person.clone(),
-        user: Arc::clone(&request.auth),
+        user: Id::without_markers(&request.auth),
         ..Event::default()
     };
     match (txn, error) {

@@ -15,6 +15,8 @@ const JOURNAL_DIGESTS_MAX: usize = 3;
 #[derive(Debug)]
 pub(crate) struct Identities {
     all: Arc<[Id]>,
+    /// `all`, and the markers of the scheme [`Id::USER_DIGEST`], which only the leader needs.
+    for_writes: Arc<[Id]>,
     /// The person that the client has declared. It is not in `all`, so that no ACL, limit or other
     /// member sees it.
     person: Option<Arc<str>>,
@@ -40,8 +42,9 @@ pub(crate) struct Identities {
 
 impl Identities {
     pub(super) fn new(ip: IpAddr) -> Self {
-        let all = Arc::from([Id::new("ip", host_address(ip))]);
+        let all: Arc<[Id]> = Arc::from([Id::new("ip", host_address(ip))]);
         Identities {
+            for_writes: Arc::clone(&all),
             all,
             person: None,
             bytes: 0,
@@ -58,6 +61,10 @@ impl Identities {
 
     pub(crate) fn all(&self) -> &Arc<[Id]> {
         &self.all
+    }
+
+    pub(crate) fn for_writes(&self) -> &Arc<[Id]> {
+        &self.for_writes
     }
 
     pub(crate) fn person(&self) -> Option<Arc<str>> {
@@ -105,23 +112,29 @@ impl Identities {
     /// Adds the identities that are new, and returns true. Returns false and adds none if the
     /// connection's identities would then take more than `bytes_max`.
     pub(crate) fn try_add(&mut self, ids: Vec<Id>, bytes_max: usize) -> bool {
-        if ids.iter().all(|id| self.all.contains(id)) {
+        if ids.iter().all(|id| self.for_writes.contains(id)) {
             return true;
         }
-        let mut all = self.all.to_vec();
+        let mut for_writes = self.for_writes.to_vec();
         for id in ids {
-            if !all.contains(&id) {
-                all.push(id);
+            if !for_writes.contains(&id) {
+                for_writes.push(id);
             }
         }
-        let texts = all.iter().map(|id| id.scheme.len() + id.id.len());
-        let bytes = size_of_val(&all[..]) + texts.sum::<usize>();
+        let for_writes: Arc<[Id]> = Arc::from(for_writes);
+        let all = Id::without_markers(&for_writes);
+
+        let bytes_of = |ids: &[Id]| {
+            size_of_val(ids) + ids.iter().map(|id| id.scheme.len() + id.id.len()).sum::<usize>()
+        };
+        let copy_bytes = if Arc::ptr_eq(&all, &for_writes) { 0 } else { bytes_of(&all) };
+        let bytes = bytes_of(&for_writes) + copy_bytes;
         if bytes > bytes_max {
             return false;
         }
         self.bytes = bytes;
         self.are_in_journal &= for_journal(&all).eq(self.for_journal());
-        self.all = all.into();
+        (self.all, self.for_writes) = (all, for_writes);
         true
     }
 }

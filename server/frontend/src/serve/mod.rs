@@ -372,7 +372,7 @@ impl<'a> Dispatcher<'a> {
             journal.add(connection, state, frontend.replica.applied().max(state.session.marker));
         }
         let number = state.queue.next_number();
-        let auth = Arc::clone(state.identities.all());
+        let auth = Arc::clone(state.identities.for_writes());
         let request = Request { session: state.session.id, xid, op, body, auth };
         let queued = Queued::Write {
             known: None,

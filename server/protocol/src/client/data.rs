@@ -2,6 +2,7 @@
 
 use crate::ids::{SessionId, WallMs, Zxid};
 use crate::jute::{JuteError, Reader, Record, Writer};
+use std::sync::Arc;
 
 /// An identity of an authentication scheme (`world:anyone`, `digest:user:hash`, `ip:…`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -13,10 +14,24 @@ pub struct Id {
 }
 
 impl Id {
+    /// The scheme of a marker among the identities of a write: the `digest` identity with the same
+    /// `id` has a user's password. No ACL can name it.
+    pub const USER_DIGEST: &str = "user-digest";
+
     /// `scheme:id`.
     #[must_use]
     pub fn new(scheme: impl Into<String>, id: impl Into<String>) -> Self {
         Id { scheme: scheme.into(), id: id.into() }
+    }
+
+    /// The identities of a write, without the markers of the scheme [`Id::USER_DIGEST`].
+    #[must_use]
+    pub fn without_markers(ids: &Arc<[Id]>) -> Arc<[Id]> {
+        let is_identity = |id: &Id| id.scheme != Id::USER_DIGEST;
+        if ids.iter().all(is_identity) {
+            return Arc::clone(ids);
+        }
+        ids.iter().filter(|id| is_identity(id)).cloned().collect()
     }
 }
 

@@ -134,6 +134,17 @@ pub(crate) fn is_valid<S: AsRef<str>>(
         })
 }
 
+/// `ids` without each `digest` identity that has a user's password. In an ACL, it would store the hash
+/// of that password, and admit the password after its change.
+pub(crate) fn without_user_digests(ids: &[Id]) -> Cow<'_, [Id]> {
+    let markers = ids.iter().filter(|id| id.scheme == Id::USER_DIGEST);
+    let marked: HashSet<_> = markers.map(|marker| &marker.id).collect();
+    if marked.is_empty() {
+        return ids.into();
+    }
+    ids.iter().filter(|id| id.scheme != "digest" || !marked.contains(&id.id)).cloned().collect()
+}
+
 /// Removes duplicates from a valid list and replaces `auth` by the connection's identities. `None`
 /// if these take more bytes than `left` allows. Source: `PrepRequestProcessor.java` fixupACL.
 #[must_use]

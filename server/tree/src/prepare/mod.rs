@@ -36,6 +36,7 @@ use small_writes::SmallWriteBudget;
 use std::borrow::Cow;
 use zk_protocol::client::restore::RestoreOptions;
 use zk_protocol::client::{Acl, AclBytes, ErrorCode, OpCode, Perms};
+use zk_protocol::dialect::Capability;
 use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::JuteError;
 use zk_protocol::quota;
@@ -405,8 +406,14 @@ impl<'r> PrepareContext<'_, 'r> {
     /// The ACL to store: without duplicates, and with the client's identities in place of `auth`.
     /// It can allocate much, so call it after the permission check. Source: fixupACL.
     fn fix_up(&mut self, list: &AclBytes<'_>) -> Result<Cow<'r, [Acl]>, ErrorCode> {
-        let (ids, schemes) = (&self.request.auth, self.settings.schemes);
-        acl::fix_up(list.decode(), ids, schemes, &mut self.auth_expansion_limit)
+        let (list, schemes) = (list.decode(), self.settings.schemes);
+        // On a member without that capability, the client has only its `digest` identity.
+        let omits_user_digests = list.iter().any(|acl| acl.id.scheme == "auth")
+            && schemes.sasl
+            && self.compatibility.dialect.has(Capability::DigestLogins);
+        let ids = &self.request.auth[..];
+        let ids = if omits_user_digests { acl::without_user_digests(ids) } else { ids.into() };
+        acl::fix_up(list, &ids, schemes, &mut self.auth_expansion_limit)
             .ok_or_else(|| self.refuse(OwnLimit::AuthExpansion))
     }
 

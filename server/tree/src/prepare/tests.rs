@@ -595,6 +595,30 @@ fn auth_entries_do_not_make_a_large_request_too_long_for_followers() {
 }
 
 #[test]
+fn auth_keeps_a_users_digest_while_a_member_would_not_log_the_client_in_as_that_user() {
+    use zk_protocol::dialect::Dialect;
+    let (user, digest) = (Id::new("sasl", "alice"), Id::new("digest", "alice:hash"));
+    for (dialect, sasl, expected) in [
+        (Dialect::OWN, true, vec![&user]),
+        (Dialect::OWN.with(Capability::DigestLogins, false), true, vec![&user, &digest]),
+        (Dialect::Apache35, true, vec![&user, &digest]),
+        (Dialect::OWN, false, vec![&digest]),
+    ] {
+        let schemes = Schemes { sasl, ..Schemes::default() };
+        let mut leader = Leader::new();
+        leader.preparer = Preparer::new(PrepareSettings { schemes, ..PrepareSettings::default() });
+        leader.preparer.set_compatibility(Compatibility { dialect, request_bytes_max: 2048 });
+        leader.auth = [user.clone(), Id::new(Id::USER_DIGEST, &digest.id), digest.clone()].into();
+        let acl = vec![Acl { perms: Perms::ALL, id: Id::new("auth", "") }];
+        let request = CreateRequest { acl, ..creation("/a", 0) };
+        let Txn::Create { acl, .. } = leader.ask(OpCode::CREATE, &request) else {
+            panic!("refused");
+        };
+        assert_eq!(Vec::from_iter(acl.iter().map(|entry| &entry.id)), expected, "{dialect}");
+    }
+}
+
+#[test]
 fn no_transaction_outgrows_the_limit_of_apaches_members() {
     let mut leader = Leader::new();
     let dialect = zk_protocol::dialect::Dialect::Apache35;
