@@ -290,12 +290,14 @@ fn annotate_takes_the_release_from_the_status_and_refuses_orders_without_effect(
 #[test]
 fn diff_says_which_changes_restart_members_and_writes_only_in_a_dry_run() {
     let cluster = start_cluster(&json!({"config": {"tickTime": 1000}}));
-    cluster.write("changed", resource(&json!({"config": {"tickTime": 1000, "maxCnxns": 9}}), &[]));
-    expect(
-        sh(&cluster, r#""$0" diff demo -p {}"#),
-        0,
-        "spec.config.maxCnxns: unset -> 9: no restart",
-    );
+    for (limit, exit, text) in [
+        (90, 0, "spec.config.maxClientCnxns: unset -> 90: no restart"),
+        (9, 3, "unset -> 9: cuts off the connections above the new limit; no restart"),
+    ] {
+        let spec = json!({"config": {"tickTime": 1000, "maxClientCnxns": limit}});
+        cluster.write("changed", resource(&spec, &[]));
+        expect(sh(&cluster, r#""$0" diff demo -p {}"#), exit, text);
+    }
 
     cluster.write("changed", resource(&json!({}), &[]));
     expect(sh(&cluster, r#""$0" diff demo -f changed"#), 3, "tickTime: 1000 -> unset: restarts");
@@ -306,7 +308,7 @@ fn diff_says_which_changes_restart_members_and_writes_only_in_a_dry_run() {
     let mut writes =
         calls.lines().filter(|call| call.contains("patch") || call.contains("replace"));
     assert!(
-        writes.clone().count() == 2 && writes.all(|call| call.contains("--dry-run=server")),
+        writes.clone().count() == 3 && writes.all(|call| call.contains("--dry-run=server")),
         "{calls}"
     );
 }
