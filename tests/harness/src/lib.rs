@@ -5,6 +5,7 @@
 //! [`Encoder`] writes; [`Writers`] keep writing during faults; [`http`] reads pages; [`free_ports`], [`scratch`] and [`wait_for`] serve
 //! everything else.
 
+pub mod cgroup;
 mod client;
 pub mod digest_md5;
 mod ensemble;

@@ -2,7 +2,7 @@
 //! the default tickTime and syncLimit. One fails only if its condition did not apply.
 
 use super::Case;
-use super::cgroup::{self, Cgroup};
+use harness::cgroup::{self, Cgroup};
 use harness::wire::{Encoder, code, op};
 use harness::{Client, Connect, Context as _, Outcome, PATIENCE, Server, request, wait_for};
 use histories::ensemble::{Ensemble, HUNG};

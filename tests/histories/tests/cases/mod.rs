@@ -2,7 +2,6 @@
 
 mod addresses;
 pub(crate) mod bad_days;
-mod cgroup;
 mod disks;
 pub(crate) mod elections;
 mod expiry;

@@ -1,6 +1,6 @@
 //! Kubernetes can change the memory limit of a running container.
 
-use super::cgroup::{self, Cgroup};
+use harness::cgroup::{self, Cgroup};
 use harness::{Context as _, Outcome, PATIENCE, wait_until};
 use histories::ensemble::Ensemble;
 use histories::environment::Environment;

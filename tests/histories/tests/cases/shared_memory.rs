@@ -1,6 +1,6 @@
 //! A tool in a member's container shares that container's memory limit.
 
-use super::cgroup::{self, Cgroup};
+use harness::cgroup::{self, Cgroup};
 use harness::wire::{code, create_mode};
 use harness::{Client, Connect, Context as _, Memory, Outcome, Server};
 use histories::ensemble::Ensemble;
