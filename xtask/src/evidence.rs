@@ -27,7 +27,7 @@ const PAGE: &str = "docs/inside/evidence.md";
 /// The code of the server's program, as Git's pathspecs.
 const SERVER: &[&str] = &["Cargo.toml", "Cargo.lock", "server", ":!server/tests", ":!server/fuzz"];
 /// Leaves out the commands for people, such as `shell` and `history`. They have no part in serving clients.
-const WITHOUT_TOOLS: &[&str] = &[":!server/tools"];
+const WITHOUT_TOOLS: &[&str] = &[":!server/commands", ":!server/console", ":!server/tools"];
 /// What a release has besides the server.
 const OPERATOR: &[&str] = &["api", "src", "crds", "charts", "deploy"];
 

@@ -112,6 +112,30 @@ pub struct SubtreeSize {
     pub newest: (String, Zxid),
 }
 
+/// `GET /commands/survey?path=PATH&search=TEXT`: what a subtree contains. All is empty if it does not exist.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Survey {
+    /// The subtree with its root.
+    pub total: BranchSize,
+    /// The children with the largest subtrees, largest first.
+    pub largest: Vec<BranchSize>,
+    /// The first paths below the root whose last name contains the text, in any ASCII case.
+    pub found: Vec<String>,
+    /// The number of all such paths.
+    pub found_count: usize,
+}
+
+/// A node together with all below it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct BranchSize {
+    /// The last name of its path.
+    pub name: String,
+    /// The number of the nodes.
+    pub nodes: u64,
+    /// About how much memory they take.
+    pub bytes: u64,
+}
+
 /// A large node.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct NodeSize {

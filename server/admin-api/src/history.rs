@@ -7,7 +7,7 @@ use zk_protocol::client::Acl;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Record, Writer};
-use zk_protocol::moment::Position;
+use zk_protocol::moment::{Position, Range};
 use zk_protocol::txn::TxnEntry;
 
 /// The content type of the stream. It changes with the format.
@@ -21,6 +21,8 @@ pub struct Selection {
     pub path: String,
     /// Also the nodes below it.
     pub recursive: bool,
+    /// With `recursive`, no deeper than its children. Earlier releases ignore this.
+    pub children: bool,
     /// Also its ancestors, [`Item::Counter`] and [`Item::Closed`].
     pub context: bool,
     /// Leaves out the data of changes.
@@ -67,6 +69,8 @@ pub enum Item {
     Fuzzy(Zxid),
     /// The nodes of the current tree follow. With its zxid and `jute.maxbuffer`.
     Current(Zxid, i64),
+    /// The period of the newest changes. The items that follow lead to the state at its start.
+    Period(Range),
     /// A line of the session journal: a [`JournalEntry`] as JSON.
     Session(String),
     /// What is being read, and how many thousandths of it are done.
@@ -114,6 +118,7 @@ impl Record for Item {
             9 => Item::End(input.string_or_null()?),
             10 => Item::Closed(SessionId(input.long()?)),
             11 => Item::Fuzzy(Zxid(input.long()?)),
+            12 => Item::Period(Range { from: Position::read(input)?, to: Position::read(input)? }),
             tag => return unknown("an item's type", tag),
         })
     }
@@ -171,6 +176,11 @@ impl Record for Item {
             Item::Fuzzy(zxid) => {
                 out.byte(11);
                 out.long(zxid.0);
+            }
+            Item::Period(Range { from, to }) => {
+                out.byte(12);
+                from.write(out);
+                to.write(out);
             }
         }
     }

@@ -11,6 +11,7 @@ use super::largest_nodes::largest_nodes;
 use super::page::{CommandError, page, with_common_fields};
 use super::page_text::render_page;
 use super::session_key::change_session_key;
+use super::survey::survey;
 use super::usage::usage;
 use super::{archive, commands, log_level};
 use axum::body::Body;
@@ -44,6 +45,7 @@ enum Command {
     ShowLogLevel,
     Usage,
     LargestNodes,
+    Survey,
     History,
     SessionJournal,
     HasSession,
@@ -69,6 +71,7 @@ impl Command {
             "log_level" => return not_allowed("use POST to change the log level"),
             "usage" => Command::Usage,
             "largest_nodes" => Command::LargestNodes,
+            "survey" => Command::Survey,
             "history" => Command::History,
             "session_journal" => Command::SessionJournal,
             "has_session" => Command::HasSession,
@@ -115,6 +118,7 @@ impl Command {
             Command::Usage => Access::Trusted,
             // These read or replace data regardless of access lists.
             Command::LargestNodes
+            | Command::Survey
             | Command::History
             | Command::SessionJournal
             | Command::HasSession
@@ -154,6 +158,8 @@ pub(super) struct Dispatcher {
     slow_page_permits: Arc<Semaphore>,
     /// For threads that read snapshots and logs.
     history_permits: Arc<Semaphore>,
+    /// For the thread that walks a subtree for the console.
+    survey_permit: Arc<Semaphore>,
 }
 
 /// Handles GET and POST.
@@ -185,6 +191,7 @@ impl Dispatcher {
             listing_permits: Arc::new(Semaphore::new(LISTINGS_MAX)),
             slow_page_permits: Arc::new(Semaphore::new(SLOW_PAGES_MAX)),
             history_permits: Arc::new(Semaphore::new(HISTORY_READERS_MAX)),
+            survey_permit: Arc::new(Semaphore::new(1)),
         }
     }
 
@@ -219,6 +226,9 @@ impl Dispatcher {
                 diagnostics(context, &self.recent, argument("scheduling") == Some("true")).await
             }
             Command::LargestNodes => largest_nodes(frontend, &self.listing_permits).await?,
+            Command::Survey => {
+                survey(frontend, &self.survey_permit, argument("path"), argument("search")).await?
+            }
             Command::Usage => usage(frontend, argument("window")).await?,
             Command::HasSession => history::has_session(frontend, argument("id")),
             Command::ShowLogLevel => log_level::show(),
@@ -308,7 +318,15 @@ mod tests {
         for (method, names) in [
             (
                 "GET",
-                &["usage", "largest_nodes", "history", "session_journal", "has_session", "snap"][..],
+                &[
+                    "usage",
+                    "largest_nodes",
+                    "survey",
+                    "history",
+                    "session_journal",
+                    "has_session",
+                    "snap",
+                ][..],
             ),
             (
                 "POST",

@@ -3,6 +3,7 @@
 
 use super::context::AdminContext;
 use super::page::{Fields, fields};
+use super::recent::send_recent;
 use super::subtree::{Sink, SubtreeReader};
 use axum::body::Body;
 use axum::extract::Query;
@@ -134,6 +135,8 @@ enum Part {
     Snapshot,
     /// The transactions after `zxid`, up to `until`.
     Log,
+    /// The start of the last `count` changes up to `until`.
+    Recent,
     /// The current nodes.
     Tree,
 }
@@ -144,6 +147,8 @@ struct HistoryQuery {
     #[serde(default)]
     zxid: Zxid,
     until: Option<String>,
+    #[serde(default)]
+    count: usize,
     /// A zxid that the member must have applied.
     seen: Zxid,
     archive: bool,
@@ -172,7 +177,10 @@ pub(super) fn read_history(
         true => &open_archive(context)?,
         false => &maintenance.history(committed(context)?),
     };
-    let reader = SubtreeReader { selection, sink };
+    let reader = SubtreeReader { selection, only: None, sink };
+    let until = Moment::parse(query.until.as_deref().unwrap_or("latest"), zk_os::now())?;
+    let patience = if query.archive { Duration::ZERO } else { LOG_DELAY_MAX };
+    let extended_types = || read_database(context, runtime, |db| db.tree.extended_types());
     match query.part {
         Part::Snapshots => {
             for snapshot in source.snapshots()? {
@@ -183,14 +191,11 @@ pub(super) fn read_history(
             let snapshot =
                 source.snapshots()?.into_iter().find(|snapshot| snapshot.zxid == query.zxid);
             let snapshot = snapshot.ok_or("the snapshot was deleted meanwhile")?;
-            let extended_types =
-                read_database(context, runtime, |database| database.tree.extended_types())?;
-            reader.send_snapshot(source, &snapshot, extended_types)?;
+            reader.send_snapshot(source, &snapshot, extended_types()?)?;
         }
-        Part::Log => {
-            let until = Moment::parse(query.until.as_deref().unwrap_or("latest"), zk_os::now())?;
-            let patience = if query.archive { Duration::ZERO } else { LOG_DELAY_MAX };
-            reader.send_log(source, query.zxid, until, patience)?;
+        Part::Log => reader.send_log(source, query.zxid, until, patience)?,
+        Part::Recent => {
+            send_recent(reader, source, (until, query.count), patience, extended_types()?)?;
         }
         Part::Tree => {
             let tree = read_database(context, runtime, Database::freeze)?;

@@ -53,7 +53,8 @@ fn cut_path(node: &NodeRef<'_>) -> String {
     node.path().chars().take(PATH_CHARS_MAX).collect()
 }
 
-fn memory_bytes(node: &NodeRef<'_>) -> u64 {
+/// About how much memory a node takes.
+pub(super) fn memory_bytes(node: &NodeRef<'_>) -> u64 {
     NODE_BYTES + (node.name().len() + node.data().map_or(0, <[u8]>::len)) as u64
 }
 

@@ -9,8 +9,8 @@
 //! | `member` | the page `/member`. Its type, like all that our programs read, is in `zk_admin_api` |
 //! | `dispatch` | finds a command of the AdminServer, checks who may run it, and calls its handler |
 //! | `commands` | the handlers of Java's pages |
-//! | `archive`, `backup`, `diagnostics`, `hand_over`, `history`, `largest_nodes`, `leave`, `log_level`, `usage` | the other handlers |
-//! | `metrics`, `disk`, `environment`, `values`, `page_text`, `scheduling`, `subtree` | what handlers compute |
+//! | `archive`, `backup`, `diagnostics`, `hand_over`, `history`, `largest_nodes`, `leave`, `log_level`, `survey`, `usage` | the other handlers |
+//! | `metrics`, `disk`, `environment`, `values`, `page_text`, `recent`, `scheduling`, `subtree` | what handlers compute |
 //! | `access`, `audit`, `page` | the superuser; the audit log; pages and errors |
 //! | `context`, `configuration`, [`maintenance`], `version` | the member that all of these report on |
 //! | `serve`, `client`, `connection` | HTTP and TLS |
@@ -46,10 +46,12 @@ mod page;
 mod page_text;
 mod prometheus;
 mod proof;
+mod recent;
 mod scheduling;
 mod serve;
 mod session_key;
 mod subtree;
+mod survey;
 mod usage;
 mod values;
 mod version;

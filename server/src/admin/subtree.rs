@@ -1,7 +1,7 @@
 //! Selects one subtree from snapshots, transactions and the current tree, without building a tree.
 
 use bytes::Bytes;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io::{self, Read};
 use std::time::{Duration, Instant};
 use zk_admin_api::history::{Item, Node, Selection};
@@ -35,20 +35,25 @@ pub(crate) enum SubtreeError {
     Io(#[from] io::Error),
 }
 
-type Outcome<T = ()> = Result<T, SubtreeError>;
+pub(crate) type Outcome<T = ()> = Result<T, SubtreeError>;
 
 pub(crate) struct SubtreeReader<'a> {
     pub(crate) selection: Selection,
+    /// If set, the only nodes below the selection's path that are sent.
+    pub(crate) only: Option<HashSet<String>>,
     pub(crate) sink: &'a dyn Sink,
 }
 
 impl SubtreeReader<'_> {
-    /// Whether the selection includes `path`: as its own path, below it if `recursive`, or above it if
-    /// `context`. `/zookeeper` is never selected: it has the secret of the sessions' passwords.
-    fn selects(&self, path: &str) -> bool {
-        let Selection { path: root, recursive, context, .. } = &self.selection;
+    /// Whether the selection includes `path`: as its own path, below it if `recursive`, or
+    /// above it if `context`. `/zookeeper` is never selected: it has the secret of the
+    /// sessions' passwords.
+    pub(crate) fn selects(&self, path: &str) -> bool {
+        let Selection { path: root, recursive, children, context, .. } = &self.selection;
+        let is_below =
+            *recursive && is_same_or_below(path, root) && (!children || parent(path) == root);
         let is_wanted = path == root
-            || (*recursive && is_same_or_below(path, root))
+            || (is_below && self.only.as_ref().is_none_or(|only| only.contains(path)))
             || (*context && is_same_or_below(root, path));
         is_wanted && !is_same_or_below(path, "/zookeeper")
     }
@@ -84,72 +89,86 @@ impl SubtreeReader<'_> {
         Ok(())
     }
 
-    /// Sends the selected changes between `after` and `until`. If the log ends too early, retries for
-    /// up to `patience`, because the missing transactions may still be written.
+    /// Sends the selected changes between `after` and `until`. `patience` is as for [`Self::read_log`].
     pub(crate) fn send_log(
+        &self,
+        source: &dyn Source,
+        after: Zxid,
+        until: Moment,
+        patience: Duration,
+    ) -> Outcome {
+        let (mut last, mut items) = (None, Vec::new());
+        let next = self.read_log(source, after, until, patience, &mut |position, entry| {
+            self.select_parts(entry.header, entry.txn, &mut items);
+            if !items.is_empty() {
+                items.drain(..).for_each(|item| self.sink.send(&item));
+                self.sink.send(&Item::Reached(position));
+            }
+            last = Some(position);
+        });
+        // Also after an error, so that another source can continue from there.
+        if let Some(last) = last {
+            self.sink.send(&Item::Reached(last));
+        }
+        if let Some(next) = next? {
+            self.sink.send(&Item::Next(next));
+        }
+        Ok(())
+    }
+
+    /// Visits all transactions between `after` and `until`, and returns the position of the next one. If
+    /// the log ends too early, retries for up to `patience`, because the missing ones may still be written.
+    pub(crate) fn read_log(
         &self,
         source: &dyn Source,
         mut after: Zxid,
         until: Moment,
         patience: Duration,
-    ) -> Outcome {
+        visit: &mut dyn FnMut(Position, TxnEntry<'_>),
+    ) -> Outcome<Option<Position>> {
         let mut stalled = None;
         loop {
-            let mut last = None;
-            let sent = self.send_transactions(source, after, until, &mut last);
-            if let Some(last) = last {
-                self.sink.send(&Item::Reached(last));
-                after = last.zxid;
-            }
-            let patience = match &sent {
+            let read = self.read_transactions(source, &mut after, until, visit);
+            let patience = match &read {
+                Ok(_) => return read,
                 Err(SubtreeError::History(HistoryError::Gap { .. })) => patience,
                 // A record that is being written can look damaged.
                 Err(SubtreeError::History(error)) if error.is_loss() => patience.min(POLL_INTERVAL),
-                _ => Duration::ZERO,
+                Err(_) => Duration::ZERO,
             };
             // A real gap ends with a snapshot.
             if stalled.get_or_insert_with(Instant::now).elapsed() >= patience
                 || source.snapshots()?.iter().any(|snapshot| snapshot.zxid > after)
             {
-                return sent;
+                return read;
             }
             self.sink.report("waiting for the log", 0.0)?;
             std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Sends the selected changes between `after` and `until`. `last` is the last transaction that was
-    /// read, also after an error, so that the caller can continue from there.
-    fn send_transactions(
+    /// One attempt of [`Self::read_log`]. Advances `after`, so that the next attempt can continue there.
+    fn read_transactions(
         &self,
         source: &dyn Source,
-        after: Zxid,
+        after: &mut Zxid,
         until: Moment,
-        last: &mut Option<Position>,
-    ) -> Outcome {
+        visit: &mut dyn FnMut(Position, TxnEntry<'_>),
+    ) -> Outcome<Option<Position>> {
         let mut start_ms = None;
         let end_ms = now().0 as f64;
-        let mut items = Vec::new();
-        for transaction in source.transactions(after)? {
+        for transaction in source.transactions(*after)? {
             let transaction = transaction?;
             let (position, time_ms) = (transaction.position(), transaction.time.0 as f64);
             if !until.includes(position) {
-                self.sink.send(&Item::Next(position));
-                break;
+                return Ok(Some(position));
             }
             let start_ms = *start_ms.get_or_insert(time_ms);
             self.sink.report("reading transactions", (time_ms - start_ms) / (end_ms - start_ms))?;
-            let TxnEntry { header, txn, .. } = transaction.decode()?;
-            self.select_parts(header, txn, &mut items);
-            if !items.is_empty() {
-                for item in items.drain(..) {
-                    self.sink.send(&item);
-                }
-                self.sink.send(&Item::Reached(position));
-            }
-            *last = Some(position);
+            visit(position, transaction.decode()?);
+            *after = position.zxid;
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Appends the items for those parts of a transaction that concern the selected nodes.

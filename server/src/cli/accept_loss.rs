@@ -13,7 +13,7 @@ pub(super) struct AcceptLoss {
     data_dirs: DataDirs,
     /// The last transaction to keep, as a hexadecimal zxid, or 0x0 for an empty disk. The server's message
     /// names it.
-    #[arg(long, value_name = "ZXID", value_parser = zk_tools::arguments::zxid)]
+    #[arg(long, value_name = "ZXID", value_parser = zk_commands::arguments::zxid)]
     after: Zxid,
 }
 

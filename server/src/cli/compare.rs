@@ -8,8 +8,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::PathBuf;
+use zk_commands::arguments::{Output, Printing};
 use zk_storage::open_snapshot;
-use zk_tools::arguments::{Output, Printing};
 use zk_tree::{Database, NodeRef, Tree};
 
 #[derive(Args)]

@@ -9,11 +9,11 @@ use serde_json::json;
 use std::cmp::Ordering;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use zk_commands::arguments::{Output, Printing};
 use zk_protocol::ids::Zxid;
 use zk_protocol::jute::Record;
 use zk_protocol::txn::TxnEntry;
 use zk_storage::{LogReader, StorageError};
-use zk_tools::arguments::{Output, Printing};
 
 #[derive(Args)]
 pub(super) struct CompareLogs {

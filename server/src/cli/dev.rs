@@ -19,11 +19,11 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use zk_auth::password_hash::PasswordHash;
 use zk_client::http::Method;
+use zk_commands::state_dir::{open_private, state_dir};
+use zk_commands::target::{DevEnsemble, DevMember};
+use zk_commands::text::shell_quoted;
 use zk_os::random_nonce;
 use zk_protocol::server_list::HostPort;
-use zk_tools::state_dir::{open_private, state_dir};
-use zk_tools::target::{DevEnsemble, DevMember};
-use zk_tools::text::shell_quoted;
 
 const HOST: &str = DevEnsemble::HOST;
 const MEMBERS: u16 = 3;
@@ -422,6 +422,8 @@ fn introduction(
 3. Stop the leader, and see another member take over:
      kill {leader_pid}
      {program} top{options}
+4. See the members, the nodes and their history in a browser:
+     {program} ui{options}
 
 Press Ctrl+C to stop all members."
     )

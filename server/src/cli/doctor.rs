@@ -1,4 +1,4 @@
-//! The part of `doctor` that reads a zoo.cfg or a data directory. The checks are in `zk_tools::doctor`.
+//! The part of `doctor` that reads a zoo.cfg or a data directory. The checks are in `zk_commands::doctor`.
 
 use super::run::read_installation;
 use super::{key_value, open_files};
@@ -12,10 +12,10 @@ use rustix::io::Errno;
 use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
+use zk_commands::doctor::{ConfigFacts, DataDirectory, DirectoryFacts, Disk};
+use zk_commands::process::{Exit, Failure};
 use zk_config::{IdNeed, ServerConfig, inherited_settings};
 use zk_storage::{RecoverOptions, StorageError, VERSION_DIR, list_snapshots, verify_snapshot};
-use zk_tools::doctor::{ConfigFacts, DataDirectory, DirectoryFacts, Disk};
-use zk_tools::process::{Exit, Failure};
 use zk_tree::Database;
 
 #[derive(Args)]

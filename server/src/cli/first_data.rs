@@ -218,7 +218,7 @@ impl RestoreOptions {
             ..Location::default()
         };
         // Parsed only here, so that an invalid moment never stops a member that has data.
-        let moment = zk_tools::arguments::moment(&request.at).map_err(FirstDataError::Moment)?;
+        let moment = zk_commands::arguments::moment(&request.at).map_err(FirstDataError::Moment)?;
         Ok(Some(Source { location, moment, request }))
     }
 

@@ -6,8 +6,8 @@ use std::io::Read as _;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{env, fs};
+use zk_commands::target::{FindMember, LocalMember};
 use zk_config::{IdNeed, read_config};
-use zk_tools::target::{FindMember, LocalMember};
 
 const PACKAGE_CONFIG: &str = "/etc/zabra/zoo.cfg";
 

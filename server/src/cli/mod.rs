@@ -35,13 +35,14 @@ use std::fmt::Display;
 use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
+use zk_commands::command_line;
+use zk_commands::process::{Exit, Failure, block_on};
+use zk_commands::target::AddressOptions;
 use zk_config::{PeerTlsConfig, ServerConfig};
 use zk_metrics::log_writer;
 use zk_protocol::server_list::HostPort;
 use zk_tls::{PeerTls, TlsError};
-use zk_tools::process::{Exit, Failure, block_on};
-use zk_tools::target::AddressOptions;
-use zk_tools::{Tool, command_line};
+use zk_tools::Tool;
 
 /// Zabra, a server that is compatible with Apache ZooKeeper 3.9.
 #[derive(Parser)]
@@ -189,6 +190,6 @@ fn key_value(text: &str) -> Result<(String, String), String> {
 mod tests {
     #[test]
     fn every_command_has_examples_that_parse() {
-        zk_tools::command_line::assert_examples_parse::<super::Cli>("zabra ");
+        zk_commands::command_line::assert_examples_parse::<super::Cli>("zabra ");
     }
 }

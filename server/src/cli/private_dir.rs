@@ -4,7 +4,7 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
-use zk_tools::state_dir::open_private;
+use zk_commands::state_dir::open_private;
 
 /// Why a directory can't be used.
 pub(super) enum LockError {

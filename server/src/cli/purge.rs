@@ -6,9 +6,9 @@ use super::{Exit, fail};
 use clap::Args;
 use serde_json::json;
 use std::process::ExitCode;
+use zk_commands::arguments::{Output, Printing};
 use zk_storage::retention::read_archived_zxid;
 use zk_storage::{StorageError, VERSION_DIR, check_log_dir, delete_quarantined, purge};
-use zk_tools::arguments::{Output, Printing};
 
 #[derive(Args)]
 pub(super) struct Purge {

@@ -8,9 +8,9 @@ use serde_json::json;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use zk_commands::arguments::{Output, Printing};
 use zk_protocol::moment::format_time;
 use zk_storage::{StorageError, list_snapshots, open_snapshot, verify_snapshot};
-use zk_tools::arguments::{Output, Printing};
 use zk_tree::NodeRef;
 
 #[derive(Subcommand)]

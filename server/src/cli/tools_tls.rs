@@ -5,8 +5,8 @@ use std::error::Error;
 use std::io;
 use std::path::Path;
 use tokio::net::TcpStream;
+use zk_commands::target::{ClientTls, Connection};
 use zk_tls::TlsClient;
-use zk_tools::target::{ClientTls, Connection};
 
 pub(super) struct ToolsTls(TlsClient);
 

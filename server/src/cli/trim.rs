@@ -7,11 +7,11 @@ use clap::Args;
 use serde_json::json;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use zk_commands::arguments::{Output, Printing};
 use zk_protocol::ids::Zxid;
 use zk_storage::{
     StorageError, copy_log_start, lock_directory_of, read_log_file, truncate_log_file,
 };
-use zk_tools::arguments::{Output, Printing};
 
 #[derive(Args)]
 pub(super) struct Trim {
@@ -19,7 +19,7 @@ pub(super) struct Trim {
     file: PathBuf,
     /// The last transaction to keep, as a hexadecimal zxid. Default: the last one before the first
     /// damaged record.
-    #[arg(long, value_name = "ZXID", value_parser = zk_tools::arguments::zxid)]
+    #[arg(long, value_name = "ZXID", value_parser = zk_commands::arguments::zxid)]
     to: Option<Zxid>,
     /// The file for the trimmed log. Default: the name of the log file with .trimmed appended.
     #[arg(long, value_name = "FILE", conflicts_with = "in_place")]

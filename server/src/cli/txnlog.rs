@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use zk_commands::arguments::{Output, Printing};
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::Zxid;
 use zk_protocol::jute::Record;
@@ -18,7 +19,6 @@ use zk_storage::{
     LogReader, StorageError, gaps_marked_from, list_gaps, list_logs, list_snapshots, read_log,
     read_log_file,
 };
-use zk_tools::arguments::{Output, Printing};
 
 #[derive(Subcommand)]
 pub(super) enum TxnLog {
@@ -37,7 +37,7 @@ pub(super) struct Dump {
     /// A log file, or a directory with log files.
     path: PathBuf,
     /// The first transaction to print, as a hexadecimal zxid. Default: the first one in the log.
-    #[arg(long, value_name = "ZXID", value_parser = zk_tools::arguments::zxid)]
+    #[arg(long, value_name = "ZXID", value_parser = zk_commands::arguments::zxid)]
     from: Option<Zxid>,
     #[command(flatten)]
     printing: Printing,

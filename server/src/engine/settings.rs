@@ -44,8 +44,11 @@ pub(super) fn frontend_config(config: &ServerConfig) -> FrontendConfig {
 
 /// What this member announces to the others.
 pub(super) fn dialect(config: &ServerConfig) -> Dialect {
+    // Otherwise Apache's servers may take part, now or after a return to them.
+    let has_left_apache = keyed_passwords_delay_ms(config).is_some();
     Dialect::OWN
-        .with(Capability::KeyedPasswords, keyed_passwords_delay_ms(config).is_some())
+        .with(Capability::KeyedPasswords, has_left_apache)
+        .with(Capability::DigestLogins, has_left_apache)
         // An observer master would pass the leader's answer to observers that may lack this.
         .with(Capability::EarlyResumes, config.quorum.observer_master_port == 0)
 }

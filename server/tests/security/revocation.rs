@@ -145,3 +145,15 @@ fn the_acl_auth_omits_only_the_digest_of_a_users_password_on_every_member() {
     let log = member.log();
     assert!(log.contains("digest:alice") && !log.contains("user-digest"), "{log}");
 }
+
+#[test]
+fn the_acl_auth_keeps_the_digest_while_the_way_back_to_apaches_server_is_open() {
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zabra"));
+    let config = "sasl.user.alice=secret\nkeyedPasswordsDelayMs=-1";
+    let ensemble = Ensemble::start(&programs, "SS", config).unwrap();
+    let mut client = Client::connect(ensemble.members[0].client, &Connect::default()).unwrap();
+    assert_eq!(client.auth("digest", "alice:secret"), code::OK);
+    assert_eq!(client.create_with_acl("/a", &[(ALL, "auth", "")]), code::OK);
+    let digest = format!("digest:{}", PasswordHash::Sha1.id_of("alice:secret"));
+    assert_eq!(client.acl("/a").unwrap(), ["sasl:alice", &digest]);
+}

@@ -16,9 +16,9 @@ use tempfile::TempDir;
 const PORTS: u16 = 12;
 
 /// A user with a home directory and ports of their own.
-struct Developer {
+pub(super) struct Developer {
     home: TempDir,
-    port: u16,
+    pub(super) port: u16,
 }
 
 fn first_of_free_ports() -> u16 {
@@ -30,7 +30,7 @@ fn first_of_free_ports() -> u16 {
     }
 }
 
-fn start_dev(command: Command) -> Terminal {
+pub(super) fn start_dev(command: Command) -> Terminal {
     let mut terminal = Terminal::start(command, 500, 50);
     terminal.wait_for("Press Ctrl+C");
     terminal
@@ -50,7 +50,7 @@ fn suggestions(dev: &Terminal) -> Vec<String> {
 }
 
 impl Developer {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Developer { home: harness::scratch().unwrap(), port: first_of_free_ports() }
     }
 
@@ -60,26 +60,26 @@ impl Developer {
         command
     }
 
-    fn zk(&self, line: &str) -> Command {
+    pub(super) fn zk(&self, line: &str) -> Command {
         let mut command = self.command(PROGRAM);
         command.args(line.split_whitespace());
         command
     }
 
-    fn dev(&self) -> Command {
+    pub(super) fn dev(&self) -> Command {
         self.zk(&format!("dev --port {}", self.port))
     }
 
     /// Runs a line of `sh`. Returns standard output, followed by standard error.
     #[track_caller]
-    fn sh(&self, line: &str) -> String {
+    pub(super) fn sh(&self, line: &str) -> String {
         let (code, output, errors) = run(self.command("sh").args(["-c", line]));
         assert_eq!(code, 0, "{line}: {output}{errors}");
         output + &errors
     }
 
     #[track_caller]
-    fn succeed(&self, line: &str) -> String {
+    pub(super) fn succeed(&self, line: &str) -> String {
         let (tool, rest) = line.split_once(' ').unwrap();
         // Machines that run tests stall.
         self.sh(&format!("'{PROGRAM}' {tool} --timeout=60 {rest}"))

@@ -412,3 +412,15 @@ fn history_names_the_pod_that_had_the_address_then() {
     assert_has(&history(&pods), "anonymous@127.0.0.9 (pod jobs/cleanup)  create");
     assert_has(&cluster.read("calls"), "status.podIP=127.0.0.9 ");
 }
+
+#[test]
+fn consumed_items_need_consent_although_the_ensemble_has_removed_their_empty_container() {
+    let config = format!("{}\nznode.container.checkIntervalMs=50", crate::tools::SUPERUSER_CONFIG);
+    let ensemble = crate::tools::start("S", &config);
+    script(&ensemble, "create -c /q; create -s /q/job- 1");
+    let restore = format!("restore --yes /q --at {}", last_change(&ensemble));
+    delete(&mut application(&ensemble, "consumer"), "/q/job-0000000000");
+    let is_gone = || script(&ensemble, "ls /") == "[zookeeper]\n";
+    harness::wait_until("the container's end", harness::PATIENCE, is_gone).unwrap();
+    assert_has(&exit_with(1, &mut command(&ensemble, &restore)), "discard /q/job-0000000000");
+}

@@ -2,6 +2,7 @@
 
 mod actions;
 mod adopt;
+mod console;
 mod dev;
 mod diagnosis;
 mod doctor;
@@ -13,6 +14,7 @@ mod later_writes;
 pub(crate) mod limits;
 mod manuals;
 mod on_call;
+mod recent;
 mod shell;
 mod terminal;
 mod top;

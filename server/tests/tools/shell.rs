@@ -516,7 +516,7 @@ fn deleteall_asks_a_person_and_prints_the_restore_of_the_moment_after_the_answer
     terminal.wait_for("3 nodes (1 ephemeral");
     let written = run(&mut shell(&ensemble, "set /team/a/b late -o json")).1;
     let written: Value = serde_json::from_str(&written).unwrap();
-    let written = zk_tools::arguments::zxid(written["stat"]["mzxid"].as_str().unwrap()).unwrap();
+    let written = zk_commands::arguments::zxid(written["stat"]["mzxid"].as_str().unwrap()).unwrap();
     terminal.send("y\r");
     let screen = terminal.wait_for("Deleted 3 nodes.");
     // The last transaction closed the writer's session.

@@ -59,7 +59,7 @@ pub(super) fn last_change(ensemble: &Ensemble) -> String {
 }
 
 fn preceding(zxid: &str) -> String {
-    format!("{:#x}", zk_tools::arguments::zxid(zxid).unwrap().0 - 1)
+    format!("{:#x}", zk_commands::arguments::zxid(zxid).unwrap().0 - 1)
 }
 
 /// The first restore that follows `advice` in a tool's output, as a person would paste it.

@@ -1,11 +1,5 @@
 //! The program `kubectl-zk`, which kubectl runs for `kubectl zk`.
 
-use crate::actions::Action;
-use crate::cluster::Inspection;
-use crate::command_line::{candidates, definition, parse};
-use crate::doctor::NoDataDirectory;
-use crate::process::{Failure, print};
-use crate::target::ClusterOptions;
 use crate::tool::Tool;
 use clap::{CommandFactory, Parser};
 use std::env;
@@ -13,6 +7,12 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 use zk_admin_api::member::VERSION;
+use zk_commands::actions::Action;
+use zk_commands::cluster::Inspection;
+use zk_commands::command_line::{candidates, definition, parse};
+use zk_commands::doctor::PluginOptions;
+use zk_commands::process::{Failure, print};
+use zk_commands::target::ClusterOptions;
 
 /// kubectl completes `kubectl zk` with the program of this name: a link to the plugin.
 const COMPLETION_NAME: &str = "kubectl_complete-zk";
@@ -29,7 +29,7 @@ enum Plugin {
     #[command(flatten)]
     Inspection(Inspection),
     #[command(flatten)]
-    Tool(Tool<ClusterOptions, NoDataDirectory>),
+    Tool(Tool<ClusterOptions, PluginOptions>),
     #[command(flatten)]
     Action(Action),
 }
@@ -65,6 +65,6 @@ fn complete() -> Result<(), Failure> {
 mod tests {
     #[test]
     fn every_command_has_examples_that_parse() {
-        crate::command_line::assert_examples_parse::<super::Plugin>("kubectl zk ");
+        zk_commands::command_line::assert_examples_parse::<super::Plugin>("kubectl zk ");
     }
 }

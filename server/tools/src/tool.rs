@@ -1,21 +1,26 @@
 //! The list of the tools.
 
-use crate::doctor::{DataDirectory, Doctor};
-use crate::manuals;
-use crate::process::Failure;
-use crate::session_key::ChangeSessionKey;
-use crate::shell::Shell;
-use crate::target::Location;
-use crate::top::Top;
-use crate::undo::{GetCommand, HistoryCommand, RestoreCommand};
 use clap::{Command, Subcommand};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use zk_commands::doctor::{DataDirectory, Doctor};
+use zk_commands::manuals;
+use zk_commands::process::Failure;
+use zk_commands::session_key::ChangeSessionKey;
+use zk_commands::shell::Shell;
+use zk_commands::target::Location;
+use zk_commands::top::Top;
+use zk_commands::undo::{GetCommand, HistoryCommand, RestoreCommand};
+use zk_console::Ui;
 
 /// The commands of both programs. `L` has the options that select the ensemble, and `D` those that
 /// select a data directory for `doctor`.
 #[derive(Subcommand)]
 pub enum Tool<L: Location, D: DataDirectory> {
+    /// Show ensembles, their nodes, history and clients in a browser. Only reads.
+    ///
+    /// Serves the pages on this machine, with your own rights, until you press Ctrl+C.
+    Ui(Box<Ui<L>>),
     /// Examine an ensemble or its files, and say what is wrong and what to do.
     ///
     /// Exits with 0 if it finds nothing, 1 for errors, and 3 for warnings only.
@@ -59,6 +64,7 @@ impl<L: Location, D: DataDirectory> Tool<L, D> {
     /// The caller prints the failure.
     pub fn execute(self, program: fn() -> Command) -> Result<ExitCode, Failure> {
         match self {
+            Tool::Ui(ui) => ui.execute()?,
             Tool::Doctor(doctor) => return doctor.execute(),
             Tool::Shell(shell) => shell.execute()?,
             Tool::Top(top) => return top.execute(),

@@ -7,6 +7,7 @@
 
 pub mod cgroup;
 mod client;
+mod console;
 pub mod digest_md5;
 mod ensemble;
 mod four_letter_words;
@@ -31,6 +32,7 @@ pub use client::{
     Client, Connect, REQUEST_HEADER_BYTES, Reply, Session, connect_tcp, disconnect, frame,
     is_closed, read_frame, request,
 };
+pub use console::Console;
 pub use ensemble::Ensemble;
 pub use four_letter_words::{four_letter_word, mode};
 pub use kdc::Kdc;

@@ -23,8 +23,8 @@ pub(crate) use platform::Platform;
 use crate::cargo;
 use crate::names::{VERSION, operator_image, server_image};
 
-/// The maximum size of the server's program, which also contains the tools, Kerberos and the clients of object storage.
-const SERVER_BYTES_MAX: u64 = 31_000_000;
+/// The maximum size of the server's program, which also contains the tools, the console, Kerberos and the clients of object storage.
+const SERVER_BYTES_MAX: u64 = 34_000_000;
 
 /// The server starts as root, because Compose files for the official image mount directories that belong to root.
 /// It changes their owner and continues as the image's user.

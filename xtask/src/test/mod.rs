@@ -65,6 +65,8 @@ enum Stage {
     Download,
     /// Check the lints
     Clippy,
+    /// Check the lints and the types of the console's script and style sheet
+    Web,
     /// Check that no documented name of the last release has vanished without a word in the changelog
     Surface,
     /// The tests of `cargo test`, with the simulated consensus and real ensembles
@@ -103,6 +105,8 @@ enum Stage {
     Suites,
     /// Curator's recipes, the C client, ClickHouse and the examples, while leaders are killed
     Applications,
+    /// The console in Chromium, and beside Apache's server
+    Console,
     /// Compare the CPU instructions of each step of a request with the recorded ones
     Instructions,
     /// The figures that the benchmark's clients compute
@@ -154,6 +158,7 @@ const PHASES: [&[Lane]; 3] = {
                     Dialect,
                     Upgrade,
                     Applications,
+                    Console,
                     CargoTest,
                 ],
             ),
@@ -163,6 +168,7 @@ const PHASES: [&[Lane]; 3] = {
                 &[
                     Surface,
                     Clippy,
+                    Web,
                     Helm,
                     Merge,
                     Conformance,
@@ -186,7 +192,7 @@ impl Stage {
         match self {
             Fmt | Build | Clippy | Surface | Unit => Form::Fast,
             Download | Simulation | Disks | Interop | Histories | Conformance | Merge | Helm
-            | Up | E2e => Form::Short,
+            | Up | E2e | Web => Form::Short,
             _ => Form::Full,
         }
     }
@@ -197,9 +203,8 @@ impl Stage {
         match self {
             E2e => &[Build, Up],
             Unit | Simulation | Disks | Interop | Histories | Conformance | Merge | Up
-            | Sessions | Backup | Dialect | Applications | Surface | Upgrade | OperatorUpgrade => {
-                &[Build]
-            }
+            | Sessions | Backup | Dialect | Applications | Console | Surface | Upgrade
+            | OperatorUpgrade => &[Build],
             _ => &[],
         }
     }

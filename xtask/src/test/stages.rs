@@ -36,6 +36,7 @@ const E2E: &str = "package(e2e)";
 /// Its cases run Cargo, which must not inherit the variables that nextest sets.
 const APPLICATIONS: &str = "package(applications)";
 const LOGINS: &str = "test(/^example_logins::/)";
+const CONSOLE: &str = "test(/^tools::console::full::/)";
 /// The first reads files that the repository does not have, and the second is a benchmark.
 const BY_HAND: &str = "test(=java_tree::other_recordings_match_java_byte_for_byte) | test(=reconcile::fleet::benchmark)";
 
@@ -93,6 +94,7 @@ impl Session<'_> {
                 let mut clippy = self.cargo(&["clippy", "--workspace", "--all-targets"]);
                 cargo::build(clippy.args(["--locked", "--", "-D", "warnings"]), log, step)
             }
+            Stage::Web => self.check_web(log),
             Stage::Surface => surface::check(&project.root, &self.built("")),
             Stage::Unit => run(self.tests("all()")?),
             Stage::CargoTest => {
@@ -135,6 +137,10 @@ impl Session<'_> {
             Stage::Applications => {
                 self.applications(log)?;
                 run(self.example_logins(log)?)
+            }
+            Stage::Console => {
+                self.ensure_installed(&[debian("chromedriver", "chromium-driver")])?;
+                run(self.java_tests(CONSOLE)?)
             }
             Stage::Instructions => self.run_xtask(&["instructions", "--check"], log),
             Stage::Fuzz if self.form == Form::Long => {
@@ -246,6 +252,22 @@ impl Session<'_> {
         java::classpath(self.project, self.progress).map(drop)
     }
 
+    /// Only these checks need Node. The console's files are part of the programs as they are.
+    fn check_web(&self, log: &Path) -> Result<()> {
+        const CHECKS: [&str; 2] = [
+            "--package=@biomejs/biome@2.6.13 biome lint --error-on-warnings .",
+            "--package=typescript@7.1.2 tsc --noEmit --allowJs --checkJs --strict --target esnext console.js",
+        ];
+        self.ensure_installed(&[debian("npx", "npm")])?;
+        CHECKS.into_iter().try_for_each(|check| {
+            let mut npx = Command::new("npx");
+            npx.arg("--yes")
+                .args(check.split(' '))
+                .current_dir(self.project.root.join("server/console/assets"));
+            command::run_logged(&mut npx, log)
+        })
+    }
+
     fn helm(&self, log: &Path) -> Result<()> {
         self.ensure_installed(&[
             debian("promtool", "prometheus"),
@@ -292,6 +314,7 @@ impl Session<'_> {
             E2E,
             APPLICATIONS,
             LOGINS,
+            CONSOLE,
             BY_HAND,
         ];
         let mut tests = self.java_tests(&format!("not ({})", others.join(" | ")))?;

@@ -7,10 +7,10 @@ use clap::Args;
 use serde_json::json;
 use std::io::Write;
 use std::path::PathBuf;
+use zk_commands::arguments::{Output, Printing};
+use zk_commands::text::printable;
 use zk_os::Progress;
 use zk_storage::timeline::Source;
-use zk_tools::arguments::{Output, Printing};
-use zk_tools::text::printable;
 
 #[derive(Args)]
 pub(in crate::cli) struct Import {

@@ -9,11 +9,11 @@ use serde_json::json;
 use std::io::Write;
 use std::time::Instant;
 use zk_archive::{Archive, Scope};
+use zk_commands::arguments::{Output, Printing};
+use zk_commands::text::{count, format_bytes, printable};
 use zk_os::Progress;
 use zk_protocol::moment::{Moment, Range};
 use zk_storage::timeline::Source;
-use zk_tools::arguments::{Output, Printing};
-use zk_tools::text::{count, format_bytes, printable};
 
 #[derive(Args)]
 pub(in crate::cli) struct Verify {

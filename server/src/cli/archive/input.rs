@@ -8,11 +8,11 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use zk_archive::{Archive, ArchiveError, Location, Scope, Survey};
+use zk_commands::text::printable;
 use zk_config::{IdNeed, read_config};
 use zk_protocol::moment::Moment;
 use zk_storage::timeline::{DataDir, LoneSnapshot, Source};
 use zk_storage::{list_logs, list_snapshots};
-use zk_tools::text::printable;
 
 #[derive(Args)]
 pub(super) struct Access {

@@ -7,10 +7,10 @@ use clap::Args;
 use serde_json::json;
 use std::io::Write;
 use zk_archive::{Archive, BackupRecord, BranchSummary, Origin, Scope};
+use zk_commands::arguments::{Output, Printing};
+use zk_commands::text::{format_bytes, format_duration, printable};
 use zk_protocol::moment::{Range, format_time};
 use zk_storage::timeline::{Snapshot, Source};
-use zk_tools::arguments::{Output, Printing};
-use zk_tools::text::{format_bytes, format_duration, printable};
 
 #[derive(Args)]
 pub(in crate::cli) struct List {

@@ -10,18 +10,18 @@ use std::cmp::Reverse;
 use std::io::Write;
 use std::path::PathBuf;
 use zk_archive::Scope;
+use zk_commands::arguments::{Output, Printing};
+use zk_commands::text::{count, printable};
 use zk_config::ServerConfig;
 use zk_protocol::moment::Moment;
 use zk_storage::Directories;
 use zk_storage::timeline::{self, RestoreSettings, Restored, Source};
-use zk_tools::arguments::{Output, Printing};
-use zk_tools::text::{count, printable};
 
 #[derive(Args)]
 pub(in crate::cli) struct Restore {
     /// A time (2026-12-17T10:00:00Z), an age ("10 minutes ago"), the zxid of the last transaction
     /// to keep (0x100000a2f), or `latest`.
-    #[arg(long, value_name = "MOMENT", value_parser = zk_tools::arguments::moment)]
+    #[arg(long, value_name = "MOMENT", value_parser = zk_commands::arguments::moment)]
     at: Moment,
     /// The new dataDir. Its version-2 must be missing or empty.
     #[arg(long, value_name = "DIR")]

@@ -10,11 +10,11 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{self, Path, PathBuf};
 use zk_auth::password_hash::PasswordHash;
+use zk_commands::discovery::Discovered;
+use zk_commands::state_dir::open_private;
+use zk_commands::target::ObserverRecord;
 use zk_protocol::properties;
 use zk_protocol::server_list::Ensemble;
-use zk_tools::discovery::Discovered;
-use zk_tools::state_dir::open_private;
-use zk_tools::target::ObserverRecord;
 
 const LOCK_FILE: &str = "observe.lock";
 const CONFIG_FILE: &str = "zoo.cfg";

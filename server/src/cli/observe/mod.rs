@@ -28,12 +28,12 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use zk_admin_api::member::MemberReport;
 use zk_client::http::Method;
+use zk_commands::discovery::{Discovered, discover};
+use zk_commands::process::Failure;
+use zk_commands::target::{ClientOptions, ConnectString, ObserverRecord};
+use zk_commands::text::{count, format_bytes, shell_quoted};
 use zk_config::ConfigError;
 use zk_protocol::server_list::{HostPort, ServerListError};
-use zk_tools::discovery::{Discovered, discover};
-use zk_tools::process::Failure;
-use zk_tools::target::{ClientOptions, ConnectString, ObserverRecord};
-use zk_tools::text::{count, format_bytes, shell_quoted};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// An ensemble with a leader answers within milliseconds.
@@ -207,6 +207,8 @@ See whether its tree agrees with the leader's:
   {program} doctor {observer}
 See what has changed, and how to undo it:
   {program} history {observer}{login} /PATH
+See the members, the nodes and their history in a browser:
+  {program} ui {observer}{login}
 
 Press Ctrl+C to stop. The ensemble needs no cleanup."
         )

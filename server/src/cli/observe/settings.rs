@@ -2,11 +2,11 @@
 
 use super::{ObserveError, Outcome};
 use std::collections::BTreeMap;
+use zk_commands::discovery::Discovered;
 use zk_config::without_prefix;
 use zk_protocol::ids::ServerId;
 use zk_protocol::properties;
 use zk_protocol::server_list::{Ensemble, HostScope};
-use zk_tools::discovery::Discovered;
 
 /// How the keys begin that the observer takes from a member's zoo.cfg. The others are about that member's
 /// disks and clients.

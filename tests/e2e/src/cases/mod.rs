@@ -5,6 +5,7 @@ mod backup;
 mod cert_manager;
 mod clients;
 mod closed_network;
+mod console;
 mod data;
 mod deletion;
 mod encryption;
@@ -100,6 +101,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
     (
         "prometheus_scrapes_what_the_chart_selects_and_has_data_for_every_dashboard_and_alert",
         InLane(First, monitoring::run),
+    ),
+    (
+        "the_console_shows_the_fleet_the_members_the_tree_and_its_history",
+        InLane(First, console::run),
     ),
     ("a_new_password_takes_effect_without_a_restart", InLane(First, users::change_password)),
     ("garbage_on_every_port_does_not_disturb_the_ensemble", InLane(First, garbage::run)),
