@@ -43,7 +43,7 @@ impl Content {
 #[derive(Clone)]
 pub struct Change {
     /// `None` if the change is in a gap.
-    pub(super) session: Option<SessionId>,
+    pub session: Option<SessionId>,
     /// Its transaction, or the last one before its gap.
     pub at: Position,
     /// Such as `setData`.

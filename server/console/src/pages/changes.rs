@@ -9,6 +9,7 @@ use zk_commands::text::printable;
 use zk_commands::undo::{Change, Client, data, describe};
 use zk_protocol::client::describe::{acl_texts, cut};
 use zk_protocol::ids::Zxid;
+use zk_protocol::moment::format_time;
 
 /// Once the newer changes of a page have this much content, the others only link to their differences.
 const COMPARED_BYTES_MAX: usize = 4 << 20;
@@ -46,7 +47,7 @@ pub(super) fn axis(changes: &Changes) -> Html {
                 }
             }
         }
-        div.ends.muted { (time(first)) (time(last)) }
+        div.ends.muted { span { (format_time(first)) } span { "the changes listed below" } span { (format_time(last)) } }
     } }
 }
 
@@ -71,7 +72,7 @@ pub(super) fn list(address: &Address, changes: &Changes) -> Html {
                 p { a href=(Address { until: Some(at.zxid.to_string()), ..alone.clone() }) { "Show the difference" } }
             }
             p.links {
-                span.muted { (change.operation) " " code { (at.zxid) } }
+                span.muted { (change.operation) " " code { (at.zxid) } @if let Some(session) = change.session { ", session " code { (session) } } }
                 a href=(address.tree_at(path, earlier)) { "The tree before" }
                 @if client.is_some() { a href=(address.tree_at(path, at.zxid)) { "The tree after" } }
                 a href=(alone) { "All changes of this node" }

@@ -79,6 +79,7 @@ pub(super) async fn load(context: &Context<'_>) -> Outcome {
             (table.group("User", &view.users, |user| html! { (printable(user)) }))
             (table.group("Path, with all below it", &view.paths, |path| html! {
                 a href=(address.about(Page::Tree, path)) { (printable(path)) }
+                @if path == "/" { span.muted { " (the root alone)" } }
             }))
             (table.group("Operation", &view.operations, |operation| html! { (printable(operation)) }))
         } }

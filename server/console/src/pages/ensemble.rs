@@ -117,13 +117,14 @@ fn plots(samples: &Samples) -> Html {
                 h2 { "Requests per second" }
                 @match requests {
                     Some(plot) => (plot),
-                    None => p.empty { "The plot begins when the console first looks at the ensemble." },
+                    None => p.empty { "Measuring… The plot begins when the console first looks at the ensemble." },
                 }
             }
             figure.card {
                 h2 { "Latency in ms" span.legend { span.first { "reads" } span.second { "writes" } } }
                 @match latency {
                     Some(plot) => (plot),
+                    None if samples.all.len() < 2 => p.empty { "Measuring…" },
                     None => p.empty { "No latency was measured yet. That needs requests, and Zabra's server." },
                 }
             }

@@ -7,6 +7,7 @@ use crate::ensembles::Ensembles;
 use crate::vitals::AGE_MAX;
 use jiff::Timestamp;
 use maud::{Html, html};
+use zabra_api::status::UpdateState;
 use zk_commands::cluster::{Backup, Overview, summarize};
 use zk_commands::doctor::{CERTIFICATE_DAYS_MIN, Severity};
 use zk_commands::target::Fleet;
@@ -72,7 +73,8 @@ pub(super) async fn table(address: &Address, ensembles: &Ensembles) -> Outcome {
         } }
         p.muted {
             "Memory and disk are those of the fullest member. They and the certificates are read from the members, \
-             a few ensembles at a time, every " (format_duration(AGE_MAX.as_millis() as u64)) "."
+             a few ensembles at a time, every " (format_duration(AGE_MAX.as_millis() as u64)) ". An ensemble's own page \
+             also has the risks that doctor finds."
         }
     })
 }
@@ -82,7 +84,11 @@ pub(super) async fn table(address: &Address, ensembles: &Ensembles) -> Outcome {
 fn health(status: &Overview, vitals: Option<&Overview>) -> (Option<Severity>, Option<String>) {
     let worst = status.conditions.first().filter(|condition| condition.severity().is_some());
     let warning = status.status.warnings.iter().flatten().next();
-    let reason = (worst.map(|condition| condition.message.clone()))
+    let waits =
+        status.status.blocked_by.iter().flatten().map(|check| format!("; {}", check.message));
+    let is_held =
+        status.status.update.as_ref().is_some_and(|update| update.state == UpdateState::Held);
+    let reason = (worst.map(|condition| condition.message.clone() + &String::from_iter(waits)))
         .or(status.stale.as_ref().map(|why| format!("The status is stale: {why}")))
         .or(warning.map(|warning| warning.message.clone()));
     let (severity, problem) = match (status.severity, vitals.and_then(certificate_days)) {
@@ -92,6 +98,7 @@ fn health(status: &Overview, vitals: Option<&Overview>) -> (Option<Severity>, Op
         (None, _) if has_old_drill(status) => {
             (Severity::Warning, "No drill has restored the backup for days")
         }
+        (None, _) if is_held => (Severity::Warning, "An update is held back"),
         _ => return (status.severity, reason),
     };
     (Some(severity), Some(problem.to_owned()))
@@ -143,6 +150,7 @@ fn cells(status: &Overview, vitals: Option<&Overview>) -> Html {
         @match vitals.and_then(certificate_days) {
             Some(..0) => td.error { "expired" },
             Some(days) => td.warning[days < CERTIFICATE_DAYS_MIN] { (count(days as usize, "day")) " left" },
+            None if members().any(|member| member.connections.is_some()) => td.muted { "no TLS" },
             None => td { (missing) },
         }
     }

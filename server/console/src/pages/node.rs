@@ -110,7 +110,7 @@ fn value(address: &Address, stored: &[u8]) -> Html {
     html! { section.card {
         h2 {
             "Value"
-            span.muted { (format_bytes(stored.len() as u64)) @if let Some(remark) = packing.remark() { ", " (remark) } }
+            span.muted { (format_bytes(stored.len() as u64)) @if let Some(remark) = packing.remark() { " stored, " (remark) } }
             nav.switch aria-label="Format" { @for (format, _) in &texts {
                 @let link = Address { format: Some(*format), ..address.clone() };
                 a href=(link) aria-current=[(format == chosen).then_some("true")] { (format.name()) }

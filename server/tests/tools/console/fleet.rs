@@ -57,6 +57,20 @@ fn the_fleet_lists_first_who_needs_a_person_and_leads_to_each_ensemble() {
 }
 
 #[test]
+fn a_held_update_and_an_old_drill_need_attention_although_all_conditions_are_well() {
+    let cluster = fleet();
+    let console = &Console::start(&mut cluster.zk("ui", "")).unwrap();
+    let held = json!({"update": {"state": "Held", "release": "0.3.0", "message": "waits"}});
+    let drill = json!({"time": "2020-01-01T00:00:00Z", "durationSeconds": 1, "zxid": "0x1"});
+    let old = json!({"backup": {"restorableTo": "2020-01-01T00:00:00Z", "lastDrill": drill}});
+    for (status, reason) in [(held, "An update is held back"), (old, "No drill has restored")] {
+        let resource = json!({"metadata": {"name": "demo", "namespace": "shop"}, "spec": {"replicas": 1}, "status": status});
+        cluster.write("clusters", json!({"items": [resource]}));
+        assert_shows(console, "/?part=fleet", &["One needs attention", reason]);
+    }
+}
+
+#[test]
 fn a_person_who_may_list_only_one_namespace_gets_that_fleet() {
     let cluster = fleet();
     let refusal = r#"case "$*" in *--all-namespaces*) echo 'error: it is forbidden: User "b"' >&2; exit 1 ;; esac"#;
