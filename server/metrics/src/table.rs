@@ -406,7 +406,7 @@ metrics! {
 }
 
 const NO_THROTTLE: &str = "Apache's optional throttles have no effect. See `outstanding_requests`.";
-const NO_CACHE: &str = "There is no cache: replies are encoded directly from the tree.";
+const NO_CACHE: &str = "Only long lists of children are cached, and that is not counted.";
 
 /// Apache's metrics that Zabra does not have, and why.
 pub(crate) const EXCEPTIONS: &[(&str, &str)] = &[

@@ -5,6 +5,7 @@ mod adopt;
 mod console;
 mod dev;
 mod diagnosis;
+mod distance;
 mod doctor;
 mod files;
 mod habits;

@@ -23,7 +23,9 @@ use zk_protocol::paths::{CONFIG_NODE, is_same_or_below};
 use zk_protocol::quota::QUOTA_ROOT;
 
 /// Requests in flight. Through a forwarded port, round trips would otherwise take most of the time.
-pub(super) const PIPELINE_DEPTH: usize = 64;
+pub(super) const PIPELINE_DEPTH: usize = 256;
+/// The nodes that a walk may have read before it returns them.
+const READ_AHEAD_MAX: usize = 1024;
 
 #[derive(Default)]
 struct Node {
@@ -34,8 +36,8 @@ struct Node {
     stat: Stat,
     /// Empty unless the walk reads data.
     data: Vec<u8>,
-    /// `None` until the node has been read.
-    children: Option<Result<Vec<String>, RequestError>>,
+    /// The last one first. `None` until the node has been read.
+    children: Option<Result<Vec<Node>, RequestError>>,
 }
 
 impl Node {
@@ -47,25 +49,38 @@ impl Node {
         Printout::new(json!({"path": self.path}), [text]).with_stat(&self.stat, false)
     }
 
-    /// Reads the node's stat, and its data if the walk needs that. Returns the names of its
+    /// Reads the node's stat, and its data if the walk needs that. Returns its unread
     /// children, or none at the walk's deepest level.
     async fn read(
         &mut self,
         session: &Session,
         options: WalkOptions,
-    ) -> Result<Vec<String>, RequestError> {
-        let (path, watch) = (&self.path, options.watches);
-        let mut children = Vec::new();
-        if options.depth_max == Some(self.depth) {
-            self.stat = session.stat(path).await?;
-        } else {
-            (children, self.stat) =
-                session.read(OpCode::GET_CHILDREN2, path, watch, read_children).await?;
+    ) -> Result<Vec<Node>, RequestError> {
+        let path = &self.path;
+        let list = async {
+            match options.depth_max == Some(self.depth) {
+                true => Ok((Vec::new(), session.stat(path).await?)),
+                false => {
+                    session.read(OpCode::GET_CHILDREN2, path, options.watches, read_children).await
+                }
+            }
+        };
+        let data =
+            async { if options.reads_data { Ok(session.data(path).await?.0) } else { Ok(None) } };
+        let (list, data) = tokio::join!(list, data);
+        let ((mut names, stat), data): (_, Option<Vec<u8>>) = (list?, data?);
+        (self.stat, self.data) = (stat, data.unwrap_or_default());
+
+        if options.skips_system_nodes && session.absolute(path) == "/" {
+            names.retain(|name| name != "zookeeper");
         }
-        if options.reads_data {
-            self.data = session.data(path).await?.0.unwrap_or_default();
-        }
-        Ok(children)
+        let children = names.iter().rev().enumerate().map(|(index, name)| Node {
+            path: format!("{}/{name}", path.trim_end_matches('/')),
+            depth: self.depth + 1,
+            is_last_sibling: index == 0,
+            ..Node::default()
+        });
+        Ok(children.collect())
     }
 }
 
@@ -98,35 +113,37 @@ impl<'a> Walk<'a> {
                 continue;
             };
             let node = self.stack.pop()?;
-            let mut children = match children {
+            match children {
                 Err(error) if error.code == ErrorCode::NO_NODE && node.depth > 0 => continue,
                 Err(error) => return Some(Err(error)),
-                Ok(children) => children,
-            };
-            if self.options.skips_system_nodes && self.session.absolute(&node.path) == "/" {
-                children.retain(|name| name != "zookeeper");
+                Ok(children) => self.stack.extend(children),
             }
-            let children = children.iter().rev().enumerate();
-            self.stack.extend(children.map(|(index, name)| Node {
-                path: format!("{}/{name}", node.path.trim_end_matches('/')),
-                depth: node.depth + 1,
-                is_last_sibling: index == 0,
-                ..Node::default()
-            }));
             return Some(Ok(node));
         }
     }
 
-    /// Reads the unread ones among the next [`PIPELINE_DEPTH`] nodes concurrently.
+    /// Reads the next unread nodes concurrently, also below nodes that are read but not returned yet. So a
+    /// round trip advances all nearby branches by a level.
     async fn read_ahead(&mut self) {
         let (session, options) = (self.session, self.options);
-        let next = self.stack.iter_mut().rev().take(PIPELINE_DEPTH);
-        let unread = next.filter(|node| node.children.is_none());
-        join_all(
-            unread
-                .map(|node| async move { node.children = Some(node.read(session, options).await) }),
-        )
-        .await;
+        let (mut levels, mut unread, mut read) = (vec![self.stack.iter_mut().rev()], Vec::new(), 0);
+        while unread.len() < PIPELINE_DEPTH
+            && read < READ_AHEAD_MAX
+            && let Some(siblings) = levels.last_mut()
+        {
+            match siblings.next() {
+                None => drop(levels.pop()),
+                Some(node) if node.children.is_none() => unread.push(node),
+                Some(node) => {
+                    read += 1;
+                    levels.extend(
+                        node.children.iter_mut().flatten().map(|below| below.iter_mut().rev()),
+                    );
+                }
+            }
+        }
+        let read = async |node: &mut Node| node.children = Some(node.read(session, options).await);
+        join_all(unread.into_iter().map(read)).await;
     }
 
     /// Calls `visit` for each node. Reports and skips the subtrees that the user may not read, and

@@ -21,7 +21,7 @@ use zk_protocol::paths::{canonical, is_same_or_below};
 use zk_protocol::quota::UNENFORCED_NODE;
 use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, USAGE_NODE};
 use zk_tree::{
-    Database, FrozenDatabase, NodeRef, PreviousWatches, Tenants, WatchEvent, WatchMode,
+    ChildLists, Database, FrozenDatabase, NodeRef, PreviousWatches, Tenants, WatchEvent, WatchMode,
     WatcherType, Watches, session_cost,
 };
 
@@ -85,9 +85,14 @@ enum Layout {
 }
 
 impl Layout {
-    fn write(self, lookups: &[Lookup<'_, NodeRef<'_>>], out: &mut Writer) -> Result<(), ReadError> {
+    fn write(
+        self,
+        lookups: &[Lookup<'_, NodeRef<'_>>],
+        lists: &ChildLists,
+        out: &mut Writer,
+    ) -> Result<(), ReadError> {
         if let (Layout::Single, [only]) = (self, lookups) {
-            return Ok(only.write(out)?);
+            return Ok(only.write_from(lists, out)?);
         }
         lookups.iter().for_each(|lookup| lookup.write_part(self == Layout::KeeperMulti, out));
         MultiHeader::END.write(out);
@@ -448,10 +453,17 @@ impl<'a> ReadContext<'a, '_, '_> {
         lookups: &mut [Lookup<'_, NodeRef<'a>>],
         out: &mut Writer,
     ) -> Result<Answer, ReadError> {
+        let lists = &self.db.child_lists;
+        // The check of a share visits each child.
+        let kept = match (layout, &*lookups, self.share) {
+            (Layout::Single, [only], None) => only.listed_node().and_then(|node| lists.get(&node)),
+            _ => None,
+        };
         let costs =
             lookups.iter().map(|lookup| cost_of_node(lookup.read.query, lookup.real_node()));
+        let cost = kept.map_or_else(|| sum_costs(costs), |list| 1 + list.len() / BYTES_PER_NODE);
         // The caller counts one node for every request.
-        let is_short = self.budget.try_spend(sum_costs(costs).saturating_sub(1), self.share)?;
+        let is_short = self.budget.try_spend(cost.saturating_sub(1), self.share)?;
         let (auth, tenants) = (self.auth, self.db.tree.tenants());
         let (skip_acl, share_bytes_max) = (self.skip_acl, self.reply_bytes_max());
         let checks = ResultChecks { auth, tenants, skip_acl, share_bytes_max };
@@ -460,19 +472,20 @@ impl<'a> ReadContext<'a, '_, '_> {
         }
         lookups.iter().try_for_each(|lookup| self.watch(lookup))?;
         if is_short {
-            return layout.write(lookups, out).map(|()| Answer::Written);
+            return layout.write(lookups, &self.db.child_lists, out).map(|()| Answer::Written);
         }
 
         // A long read finds its nodes again in the frozen view, by their slots.
         let slots: Vec<_> = lookups.iter().map(|lookup| lookup.map(|node| node.slot())).collect();
-        let (auth, tenants) = (auth.to_vec(), tenants.cloned());
+        let (auth, tenants, lists) =
+            (auth.to_vec(), tenants.cloned(), Arc::clone(&self.db.child_lists));
         Answer::in_background(move |view, out, refused| {
             let mut lookups: Vec<_> =
                 slots.into_iter().map(|lookup| lookup.map(|slot| view.at(slot))).collect();
             let checks =
                 ResultChecks { auth: &auth, tenants: tenants.as_ref(), skip_acl, share_bytes_max };
             *refused = checks.apply(layout, &mut lookups)?;
-            layout.write(&lookups, out)
+            layout.write(&lookups, &lists, out)
         })
     }
 

@@ -5,7 +5,7 @@ use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::client::read::{Filter, NodeRead, Query};
 use zk_protocol::client::{ErrorCode, OpCode, Stat, keeper};
 use zk_protocol::jute::{Record, Writer};
-use zk_tree::NodeRef;
+use zk_tree::{ChildLists, NodeRef};
 
 /// A node that a member computes for a read. It is in no tree.
 #[derive(Default)]
@@ -72,7 +72,26 @@ impl<N: Copy> Lookup<'_, N> {
     }
 }
 
-impl Lookup<'_, NodeRef<'_>> {
+impl<'n> Lookup<'_, NodeRef<'n>> {
+    /// The node, if the result has the names of all its children, and nothing else about them.
+    pub(super) fn listed_node(&self) -> Option<NodeRef<'n>> {
+        let query = self.read.query;
+        let has_only_names = query.is_list()
+            && !query.reads_children()
+            && query.op != OpCode::LIST_WITH_STATS_AND_DATA;
+        if has_only_names { self.real_node() } else { None }
+    }
+
+    /// Like [`Self::write`], but takes the names of children from `lists`.
+    pub(super) fn write_from(&self, lists: &ChildLists, out: &mut Writer) -> Result<(), ErrorCode> {
+        let Some(node) = self.listed_node() else { return self.write(out) };
+        lists.write(&node, out);
+        if self.read.query.op != OpCode::GET_CHILDREN {
+            node.stat().write(out);
+        }
+        Ok(())
+    }
+
     /// Writes the result, or returns the error.
     #[inline(always)]
     pub(super) fn write(&self, out: &mut Writer) -> Result<(), ErrorCode> {

@@ -10,6 +10,7 @@ mod access_list;
 pub mod acl;
 mod acl_table;
 mod apply;
+mod child_lists;
 mod digest;
 mod frozen;
 mod index;
@@ -39,6 +40,7 @@ pub use access_list::AccessList;
 pub use acl_table::OPEN_UNSAFE_ID;
 pub use acl_table::{open_unsafe, read_unsafe};
 pub use apply::{Applied, DigestCheck, DigestChecks, OpResult, Outcome};
+pub use child_lists::ChildLists;
 pub use digest::DIGEST_VERSION;
 pub(crate) use digest::{digest_with_stat, is_outside_digest, node_digest, replace_in_sum};
 pub use frozen::FrozenDatabase;
@@ -62,6 +64,7 @@ pub use watches::{
 };
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_protocol::paths::CONFIG_NODE;
@@ -71,6 +74,8 @@ use zk_protocol::paths::CONFIG_NODE;
 pub struct Database {
     /// The nodes.
     pub tree: Tree,
+    /// Encoded lists of the children of `tree`'s nodes.
+    pub child_lists: Arc<ChildLists>,
     /// Timeouts in milliseconds.
     sessions: SessionMap<i32>,
     last_processed: Zxid,
@@ -105,6 +110,7 @@ impl Database {
     fn with_tree(tree: Tree) -> Self {
         Database {
             tree,
+            child_lists: Arc::default(),
             sessions: SessionMap::default(),
             last_processed: Zxid::ZERO,
             fuzzy_until: None,

@@ -367,3 +367,64 @@ fn freezing_copies_no_nodes_and_a_later_change_copies_few() {
     let (shared, _) = frozen.slab.leaves_shared_with(&world.db.tree.slab);
     assert_eq!(shared, leaves - 1);
 }
+
+/// Asserts that the cache writes the node's present children, the first time and again.
+#[track_caller]
+fn assert_listed(lists: &ChildLists, parent: &NodeRef<'_>) {
+    let mut expected = Writer::new();
+    expected.count(parent.num_children());
+    parent.children().for_each(|child| expected.string(child.name()));
+    for _ in 0..2 {
+        let mut written = Writer::new();
+        lists.write(parent, &mut written);
+        assert!(written.as_slice() == expected.as_slice());
+    }
+}
+
+#[test]
+fn a_kept_list_of_children_is_never_outdated() {
+    let (mut db, mut zxid) = (Database::new(), 0);
+    let mut next = || {
+        zxid += 1;
+        zxid
+    };
+    let apply = |db: &mut Database, entry| {
+        drop(db.apply(&entry, &mut Vec::<FiredEvent>::new(), &mut Watches::new()))
+    };
+    let check = |db: &Database| assert_listed(&db.child_lists, &db.tree.get("/a").unwrap());
+
+    // The second parent has the first one's slot. Its counter has overflowed, so creates leave its pzxid.
+    for (prefix, counter) in [("first", -1), ("other", i32::MIN)] {
+        apply(&mut db, create(next(), "/a", false, -1));
+        let path = |number| format!("/a/{prefix}-{number}");
+        for number in 0..70 {
+            apply(&mut db, create(next(), &path(number), false, counter));
+            check(&db);
+        }
+        let view = db.freeze();
+        let slot = db.tree.get("/a").unwrap().slot();
+        assert!(db.child_lists.get(&view.at(slot)).is_some());
+
+        apply(&mut db, delete(next(), &path(0)));
+        apply(&mut db, create(next(), &path(70), false, counter));
+        check(&db);
+        assert_listed(&db.child_lists, &view.at(slot));
+        check(&db);
+        (1..=70).for_each(|number| apply(&mut db, delete(next(), &path(number))));
+        apply(&mut db, delete(next(), "/a"));
+    }
+}
+
+#[test]
+fn the_kept_lists_stay_within_their_budget() {
+    let (mut db, mut zxids, name) = (Database::new(), 1.., "n".repeat(16_000));
+    for parent in (0..12).map(|number| format!("/{number}")) {
+        let children = (0..64).map(|number| format!("{parent}/{number}{name}"));
+        for path in [parent.clone()].into_iter().chain(children) {
+            let entry = create(zxids.next().unwrap(), &path, false, -1);
+            drop(db.apply(&entry, &mut Vec::<FiredEvent>::new(), &mut Watches::new()));
+        }
+        assert_listed(&db.child_lists, &db.tree.get(&parent).unwrap());
+        assert!((1_000_000..=8 << 20).contains(&db.child_lists.bytes()));
+    }
+}

@@ -1,0 +1,59 @@
+//! The tools through a slow link.
+
+use crate::tools::undo::{script, start_with};
+use crate::tools::{PROGRAM, run};
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::Command;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+/// Forwards one connection, and collects the client's requests for 20 ms at a time. The thread returns how
+/// often it has passed some on.
+fn count_round_trips(server: SocketAddr) -> (SocketAddr, JoinHandle<usize>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let forward = move || {
+        let (mut near, mut far) =
+            (listener.accept().unwrap().0, TcpStream::connect(server).unwrap());
+        let (mut replies, mut back) = (far.try_clone().unwrap(), near.try_clone().unwrap());
+        back.set_nodelay(true).unwrap();
+        thread::spawn(move || io::copy(&mut replies, &mut back));
+        let (mut buffer, mut rounds) = (vec![0; 1 << 20], 0);
+        while let Ok(1..) = near.peek(&mut buffer) {
+            thread::sleep(Duration::from_millis(20));
+            let length = near.read(&mut buffer).unwrap();
+            far.write_all(&buffer[..length]).unwrap();
+            rounds += 1;
+        }
+        rounds
+    };
+    (address, thread::spawn(forward))
+}
+
+#[test]
+fn a_walk_takes_far_fewer_round_trips_than_the_tree_has_inner_nodes() {
+    let ensemble = start_with("S", "");
+    let leaves =
+        Vec::from_iter((0..50).map(|number| format!("/solr/c{number:02}/leaders/shard/leader")));
+    script(&ensemble, &String::from_iter(leaves.iter().map(|path| format!("create -p {path};"))));
+    let (proxy, rounds) = count_round_trips(ensemble.members[0].client);
+
+    let mut list = Command::new(PROGRAM);
+    let (code, listed, errors) = run(list.args([
+        "shell",
+        "--timeout=60",
+        "--server",
+        &proxy.to_string(),
+        "ls",
+        "-R",
+        "/solr",
+    ]));
+    assert_eq!((code, listed.lines().count()), (0, 201), "{errors}");
+    assert!(
+        listed.lines().is_sorted() && listed.ends_with("/c49/leaders/shard/leader\n"),
+        "{listed}"
+    );
+    let rounds = rounds.join().unwrap();
+    assert!(rounds < 75, "{rounds} round trips for 151 inner nodes");
+}
