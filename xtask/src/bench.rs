@@ -66,6 +66,12 @@ pub(crate) fn test_clients(project: &Project, progress: &Progress, log: &Path) -
     command::run_logged(&mut command::go(&project.root.join(GO_MODULE), &["test"]), log)
 }
 
+/// Runs Go's linter on the clients.
+pub(crate) fn vet_clients(project: &Project, progress: &Progress, log: &Path) -> Result<()> {
+    ensure_installed(project, progress, &[GO])?;
+    command::run_logged(&mut command::go(&project.root.join(GO_MODULE), &["vet"]), log)
+}
+
 /// Builds the clients and etcd, and passes their paths to the benchmark.
 fn build_go_programs(
     project: &Project,

@@ -48,9 +48,13 @@ func TestTheGapAndTheFailedWritesAreThoseOfTheOutage(t *testing.T) {
 	})
 }
 
+func loadKeys(clients []client, measured window) (figures, error) {
+	return load(clients, measured, readOrWrite())
+}
+
 func TestALoadCountsOnlyTheRepliesInItsWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		found, err := measureOutage(load, 250*time.Millisecond, true)
+		found, err := measureOutage(loadKeys, 250*time.Millisecond, true)
 		if err != nil || math.Abs(found["per_second"]-750) > 3 || found["median_ms"] != 1 {
 			t.Error(found, err)
 		}
@@ -62,7 +66,7 @@ func TestAServerThatKeepsFailingHasNoFigures(t *testing.T) {
 		if found, err := measureOutage(steady, time.Hour, false); err == nil {
 			t.Error(found)
 		}
-		if found, err := measureOutage(load, time.Hour, false); err == nil {
+		if found, err := measureOutage(loadKeys, time.Hour, false); err == nil {
 			t.Error(found)
 		}
 	})

@@ -59,7 +59,7 @@ func fill(clients []client) error {
 }
 
 // load fails if any request fails, so that errors never count as speed.
-func load(clients []client, measured window) (figures, error) {
+func load(clients []client, measured window, step request) (figures, error) {
 	length := make(chan time.Duration, 1)
 	go func() {
 		<-measured.begun
@@ -68,12 +68,11 @@ func load(clients []client, measured window) (figures, error) {
 		length <- time.Since(start)
 	}()
 
-	value := make([]byte, *valueBytes)
 	byWorker := make([][]time.Duration, *workers)
 	err := runWorkers(clients, *workers, func(worker int, c client) error {
 		for {
 			sent := time.Now()
-			if err := request(c, value); err != nil || isClosed(measured.ended) {
+			if err := step(worker, c); err != nil || isClosed(measured.ended) {
 				return err
 			}
 			if isClosed(measured.begun) {
@@ -101,7 +100,13 @@ func load(clients []client, measured window) (figures, error) {
 	}, nil
 }
 
-func request(c client, value []byte) error {
+// readOrWrite returns the request for a random key.
+func readOrWrite() request {
+	value := make([]byte, *valueBytes)
+	return func(_ int, c client) error { return requestKey(c, value) }
+}
+
+func requestKey(c client, value []byte) error {
 	chosen := randomKey()
 	if rand.IntN(100) >= *readPercent {
 		return c.write(chosen, value)

@@ -4,8 +4,9 @@
 //	clients [options] fill     creates the keys
 //	clients [options] load     workers each send a request after the reply to their last one
 //	clients [options] steady   starts writes at a fixed rate, whether earlier ones have finished or not
+//	clients [options] NAME     like load, with the requests of an application in applications.go
 //
-// load and steady print "ready" once they are connected. A line on the standard input begins the
+// All but fill print "ready" once they are connected. A line on the standard input begins the
 // measurement, and the end of the input ends it. They then print their figures as JSON, with the
 // names of ../src/figures.rs.
 package main
@@ -67,11 +68,11 @@ func run(command string) error {
 	case "fill":
 		return fill(clients)
 	case "load":
-		measured, err = load(clients, readWindow())
+		measured, err = load(clients, readWindow(), readOrWrite())
 	case "steady":
 		measured, err = steady(clients, readWindow())
 	default:
-		err = fmt.Errorf("unknown command %q: use fill, load or steady", command)
+		measured, err = runApplication(command, clients)
 	}
 	if err != nil {
 		return err

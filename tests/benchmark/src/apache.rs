@@ -21,16 +21,20 @@ pub(crate) const NO_WORKERS: [&str; 2] =
 /// Lines of `zoo.cfg` in the comparison. A silent leader is noticed after 1.25 s, as by Zabra. The
 /// other timeouts are those of a tick of 2 s.
 pub(crate) const COMPARISON_CONFIG: &str = "tickTime=250\nsyncLimit=5\ninitLimit=80\n\
-    maxSessionTimeout=40000\nsnapCount=400000\npreAllocSize=4096\n\
+    maxSessionTimeout=40000\nsnapCount=400000\n\
     metricsProvider.className=org.apache.zookeeper.metrics.impl.NullMetricsProvider\n";
 
 /// Further options in the comparison.
 pub(crate) const COMPARISON_OPTIONS: &[&str] = &[
-    NETTY,
-    "-Xms512m",
-    "-Xmx512m",
+    "-Xms1g",
+    "-Xmx1g",
     // Each connection that a member refuses during an election is a warning with a stack trace.
     "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+];
+
+/// Added to those with [`NETTY`], for batches and fail-overs. They slow ordinary loads down.
+pub(crate) const BATCH_AND_FAIL_OVER_OPTIONS: &[&str] = &[
+    "-Dzookeeper.commitProcessor.numWorkerThreads=0",
     // A follower forwards several requests in one packet, and they skip the leader's queue.
     "-Dzookeeper.learner.asyncSending=true",
     "-Dzookeeper.forward_learner_requests_to_commit_processor_disabled=true",

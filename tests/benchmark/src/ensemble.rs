@@ -57,6 +57,10 @@ impl Candidate {
         matches!(self.kind, Kind::Apache { .. })
     }
 
+    fn has_netty(&self) -> bool {
+        matches!(&self.kind, Kind::Apache { jvm_options } if jvm_options.iter().any(|option| option == apache::NETTY))
+    }
+
     /// Starts an ensemble, and creates the keys that its measurements need.
     pub(crate) fn start(&self, setup: &Setup) -> Outcome<Servers> {
         let servers = match &self.kind {
@@ -79,6 +83,9 @@ impl Candidate {
         let layout = setup.layout.replace('x', voter).replace('o', observer);
         let secure_port = free_ports(1)[0];
         let mut config = match setup.config {
+            Config::Comparison if self.has_netty() => {
+                format!("{}preAllocSize=4096\n", apache::COMPARISON_CONFIG)
+            }
             Config::Comparison if self.is_apache() => apache::COMPARISON_CONFIG.into(),
             Config::Plain | Config::Comparison => String::new(),
             Config::ClientTls => client_tls_config(secure_port, self.is_apache()),
@@ -106,8 +113,12 @@ impl Candidate {
                 _ if setup.layout.contains('o') => &tree::JVM_OPTIONS,
                 _ => &[],
             };
+            let of_layer = match setup.config {
+                Config::Comparison if self.has_netty() => apache::BATCH_AND_FAIL_OVER_OPTIONS,
+                _ => &[],
+            };
             for member in &mut ensemble.members {
-                member.options.extend(of_setup.iter().map(ToString::to_string));
+                member.options.extend(of_setup.iter().chain(of_layer).map(ToString::to_string));
                 member.options.extend_from_slice(jvm_options);
             }
         } else if setup.config == Config::Comparison {

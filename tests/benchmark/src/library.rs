@@ -19,11 +19,20 @@ pub(crate) enum Protocol {
     Etcd,
 }
 
-/// Workers that each wait for the reply to one request for a random key.
+/// Workers that each wait for the reply to one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Workers {
     pub(crate) count: usize,
-    pub(crate) read_percent: u8,
+    pub(crate) requests: Requests,
+}
+
+/// What workers send.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Requests {
+    /// Reads and writes of random keys.
+    Keys { read_percent: u8 },
+    /// Those of the application with this name in `../go/applications.go`, which needs ZooKeeper's protocol.
+    Application(&'static str),
 }
 
 impl Workers {
@@ -37,8 +46,13 @@ impl Workers {
     ) -> Outcome<Figures> {
         let mut load = command(protocol, members, CONNECTIONS)?;
         load.arg(format!("-workers={}", self.count));
-        load.arg(format!("-read-percent={}", self.read_percent));
-        let mut clients = Clients::start(load.arg("load"))?;
+        match self.requests {
+            Requests::Keys { read_percent } => {
+                load.args([&format!("-read-percent={read_percent}"), "load"])
+            }
+            Requests::Application(name) => load.arg(name),
+        };
+        let mut clients = Clients::start(&mut load)?;
         wait_until_warm(members, warm_up)?;
 
         clients.begin_measuring()?;

@@ -163,7 +163,11 @@ fn measure(runs: &[Run<'_>], length: Duration) -> Outcome<Vec<Sample>> {
             };
             let figures = turn.step.work.run(servers, turn.warm_up, length)?;
             eprintln!("  {}", figures::line(&figures));
-            samples.push(Sample { measurement: label, server: name.into(), figures });
+            samples.push(Sample {
+                measurement: label,
+                server: turn.column(run.topic).into(),
+                figures,
+            });
             past += turn.expected_length(length);
         }
     }

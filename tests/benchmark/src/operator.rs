@@ -10,7 +10,7 @@ const OBJECTS: &str = include_str!(
     "../../reconcile/snapshots/operator__reconcile__objects__the_objects_are_as_recorded.snap"
 );
 
-/// Replaces the harness's configuration, except for its addresses.
+/// Replaces the harness's configuration, except for its addresses, and that all clients share one.
 pub(crate) fn configure(ensemble: &mut Ensemble) -> Outcome {
     let authority = Authority::new("benchmark");
     let digest = SUPER_DIGEST.split_once('=').map_or("", |(_, digest)| digest);
@@ -22,7 +22,7 @@ pub(crate) fn configure(ensemble: &mut Ensemble) -> Outcome {
         }
         let settings = settings(member)?;
         member.edit_config(|harness| {
-            let kept = ["server.", "clientPort", "admin."];
+            let kept = ["server.", "clientPort", "admin.", "maxClientCnxns"];
             let is_kept = |line: &&str| kept.iter().any(|start| line.starts_with(start));
             settings + &String::from_iter(harness.split_inclusive('\n').filter(is_kept))
         })?;

@@ -4,6 +4,7 @@
 
 use crate::apache;
 use crate::ensemble::{Candidate, Kind};
+use crate::library;
 use crate::load::{Requests, WARM_UP};
 use crate::options::Options;
 use crate::topics::{Config, Setup, Step, Topic, Work};
@@ -34,7 +35,7 @@ pub(crate) fn candidates(options: &Options, server: String) -> Vec<Candidate> {
     }
     kinds.push((NOTHING, Kind::Reference));
     if let Some(selected) = &options.server {
-        kinds.retain(|(name, _)| name.eq_ignore_ascii_case(selected));
+        kinds.retain(|(name, _)| name.to_lowercase().starts_with(&selected.to_lowercase()));
     }
     kinds.into_iter().map(|(name, kind)| Candidate { name, kind }).collect()
 }
@@ -55,6 +56,14 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Turn<'_> {
+    /// The heading of its column. The comparison has one column for Apache's best result.
+    pub(crate) fn column(&self, topic: Topic) -> &'static str {
+        match (topic, self.candidate.name) {
+            (Topic::Comparison, NETTY) => APACHE,
+            (_, name) => name,
+        }
+    }
+
     /// A rough estimate, for the time left. `length` is how long a load is measured.
     pub(crate) fn expected_length(&self, length: Duration) -> Duration {
         let is_apache = self.candidate.is_apache();
@@ -134,8 +143,15 @@ fn is_measured(candidate: &Candidate, topic: Topic, setup: &Setup, work: Work) -
             topic == Topic::Throughput
                 && matches!(work, Work::Load(load) if load.requests == Requests::Reads)
         }
-        (ETCD, _) => matches!(work, Work::Library(_) | Work::FailOver(_)),
-        // In the comparison and with TLS for clients, `APACHE` has Netty already.
+        (ETCD, Work::Library(workers)) => {
+            matches!(workers.requests, library::Requests::Keys { .. })
+        }
+        (ETCD, _) => matches!(work, Work::FailOver(_)),
+        // In the comparison, each row has only the network layer that is better for it.
+        (APACHE | NETTY, _) if setup.config == Config::Comparison => {
+            (candidate.name == APACHE) == matches!(work, Work::Library(_))
+        }
+        // With TLS for clients, `APACHE` has Netty already.
         (NETTY, _) => matches!(setup.config, Config::Plain | Config::MemberTls),
         _ => true,
     }

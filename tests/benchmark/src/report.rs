@@ -3,7 +3,10 @@
 use crate::figures::{Figure, Spread};
 use crate::plot::{self, Panel};
 use crate::results::{Conditions, Results, Sample};
-use crate::topics::MANY_WRITERS;
+use crate::topics::{
+    CLICKHOUSE, KILLED_LEADER, LISTS, MANY_WRITERS, MOSTLY_READS, ONE_WRITER, PINOT, REGISTRY,
+    SILENT_LEADER,
+};
 use harness::{Context, Outcome};
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,6 +22,19 @@ const README: &str = "README.md";
 /// The lines around the generated part of the README.
 const README_MARKERS: [&str; 2] =
     ["<!-- `cargo xtask bench` generates these tables. -->\n", "<!-- End of the tables. -->\n"];
+
+const README_ROWS: [(&str, Figure); 10] = [
+    (MANY_WRITERS, Figure::PerSecond),
+    (MANY_WRITERS, Figure::MemoryMib),
+    (ONE_WRITER, Figure::MedianMs),
+    (MOSTLY_READS, Figure::PerSecond),
+    (CLICKHOUSE, Figure::PerSecond),
+    (LISTS, Figure::CpuUs),
+    (PINOT, Figure::MedianMs),
+    (REGISTRY, Figure::MedianMs),
+    (SILENT_LEADER, Figure::GapMs),
+    (KILLED_LEADER, Figure::GapMs),
+];
 
 const INTRODUCTION: &str = "\
 <!-- `cargo xtask bench --report` generates this page from performance/results.json. -->
@@ -69,12 +85,6 @@ impl<'a> Samples<'a> {
         self.measurements().into_iter().flat_map(move |name| self.rows_of_measurement(name))
     }
 
-    /// A row for each measurement that has a figure.
-    fn rows_of_figure(self, figure: Figure) -> Vec<Row<'a>> {
-        let rows = self.all_rows().filter(|row| row.figure == figure);
-        rows.map(|row| Row { label: row.measurement.to_owned(), ..row }).collect()
-    }
-
     /// `None` if the server did not take part.
     fn cell(self, row: &Row<'_>, server: &str) -> Option<Spread> {
         let is_run =
@@ -117,17 +127,14 @@ impl<'a> Samples<'a> {
         counts.into_iter().min().ok_or_else(|| "there are no results".into())
     }
 
-    fn readme_tables(self) -> String {
-        let of_figure = |figure: Figure| self.table(&figure.title(), &self.rows_of_figure(figure));
-        let mut costs = self.rows_of_measurement(MANY_WRITERS);
-        costs.retain(|row| matches!(row.figure, Figure::P99Ms | Figure::CpuUs | Figure::MemoryMib));
-        let tables = [
-            of_figure(Figure::PerSecond),
-            self.table(&format!("with {MANY_WRITERS}"), &costs),
-            of_figure(Figure::GapMs),
-            of_figure(Figure::FailedWrites),
-        ];
-        tables.join("\n")
+    fn readme_table(self) -> String {
+        let rows = README_ROWS.into_iter().filter(|(name, _)| self.measurements().contains(name));
+        let row = |(measurement, figure): (_, Figure)| Row {
+            label: format!("{measurement}: {}", figure.title()),
+            measurement,
+            figure,
+        };
+        self.table("", &Vec::from_iter(rows.map(row)))
     }
 
     fn plot(self) -> String {
@@ -171,7 +178,7 @@ fn render(results: &Results, readme: &str) -> Outcome<[(&'static str, String); 3
     let (before, rest) = readme.split_once(start).ok_or_else(|| missing(start))?;
     let (_, after) = rest.split_once(end).ok_or_else(|| missing(end))?;
     let readme =
-        format!("{before}{start}\n{conditions}\n\n{}\n{end}{after}", samples.readme_tables());
+        format!("{before}{start}\n{conditions}\n\n{}\n{end}{after}", samples.readme_table());
     Ok([(PAGE, page), (PLOT, samples.plot()), (README, readme)])
 }
 

@@ -2,14 +2,22 @@
 
 use crate::figures::count;
 use crate::floor::RECORD_BYTES;
-use crate::library::{KEYS, Workers};
+use crate::library::{KEYS, Requests, Workers};
 use crate::load::Load;
 use crate::load::Requests::{Creates, Deletes, Mix, Multis, Reads, Scattered, Writes};
 use clap::ValueEnum;
 use nix::sys::signal::Signal;
 
-/// The measurement whose costs the README shows.
+// The measurements that the README shows.
 pub(crate) const MANY_WRITERS: &str = "512 writers";
+pub(crate) const ONE_WRITER: &str = "one writer";
+pub(crate) const MOSTLY_READS: &str = "95 % reads, 512 workers";
+pub(crate) const LISTS: &str = "lists of 10,000 children";
+pub(crate) const CLICKHOUSE: &str = "ClickHouse's mix of lists and multis";
+pub(crate) const PINOT: &str = "24 watchers read a new value of up to 1 MB";
+pub(crate) const REGISTRY: &str = "1,000 of 10,000 sessions list a changed service";
+pub(crate) const SILENT_LEADER: &str = "the leader goes silent";
+pub(crate) const KILLED_LEADER: &str = "the leader is killed";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Topic {
@@ -230,17 +238,25 @@ fn writes_and_reads(clients: usize, outstanding: usize) -> [Load; 2] {
 }
 
 fn comparison_setup() -> Setup {
-    let workers = |count, read_percent| Work::Library(Workers { count, read_percent });
+    let workers = |count, read_percent| {
+        Work::Library(Workers { count, requests: Requests::Keys { read_percent } })
+    };
+    let application =
+        |count, name| Work::Library(Workers { count, requests: Requests::Application(name) });
     let batches = Load::new(Scattered { nodes: KEYS, read_percent: 0 }, 16, 32);
     let steps = [
         (MANY_WRITERS, workers(512, 0)),
         ("64 writers", workers(64, 0)),
-        ("one writer", workers(1, 0)),
-        ("95 % reads, 512 workers", workers(512, 95)),
+        (ONE_WRITER, workers(1, 0)),
+        (MOSTLY_READS, workers(512, 95)),
         ("writes in batches of 32, which common libraries do not send", Work::Load(batches)),
+        (LISTS, application(8, "lists")),
+        (CLICKHOUSE, application(64, "clickhouse")),
+        (PINOT, application(1, "pinot")),
+        (REGISTRY, application(1, "registry")),
         // In this order no member restarts. A JVM that has just started would be slow in an election.
-        ("the leader goes silent", Work::FailOver(Signal::SIGSTOP)),
-        ("the leader is killed", Work::FailOver(Signal::SIGKILL)),
+        (SILENT_LEADER, Work::FailOver(Signal::SIGSTOP)),
+        (KILLED_LEADER, Work::FailOver(Signal::SIGKILL)),
     ];
     let steps = steps.map(|(name, work)| Step { name: name.into(), size: None, work });
     Setup { config: Config::Comparison, ..Setup::new("xxx", steps.into()) }

@@ -65,8 +65,8 @@ enum Stage {
     Download,
     /// Check the lints
     Clippy,
-    /// Check the lints and the types of the console's script and style sheet
-    Web,
+    /// Check the console's script and style sheet, and the benchmark's Go code
+    Lints,
     /// Check that no documented name of the last release has vanished without a word in the changelog
     Surface,
     /// The tests of `cargo test`, with the simulated consensus and real ensembles
@@ -168,7 +168,7 @@ const PHASES: [&[Lane]; 3] = {
                 &[
                     Surface,
                     Clippy,
-                    Web,
+                    Lints,
                     Helm,
                     Merge,
                     Conformance,
@@ -192,7 +192,7 @@ impl Stage {
         match self {
             Fmt | Build | Clippy | Surface | Unit => Form::Fast,
             Download | Simulation | Disks | Interop | Histories | Conformance | Merge | Helm
-            | Up | E2e | Web => Form::Short,
+            | Up | E2e | Lints => Form::Short,
             _ => Form::Full,
         }
     }

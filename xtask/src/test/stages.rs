@@ -94,7 +94,7 @@ impl Session<'_> {
                 let mut clippy = self.cargo(&["clippy", "--workspace", "--all-targets"]);
                 cargo::build(clippy.args(["--locked", "--", "-D", "warnings"]), log, step)
             }
-            Stage::Web => self.check_web(log),
+            Stage::Lints => self.lint_other_languages(log),
             Stage::Surface => surface::check(&project.root, &self.built("")),
             Stage::Unit => run(self.tests("all()")?),
             Stage::CargoTest => {
@@ -253,11 +253,12 @@ impl Session<'_> {
     }
 
     /// Only these checks need Node. The console's files are part of the programs as they are.
-    fn check_web(&self, log: &Path) -> Result<()> {
+    fn lint_other_languages(&self, log: &Path) -> Result<()> {
         const CHECKS: [&str; 2] = [
             "--package=@biomejs/biome@2.6.13 biome lint --error-on-warnings .",
             "--package=typescript@7.1.2 tsc --noEmit --allowJs --checkJs --strict --target esnext console.js",
         ];
+        bench::vet_clients(self.project, self.progress, log)?;
         self.ensure_installed(&[debian("npx", "npm")])?;
         CHECKS.into_iter().try_for_each(|check| {
             let mut npx = Command::new("npx");
