@@ -157,3 +157,16 @@ fn the_acl_auth_keeps_the_digest_while_the_way_back_to_apaches_server_is_open() 
     let digest = format!("digest:{}", PasswordHash::Sha1.id_of("alice:secret"));
     assert_eq!(client.acl("/a").unwrap(), ["sasl:alice", &digest]);
 }
+
+#[test]
+#[ignore = "needs Java"]
+fn apaches_leader_stores_the_digest_of_a_users_login_and_not_its_marker() {
+    let programs = Programs::from_env().unwrap();
+    let mut ensemble = Ensemble::configure(&programs, "SSJ", "sasl.user.alice=secret").unwrap();
+    ensemble.start_led_by_the_last_voter().unwrap();
+    let mut client = Client::connect(ensemble.members[0].client, &Connect::default()).unwrap();
+    assert_eq!(client.auth("digest", "alice:secret"), code::OK);
+    assert_eq!(client.create_with_acl("/a", &[(ALL, "auth", "")]), code::OK);
+    let digest = format!("digest:{}", PasswordHash::Sha1.id_of("alice:secret"));
+    assert_eq!(client.acl("/a").unwrap(), [digest]);
+}
