@@ -17,7 +17,7 @@ use zk_commands::top::{Monitor, View};
 
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
-/// A cluster that nobody has looked at for this long is forgotten, which ends its kubectl processes.
+/// After this long without a request for a cluster, the console drops it and ends its kubectl processes.
 const UNUSED_MAX: Duration = Duration::from_secs(600);
 
 /// The ensembles that the console can show.

@@ -17,7 +17,7 @@ const CHANGES_WANTED: usize = 10_000;
 /// The search for those ends at the first snapshot before this many transactions.
 const TRANSACTIONS_CHEAP: usize = 100_000;
 
-/// Bounds the paths in memory. For more, a replay from a snapshot is about as fast.
+/// Bounds the paths in memory. For more, the tool replays the history from a snapshot.
 const CHANGES_MAX: usize = 200_000;
 
 /// The newest changes of a subtree.

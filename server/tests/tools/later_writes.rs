@@ -3,8 +3,8 @@
 use crate::tools::kubectl::Cluster;
 use crate::tools::run;
 use crate::tools::undo::{advised, assert_has, command, connect, delete, exit_with, last_change};
-use crate::tools::undo::{log_in, script, start_with, succeed, zk, zk_json};
-use harness::wire::{code, create_mode, op};
+use crate::tools::undo::{create, log_in, script, set, start_with, succeed, zk, zk_json};
+use harness::wire::{create_mode, op};
 use harness::{Client, Connect, Encoder, Ensemble};
 use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
@@ -30,15 +30,6 @@ fn suggestions(ensemble: &Ensemble, path: &str) -> Vec<String> {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let accidents = summary["summary"]["accidents"].as_array().unwrap().iter();
     accidents.map(|found| text(&found["operation"]) + " " + &text(&found["path"])).collect()
-}
-
-fn set(client: &mut Client, path: &str, data: &str) {
-    let reply = client.ask(op::SET_DATA, &Encoder::default().string(path).string(data).int(-1).0);
-    assert_eq!(reply.unwrap().error, code::OK);
-}
-
-fn create(client: &mut Client, path: &str, data: &str) {
-    assert_eq!(client.create(path, data.as_bytes(), create_mode::PERSISTENT).unwrap(), code::OK);
 }
 
 #[test]

@@ -96,6 +96,15 @@ pub(super) fn connect(member: &Server) -> Client {
     Client::connect(member.client, &Connect { timeout_ms: 180_000, ..Connect::default() }).unwrap()
 }
 
+pub(super) fn create(client: &mut Client, path: &str, data: impl AsRef<[u8]>) {
+    assert_eq!(client.create(path, data.as_ref(), create_mode::PERSISTENT).unwrap(), code::OK);
+}
+
+pub(super) fn set(client: &mut Client, path: &str, data: impl AsRef<[u8]>) {
+    let request = Encoder::default().string(path).buffer(data.as_ref()).int(-1).0.clone();
+    assert_eq!(client.ask(op::SET_DATA, &request).unwrap().error, code::OK);
+}
+
 pub(super) fn log_in(client: &mut Client, name: &str) {
     let mut body = Encoder::default();
     body.int(0).string("digest").string(&format!("{name}:pw"));

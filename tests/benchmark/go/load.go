@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -25,13 +23,7 @@ func milliseconds(duration time.Duration) float64 { return duration.Seconds() * 
 
 // runWorkers spreads workers over the clients, waits for all, and returns one of their errors.
 func runWorkers(clients []client, count int, work func(worker int, c client) error) error {
-	errs := make([]error, count)
-	var group sync.WaitGroup
-	for worker := range count {
-		group.Go(func() { errs[worker] = work(worker, clients[worker%len(clients)]) })
-	}
-	group.Wait()
-	return cmp.Or(errs...)
+	return inParallel(count, count, func(worker int) error { return work(worker, clients[worker%len(clients)]) })
 }
 
 func fill(clients []client) error {

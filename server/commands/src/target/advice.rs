@@ -78,7 +78,7 @@ impl Target {
 
     /// The command line for a tool that needs the superuser. Unlike [`Target::command`], it selects
     /// `--user super` where the current options would not log in as the superuser.
-    pub fn superuser_command(&self, tool: &str, arguments: &[&str]) -> String {
+    pub(crate) fn superuser_command(&self, tool: &str, arguments: &[&str]) -> String {
         let mut target = self.clone();
         if self.kubernetes().is_none() && self.observer.is_none() && !self.is_superuser() {
             target.deselect(&["--user", "--password-file"]);

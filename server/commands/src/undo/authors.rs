@@ -94,7 +94,7 @@ impl Authors {
     }
 
     /// The session's last journal entry before the transaction.
-    fn of(&self, Author { session, at }: Author) -> Option<&JournalEntry> {
+    pub(super) fn of(&self, Author { session, at }: Author) -> Option<&JournalEntry> {
         let session = session.to_string();
         let (_, entry) = self.entries.range(..(session.clone(), at.zxid)).next_back()?;
         (entry.session == session).then_some(entry)

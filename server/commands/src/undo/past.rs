@@ -36,14 +36,15 @@ pub async fn read_past(target: Target, path: &str, at: Moment) -> Result<Past, F
     Ok(Past { position, node, children: nodes })
 }
 
-/// Names the client that had `session` at a transaction, as escaped text. Needs the superuser.
+/// Names the client that had `session` at a transaction, as escaped text. `None` if no journal has it.
+/// Needs the superuser.
 pub async fn name_client(
     target: Target,
     session: SessionId,
     at: Position,
-) -> Result<String, Failure> {
+) -> Result<Option<String>, Failure> {
     let (sources, author) = (Sources::find(target).await?, Author { session, at });
     let mut authors = Authors::read(&sources, &[author]).await?;
     authors.find_pods(&sources.target, [author].into_iter()).await;
-    Ok(authors.name(author))
+    Ok(authors.of(author).map(|_| authors.name(author)))
 }

@@ -68,9 +68,9 @@ pub(super) async fn owner(context: &Context<'_>) -> Outcome {
     let stat = session.stat(valid_path(context.address)?).await.map_err(refused)?;
     let at = Position { zxid: stat.czxid, time: stat.ctime };
     let name = name_client(context.target.clone(), stat.ephemeral_owner, at).await?;
-    Ok(match name.starts_with("session ") {
-        true => html! { span.muted { "No member that has answered has a record of this client." } },
-        false => html! { strong { (name) } },
+    Ok(match name {
+        None => html! { span.muted { "No member that has answered has a record of this client." } },
+        Some(name) => html! { strong { (name) } },
     })
 }
 

@@ -4,13 +4,14 @@ mod fleet;
 mod full;
 
 use crate::tools::undo::{
-    advised, assert_has, command, connect, delete, log_in, script, start_with, succeed, zk,
+    advised, assert_has, command, connect, create, delete, log_in, script, set, start_with,
+    succeed, zk,
 };
 use crate::tools::{SUPERUSER_CONFIG, start, tool};
 use flate2::{Compression, read::GzEncoder};
 use harness::http::Request;
-use harness::wire::{code, create_mode, op};
-use harness::{Client, Console, Encoder, Ensemble, connect_tcp};
+use harness::wire::{code, create_mode};
+use harness::{Console, Ensemble, connect_tcp};
 use std::io::{Read, Write};
 
 /// A valid name for a node.
@@ -18,15 +19,6 @@ const HOSTILE: &str = "<img src=x onerror=alert(1)>\"'&$(touch pwned) #?%41\u{20
 
 fn open(ensemble: &Ensemble) -> Console {
     Console::start(&mut command(ensemble, "ui")).unwrap()
-}
-
-fn create(client: &mut Client, path: &str, data: impl AsRef<[u8]>) {
-    assert_eq!(client.create(path, data.as_ref(), create_mode::PERSISTENT).unwrap(), code::OK);
-}
-
-fn set(client: &mut Client, path: &str, data: impl AsRef<[u8]>) {
-    let request = Encoder::default().string(path).buffer(data.as_ref()).int(-1).0.clone();
-    assert_eq!(client.ask(op::SET_DATA, &request).unwrap().error, code::OK);
 }
 
 fn gzip(content: impl AsRef<[u8]>) -> Vec<u8> {
