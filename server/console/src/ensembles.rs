@@ -126,13 +126,8 @@ impl Ensemble {
     /// The members, and the load of the last minute. Waits only for the first sample.
     pub(crate) async fn view(&self) -> Result<Rc<View>, Failure> {
         let mut latest = self.latest.subscribe();
-        loop {
-            let view = latest.borrow_and_update().clone();
-            match view {
-                Some(view) => return view.map_err(|text| Failure::new(Exit::Unavailable, text)),
-                None => drop(latest.changed().await),
-            }
-        }
+        let view = latest.wait_for(Option::is_some).await.ok().and_then(|view| view.clone());
+        view.expect("`self` has the sender").map_err(|text| Failure::new(Exit::Unavailable, text))
     }
 
     /// The session through which the pages read nodes.

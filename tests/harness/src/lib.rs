@@ -5,6 +5,7 @@
 //! [`Encoder`] writes; [`Writers`] keep writing during faults; [`http`] reads pages; [`free_ports`], [`scratch`] and [`wait_for`] serve
 //! everything else.
 
+mod browser;
 pub mod cgroup;
 mod client;
 mod console;
@@ -28,6 +29,7 @@ pub mod suite;
 pub mod wire;
 mod writers;
 
+pub use browser::Browser;
 pub use client::{
     Client, Connect, REQUEST_HEADER_BYTES, Reply, Session, connect_tcp, disconnect, frame,
     is_closed, read_frame, request,

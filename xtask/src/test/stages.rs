@@ -40,6 +40,8 @@ const CONSOLE: &str = "test(/^tools::console::full::/)";
 /// The first reads files that the repository does not have, and the second is a benchmark.
 const BY_HAND: &str = "test(=java_tree::other_recordings_match_java_byte_for_byte) | test(=reconcile::fleet::benchmark)";
 
+const CHROMIUM: Prerequisite = debian("chromedriver", "chromium-driver");
+
 /// The variables that set the length of tests in a form.
 fn lengths(form: Form) -> &'static [(&'static str, &'static str)] {
     match form {
@@ -139,7 +141,7 @@ impl Session<'_> {
                 run(self.example_logins(log)?)
             }
             Stage::Console => {
-                self.ensure_installed(&[debian("chromedriver", "chromium-driver")])?;
+                self.ensure_installed(&[CHROMIUM])?;
                 run(self.java_tests(CONSOLE)?)
             }
             Stage::Instructions => self.run_xtask(&["instructions", "--check"], log),
@@ -537,6 +539,7 @@ impl Session<'_> {
             self.ensure_installed(&[
                 debian("tcpdump", "tcpdump"),
                 debian("ipset", "ipset"),
+                CHROMIUM,
                 debian("prometheus", "prometheus"),
                 debian("javac", "default-jdk-headless"),
                 GO,

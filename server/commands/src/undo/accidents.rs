@@ -2,7 +2,7 @@
 
 use super::authors::{Author, ENSEMBLE};
 use super::culprit::Culprit;
-use super::nodes::{Nodes, is_sequential, replay};
+use super::nodes::{Nodes, describe, is_sequential, replay};
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -54,6 +54,8 @@ pub struct Change {
     pub before: Option<Node>,
     /// `None` for a deletion.
     pub after: Option<Node>,
+    /// Whether an ephemeral node was deleted because its session has expired or was closed.
+    pub ends_session: bool,
 }
 
 impl Change {
@@ -71,7 +73,14 @@ impl Change {
             path,
             before,
             after,
+            ends_session: false,
         })
+    }
+
+    /// What has changed, in one line.
+    pub fn describe(&self) -> String {
+        let cause = if self.ends_session { ", its session has ended" } else { "" };
+        describe(self.before.as_ref(), self.after.as_ref()) + cause
     }
 
     /// The session that made the change. `None` if the change is in a gap.

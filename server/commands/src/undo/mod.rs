@@ -44,7 +44,7 @@ pub(crate) use compare::{Comparison, compare};
 pub(crate) use culprit::Culprit;
 pub use get::GetCommand;
 pub use history::{Accident, Client, History, HistoryCommand, HistoryQuery};
-pub use nodes::{data, describe, kind_name};
+pub use nodes::{data, kind_name};
 pub use past::{Past, name_client, read_past};
 pub use report::{List, Preview};
 pub use restore::{RestoreCommand, preview_restore};

@@ -152,7 +152,7 @@ fn previews<const N: usize>(nodes: [&Node; N]) -> String {
 
 /// Describes how a node changes, such as `'a' -> 'b'`. If only one state exists, describes that
 /// state. The caller escapes the text.
-pub fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
+pub(super) fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
     let mut parts = Vec::new();
     if let (Some(from), Some(to)) = (from, to) {
         let both = [from, to];

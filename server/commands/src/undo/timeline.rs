@@ -187,7 +187,7 @@ impl<'a> Timeline<'a> {
             // A stream can break within a transaction, which the next source then repeats.
             let read = self.sources.read(source, &query, &mut failure, |item| match item {
                 Item::Reached(position) => {
-                    items.drain(..).for_each(&mut visit);
+                    items.drain(..).chain([item]).for_each(&mut visit);
                     *last = position;
                 }
                 Item::Next(_) => has_next = true,

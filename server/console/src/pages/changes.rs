@@ -6,7 +6,7 @@ use crate::difference::difference;
 use maud::{Html, html};
 use zk_commands::gzip::{Packing, UNPACKED_BYTES_MAX, unpack};
 use zk_commands::text::printable;
-use zk_commands::undo::{Change, Client, data, describe};
+use zk_commands::undo::{Change, Client, data};
 use zk_protocol::client::describe::{acl_texts, cut};
 use zk_protocol::ids::Zxid;
 use zk_protocol::moment::format_time;
@@ -55,14 +55,14 @@ pub(super) fn axis(changes: &Changes) -> Html {
 pub(super) fn list(address: &Address, changes: &Changes) -> Html {
     let mut compared_bytes = 0;
     html! { div.changes { @for (index, (change, client)) in changes.iter().enumerate().rev() {
-        @let Change { at, path, before, after, .. } = change;
+        @let Change { at, path, .. } = change;
         // A gap's position is before its changes.
         @let earlier = Zxid(at.zxid.0.saturating_sub(client.is_some().into()));
         details id=(format!("change-{index}")) open[address.alone == Some(true) && index + 1 == changes.len()] {
             summary {
                 @if client.is_some() { (time(at.time)) } @else { span { "in a gap" } }
                 span.tag.(kind(change)) { (kind(change)) }
-                span.what { code { (printable(&cut(path))) } " " span.muted { (printable(&describe(before.as_ref(), after.as_ref()))) } }
+                span.what { code { (printable(&cut(path))) } " " span.muted { (printable(&change.describe())) } }
                 span.who { (client.as_ref().map_or("unknown", |client| &client.name)) }
             }
             @let alone = Address { alone: Some(true), ..address.about(Page::History, path) };

@@ -97,3 +97,19 @@ fn the_terminal_has_the_age_of_each_backup_and_a_diagnosis_of_each_cluster() {
     assert_eq!((code, subjects), (1, vec!["shop/demo", "bank/broken"]), "{errors}");
     assert_has(&reports[1]["findings"][0].to_string(), "the bucket is gone");
 }
+
+#[test]
+fn the_page_of_an_ensemble_follows_its_resource() {
+    let cluster = fleet();
+    let console = &Console::start(&mut cluster.zk("ui", "")).unwrap();
+    let part = "/ensemble?ensemble=shop/demo&part=status";
+    assert_shows(console, part, &["ContinuousArchiving True"]);
+
+    let condition = json!({"type": "Progressing", "status": "True", "reason": "Restarting",
+        "message": "restarts demo-0", "lastTransitionTime": "2020-01-01T00:00:00Z"});
+    let metadata = json!({"name": "demo", "namespace": "shop"});
+    let status = json!({"conditions": [condition]});
+    cluster
+        .write("cluster", json!({"metadata": metadata, "spec": {"replicas": 1}, "status": status}));
+    assert_shows(console, part, &["Progressing True"]);
+}

@@ -10,8 +10,8 @@ use crate::tools::undo::{
 use crate::tools::{SUPERUSER_CONFIG, start, tool};
 use flate2::{Compression, read::GzEncoder};
 use harness::http::Request;
-use harness::wire::{code, create_mode};
-use harness::{Console, Ensemble, connect_tcp};
+use harness::wire::{code, create_mode, op};
+use harness::{Console, Encoder, Ensemble, connect_tcp};
 use std::io::{Read, Write};
 
 /// A valid name for a node.
@@ -256,4 +256,67 @@ fn each_tenants_usage_stands_beside_its_quota() {
             &["namespace shop.orders 3 of 4 ", "shop.cart 0 of 2,000"],
         )
         .unwrap();
+}
+
+#[test]
+fn the_end_of_a_session_differs_from_the_deletion_of_its_lock() {
+    let ensemble = start_with("S", "");
+    let mut client = connect(&ensemble.members[0]);
+    for path in ["/held", "/released"] {
+        client.create(path, b"", create_mode::EPHEMERAL).unwrap();
+    }
+    delete(&mut client, "/released");
+    client.ask(op::CLOSE_SESSION, &[]).unwrap();
+
+    let page = open(&ensemble).text("/history?part=changes").unwrap();
+    for text in [page, zk(&ensemble, "history /").replace("  ", " ")] {
+        assert_has(&text, "/held ephemeral, its session has ended");
+        assert_eq!(text.matches("session has ended").count(), 1, "{text}");
+    }
+}
+
+#[test]
+fn pages_of_changes_skip_no_part_of_a_transaction_and_large_differences_are_linked() {
+    let ensemble = start_with("S", "");
+    let mut client = connect(&ensemble.members[0]);
+    let mut multi = Encoder::default();
+    for path in (0..20).map(|number| format!("/m{number:02}")) {
+        multi.multi_header(op::CREATE).string(&path).string("").open_acl();
+        multi.int(create_mode::PERSISTENT);
+    }
+    client.ask(op::MULTI, &multi.multi_end().0).unwrap();
+    (0..38).for_each(|number| create(&mut client, &format!("/n{number}"), "small"));
+    create(&mut client, "/large", gzip("a\n".repeat(3 << 20)));
+    create(&mut client, "/last", "");
+    let console = &open(&ensemble);
+
+    let newest = console.html("/history?part=changes").unwrap();
+    assert!(newest.contains("/m10") && !newest.contains("/m09"), "{newest}");
+    assert_shows(console, &link(&newest, "Older", "changes"), &["/m00", "/m09"]);
+    assert!(!newest.contains("<ins>small"), "{newest}");
+    let linked = console.html(&link(&newest, "Show the difference", "changes")).unwrap();
+    assert_has(&linked, "<ins>small</ins>");
+}
+
+#[test]
+fn a_huge_name_is_cut_and_links_to_its_parent() {
+    let ensemble = start_with("S", "");
+    let mut client = connect(&ensemble.members[0]);
+    create(&mut client, "/a", "");
+    create(&mut client, &format!("/a/{}", "x".repeat(200_000)), "");
+    let console = &open(&ensemble);
+    for part in ["tree?path=/a&part=children", "tree?path=/a&part=sizes", "history?part=changes"] {
+        let html = console.html(&format!("/{part}")).unwrap();
+        assert!(html.contains("xxx") && html.len() < 20_000, "{part}: {}", html.len());
+    }
+}
+
+#[test]
+fn links_from_the_past_keep_its_transaction_and_not_its_age() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create -p /a/b then");
+    let console = &open(&ensemble);
+    let child = link(&console.html("/tree?path=/a&at=latest&part=past").unwrap(), "b", "past");
+    script(&ensemble, "set /a/b afterwards");
+    assert!(!assert_shows(console, &child, &["then"]).contains("afterwards"));
 }

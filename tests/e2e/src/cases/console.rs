@@ -1,28 +1,31 @@
-//! The console of `kubectl zk ui`.
+//! The console of `kubectl zk ui`, in Chromium.
 
 use crate::ensemble::NAME;
 use crate::suite::Suite;
-use harness::{Console, Outcome};
+use harness::{Browser, Console, Outcome};
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {
     let ensemble = suite.ensemble()?;
     let kube = &suite.kube;
     kube.plugin(&["shell", NAME, "create", "/console", "seen"])?;
-    let console = Console::start(&mut kube.plugin_command(&["ui"]))?;
+    let (console, browser) = (Console::start(&mut kube.plugin_command(&["ui"]))?, Browser::start());
     let (name, leader) =
-        (format!("{}/{NAME}", kube.namespace), format!("{} leader", ensemble.leader));
+        (format!("{}/{NAME}", kube.namespace), format!("{}\tleader", ensemble.leader));
 
-    for (page, part, expected) in [
-        ("", "fleet", &[name.as_str(), "3 of 3", "iB of ", "days left"][..]),
-        ("ensemble", "status", &["QuorumAvailable True", "Undo back to"]),
-        ("ensemble", "members", &[leader.as_str(), "follower"]),
-        ("ensemble", "findings", &["Examined at"]),
-        ("tree", "node", &["seen"]),
-        ("history", "changes", &["created /console", " as super"]),
-        ("clients", "load", &["Share of requests"]),
+    browser.open(&console.url);
+    browser.wait_for(&[&name, "3 of 3", "iB of ", "days left"]);
+    browser.look("kubernetes-fleet");
+    for (link, picture, expected) in [
+        (&*name, "ensemble", &["QuorumAvailable", "Undo back to", &leader, "Examined at"][..]),
+        ("Clients", "clients", &["Share of requests"]),
+        ("Tree", "tree", &["What fills it"]),
+        ("console", "node", &["seen"]),
+        ("History of this subtree", "history", &["/console", " as super"]),
     ] {
-        console
-            .wait_for(&format!("/{page}?ensemble={name}&path=/console&part={part}"), expected)?;
+        browser.click(link);
+        browser.wait_for(expected);
+        browser.look(&format!("kubernetes-{picture}"));
     }
+    assert_eq!(browser.errors(), serde_json::json!([]));
     kube.plugin(&["shell", NAME, "delete", "/console"]).map(drop)
 }

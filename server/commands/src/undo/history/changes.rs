@@ -43,13 +43,24 @@ pub(super) struct Changes<'a> {
     /// With their reasons.
     pub(super) gaps: Vec<(Range, Vec<String>)>,
     pub(super) accidents: Accidents,
+    /// Whether the current transaction ends a session.
+    is_closing: bool,
 }
 
 impl Visitor for Changes<'_> {
     fn visit(&mut self, item: Item) {
-        if let Some(change) = Change::replay(&mut self.nodes, item) {
-            let is_listed = self.is_listed(change.at);
-            self.add(change, is_listed);
+        match item {
+            Item::Closed(_) => self.is_closing = true,
+            Item::Reached(position) if std::mem::take(&mut self.is_closing) => {
+                let closing = self.newest.iter_mut().rev().take_while(|last| last.at == position);
+                closing.for_each(|change| change.ends_session = true);
+            }
+            item => {
+                if let Some(change) = Change::replay(&mut self.nodes, item) {
+                    let is_listed = self.is_listed(change.at);
+                    self.add(change, is_listed);
+                }
+            }
         }
     }
 
@@ -65,8 +76,9 @@ impl Visitor for Changes<'_> {
                                before: Option<&Node>,
                                after: Option<&Node>| {
                     let (path, before, after) = (path.to_owned(), before.cloned(), after.cloned());
+                    let (session, ends_session) = (None, false);
                     self.add(
-                        Change { session: None, at: from, operation, path, before, after },
+                        Change { session, at: from, operation, path, before, after, ends_session },
                         true,
                     );
                 };
@@ -127,6 +139,7 @@ impl<'a> Changes<'a> {
             total: 0,
             gaps: Vec::new(),
             accidents: Accidents::default(),
+            is_closing: false,
         };
         timeline.walk(start, until, &mut changes).await?;
         Ok(changes)

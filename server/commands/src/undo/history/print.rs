@@ -8,7 +8,7 @@ use crate::text::{count, printable, table};
 use crate::undo::accidents::Change;
 use crate::undo::apply::TEMPORARY_CHILD;
 use crate::undo::indent;
-use crate::undo::nodes::{describe, node_json};
+use crate::undo::nodes::node_json;
 use clap::Args;
 use serde_json::json;
 use zk_protocol::client::describe::cut;
@@ -50,12 +50,12 @@ impl<L: Location> HistoryCommand<L> {
 impl History {
     fn print_table(&self) -> Result<(), Failure> {
         let mut rows = vec![["TIME", "ZXID", "CLIENT", "OPERATION", "NODE"].map(String::from)];
-        for (Change { at, operation, path, before, after, .. }, client) in &self.changes {
+        for (change @ Change { at, operation, path, .. }, client) in &self.changes {
             let (time, client) = match client {
                 Some(client) => (format_time(at.time), client.name.clone()),
                 None => ("in the gap after".to_owned(), "unknown".to_owned()),
             };
-            let mut node = format!("{}  {}", cut(path), describe(before.as_ref(), after.as_ref()));
+            let mut node = format!("{}  {}", cut(path), change.describe());
             node.extend(path.ends_with(TEMPORARY_CHILD).then_some(
                 "(a restore's temporary node, which raises the parent's sequence counter)",
             ));
@@ -137,6 +137,7 @@ impl History {
                 "inGap": client.is_none(),
                 "client": client.as_ref().map(|client| &client.json),
                 "operation": change.operation,
+                "endsSession": change.ends_session,
                 "path": change.path,
                 "before": change.before.as_ref().map(node_json),
                 "after": change.after.as_ref().map(node_json),

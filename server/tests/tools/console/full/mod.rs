@@ -1,14 +1,11 @@
 //! The console in Chromium, and beside Apache's server.
 
-mod browser;
-
 use super::{HOSTILE, assert_shows, create, gzip, open, set};
 use crate::tools::dev::{Developer, start_dev};
 use crate::tools::undo::{connect, log_in, start_with, succeed};
 use crate::tools::{PROGRAM, tool};
-use browser::Browser;
 use harness::wire::create_mode;
-use harness::{ADMITS_OBSERVER, Client, Connect, Console, Ensemble, Observer, Programs};
+use harness::{ADMITS_OBSERVER, Browser, Client, Connect, Console, Ensemble, Observer, Programs};
 use serde_json::json;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

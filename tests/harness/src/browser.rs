@@ -1,8 +1,8 @@
 //! Headless Chromium, through its WebDriver.
 
+use crate::http::Request;
+use crate::{PATIENCE, free_ports, scratch, wait_until};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use harness::http::Request;
-use harness::{PATIENCE, free_ports, scratch, wait_until};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,7 +10,9 @@ use std::process::{Child, Command, Stdio};
 use std::{env, fs};
 use tempfile::TempDir;
 
-pub(super) struct Browser {
+/// A window, which is closed on drop. The methods panic if a step fails.
+#[derive(Debug)]
+pub struct Browser {
     driver: Child,
     address: SocketAddr,
     session: String,
@@ -19,7 +21,7 @@ pub(super) struct Browser {
 
 impl Browser {
     /// Opens a window of a laptop's size.
-    pub(super) fn start() -> Self {
+    pub fn start() -> Self {
         let (address, profile) =
             (SocketAddr::from(([127, 0, 0, 1], free_ports(1)[0])), scratch().unwrap());
         let mut driver = Command::new("chromedriver");
@@ -34,7 +36,7 @@ impl Browser {
         options.push("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1".to_owned());
         options.push(format!("--user-data-dir={}", profile.path().display()));
         // Chromium does not start as root with its sandbox.
-        options.extend(rustix::process::geteuid().is_root().then(|| "--no-sandbox".to_owned()));
+        options.extend(nix::unistd::geteuid().is_root().then(|| "--no-sandbox".to_owned()));
         let wanted = json!({"goog:chromeOptions": {"args": options}, "goog:loggingPrefs": {"browser": "ALL"}});
         let mut browser = Browser { driver, address, session: String::new(), _profile: profile };
         let session = browser.post("", json!({"capabilities": {"alwaysMatch": wanted}}));
@@ -51,18 +53,20 @@ impl Browser {
         response.json()["value"].take()
     }
 
-    pub(super) fn open(&self, url: &str) {
+    /// Loads a page.
+    pub fn open(&self, url: &str) {
         self.post("/url", json!({"url": url}));
     }
 
+    /// Runs the body of a JavaScript function in the page, and returns its result.
     #[track_caller]
-    pub(super) fn run(&self, script: &str) -> Value {
+    pub fn run(&self, script: &str) -> Value {
         self.post("/execute/sync", json!({"script": script, "args": []}))
     }
 
     /// Waits until all parts are loaded, and the page shows each of the texts.
     #[track_caller]
-    pub(super) fn wait_for(&self, expected: &[&str]) {
+    pub fn wait_for(&self, expected: &[&str]) {
         let mut text = Value::Null;
         let shown = wait_until(&format!("{expected:?}"), PATIENCE, || {
             text = self.run("return document.querySelector('[aria-busy=true]') ? null : document.body.innerText");
@@ -73,7 +77,7 @@ impl Browser {
 
     /// Clicks the first link, button or summary that has the text. In one step, because a part may be replaced.
     #[track_caller]
-    pub(super) fn click(&self, text: &str) {
+    pub fn click(&self, text: &str) {
         let controls = "[...document.querySelectorAll('a, button, summary')]";
         self.run(&format!(
             "{controls}.find(control => control.innerText?.includes({})).click()",
@@ -81,7 +85,8 @@ impl Browser {
         ));
     }
 
-    pub(super) fn press(&self, keys: &str) {
+    /// Types the keys.
+    pub fn press(&self, keys: &str) {
         let actions = keys
             .chars()
             .flat_map(|key| ["keyDown", "keyUp"].map(|kind| json!({"type": kind, "value": key})));
@@ -91,7 +96,7 @@ impl Browser {
     }
 
     /// `light` or `dark`.
-    pub(super) fn prefer(&self, scheme: &str) {
+    pub fn prefer(&self, scheme: &str) {
         let features = json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]});
         self.post(
             "/goog/cdp/execute",
@@ -100,14 +105,15 @@ impl Browser {
     }
 
     /// The errors of scripts and of the content security policy since the last call.
-    pub(super) fn errors(&self) -> Value {
+    pub fn errors(&self) -> Value {
         let mut entries: Vec<Value> =
             serde_json::from_value(self.post("/se/log", json!({"type": "browser"}))).unwrap();
         entries.retain(|entry| entry["level"] == "SEVERE");
         entries.into()
     }
 
-    pub(super) fn save_picture(&self, file: &Path) {
+    /// Saves a screenshot as PNG.
+    pub fn save_picture(&self, file: &Path) {
         let request =
             Request::new(self.address, "GET", &format!("/session{}/screenshot", self.session));
         let picture =
@@ -117,7 +123,7 @@ impl Browser {
 
     /// Checks that the page fits the window's width. With `CONSOLE_PICTURES`, saves it in that directory.
     #[track_caller]
-    pub(super) fn look(&self, name: &str) {
+    pub fn look(&self, name: &str) {
         if let Some(dir) = env::var_os("CONSOLE_PICTURES") {
             self.save_picture(&Path::new(&dir).join(format!("{name}.png")));
         }
