@@ -117,3 +117,18 @@ fn an_overwrite_whose_predecessor_was_not_read_may_be_a_repair() {
     script(&ensemble, "set /a/config good");
     assert_has(&zk(&ensemble, "history /a --limit 1"), "changed /a/config (perhaps a repair");
 }
+
+#[test]
+fn the_end_of_a_session_is_marked_in_each_of_its_transactions() {
+    let ensemble = start_with("S", "");
+    let mut client = connect(&ensemble.members[0]);
+    send_all(&mut client, 600, |multi, number| {
+        let path = format!("/n{number}");
+        multi.multi_header(op::CREATE).string(&path).string("").open_acl();
+        multi.int(create_mode::EPHEMERAL);
+    });
+    client.ask(op::CLOSE_SESSION, &[]).unwrap();
+    let (changes, _) = history(&ensemble, "/ --limit 0");
+    let marks = Vec::from_iter(changes.iter().map(|change| change["endsSession"] == true));
+    assert_eq!(marks, [[false; 600], [true; 600]].concat());
+}

@@ -66,6 +66,9 @@ impl Change {
         let before = nodes.get(&path).cloned();
         replay(nodes, item);
         let after = nodes.get(&path).cloned();
+        // A session with many nodes ends in several transactions. Only the last one names it.
+        let is_ephemeral = before.as_ref().is_some_and(|node| node.kind.is_session());
+        let ends_session = header.client_id == ENSEMBLE && is_ephemeral && after.is_none();
         Some(Change {
             session: Some(header.client_id),
             at: Position { zxid: header.zxid, time: header.time },
@@ -73,7 +76,7 @@ impl Change {
             path,
             before,
             after,
-            ends_session: false,
+            ends_session,
         })
     }
 
