@@ -48,7 +48,7 @@ pub struct SessionOptions {
     pub root: String,
     /// The timeout to ask for. A connection counts as lost after two thirds of it without a reply.
     pub session_timeout: Duration,
-    /// How long a request waits for its reply.
+    /// How long a request waits for its reply, once the earlier requests have theirs.
     pub request_timeout: Duration,
     /// A server without a quorum may accept the session.
     pub allows_read_only: bool,

@@ -1,6 +1,6 @@
 //! The tools through a slow link.
 
-use crate::tools::undo::{script, start_with};
+use crate::tools::undo::{connect, create, script, start_with};
 use crate::tools::{PROGRAM, run};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -56,4 +56,37 @@ fn a_walk_takes_far_fewer_round_trips_than_the_tree_has_inner_nodes() {
     );
     let rounds = rounds.join().unwrap();
     assert!(rounds < 75, "{rounds} round trips for 151 inner nodes");
+}
+
+/// Forwards one connection, and passes on at most 1 MB of replies a second.
+fn throttle_replies(server: SocketAddr) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        let (mut near, mut far) =
+            (listener.accept().unwrap().0, TcpStream::connect(server).unwrap());
+        let (mut requests, mut onward) = (near.try_clone().unwrap(), far.try_clone().unwrap());
+        thread::spawn(move || io::copy(&mut requests, &mut onward));
+        let mut buffer = [0; 20_000];
+        while let Ok(length @ 1..) = far.read(&mut buffer)
+            && near.write_all(&buffer[..length]).is_ok()
+        {
+            thread::sleep(Duration::from_micros(length as u64));
+        }
+    });
+    address
+}
+
+#[test]
+fn a_request_does_not_time_out_while_the_replies_before_it_arrive() {
+    let ensemble = start_with("S", "");
+    let mut client = connect(&ensemble.members[0]);
+    create(&mut client, "/a", "");
+    (0..80).for_each(|number| create(&mut client, &format!("/a/{number}"), [b'x'; 50_000]));
+
+    let proxy = throttle_replies(ensemble.members[0].client).to_string();
+    let mut find = Command::new(PROGRAM);
+    find.args(["shell", "--timeout=3", "--server", &proxy, "find", "/a", "--data", "x"]);
+    let (code, found, errors) = run(&mut find);
+    assert_eq!((code, found.lines().count()), (0, 80), "{errors}");
 }

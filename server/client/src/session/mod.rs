@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
 use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::create::CreateMode;
 use zk_protocol::client::multi::MultiHeader;
@@ -63,6 +64,8 @@ pub struct Session {
     events: broadcast::WeakSender<Event>,
     root: String,
     timeout: Duration,
+    /// When a request last got its reply.
+    answered_at: Arc<Mutex<Instant>>,
 }
 
 impl Session {
@@ -80,7 +83,9 @@ impl Session {
         let (requests, queue) = mpsc::unbounded_channel();
         let events = broadcast::Sender::new(EVENTS_MAX);
         let id = Arc::new(Mutex::new(handshake.request.session));
+        let answered_at = Arc::new(Mutex::new(Instant::now()));
         let session = Session {
+            answered_at: Arc::clone(&answered_at),
             id: Arc::clone(&id),
             requests,
             events: events.downgrade(),
@@ -88,7 +93,8 @@ impl Session {
             timeout: request_timeout,
         };
         let watches = watches::Watches::default();
-        let state = task::State { id, handshake, watches, replaces_expired, root, events };
+        let state =
+            task::State { id, answered_at, handshake, watches, replaces_expired, root, events };
         tokio::spawn(state.run(connector, stream, queue));
         Ok(session)
     }
@@ -149,12 +155,20 @@ impl Session {
 
     /// Sends a request. Returns the last transaction that the server had applied, and the reply's body.
     pub async fn exchange(&self, op: OpCode, body: Vec<u8>) -> Result<(Zxid, Vec<u8>), ErrorCode> {
-        let (reply, receiver) = oneshot::channel();
+        let (reply, mut receiver) = oneshot::channel();
         // If the task has ended, this drops `reply`.
         drop(self.requests.send(Request { op, body, reply }));
-        match tokio::time::timeout(self.timeout, receiver).await {
-            Ok(reply) => reply.unwrap_or(Err(ErrorCode::CONNECTION_LOSS)),
-            Err(_) => Err(ErrorCode::OPERATION_TIMEOUT),
+        let mut since = Instant::now();
+        loop {
+            if let Ok(reply) = timeout_at(since + self.timeout, &mut receiver).await {
+                return reply.unwrap_or(Err(ErrorCode::CONNECTION_LOSS));
+            }
+            // Replies come in order, so the time of the earlier requests does not count.
+            let answered_at = *self.answered_at.lock();
+            if answered_at <= since {
+                return Err(ErrorCode::OPERATION_TIMEOUT);
+            }
+            since = answered_at;
         }
     }
 

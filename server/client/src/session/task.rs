@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::time::Instant;
 use zk_protocol::client::reply::{NOTIFICATION_XID, PING_XID};
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{SessionId, Xid};
@@ -26,6 +27,7 @@ type Queue = mpsc::UnboundedReceiver<Request>;
 /// What outlives a connection.
 pub(super) struct State {
     pub(super) id: Arc<Mutex<SessionId>>,
+    pub(super) answered_at: Arc<Mutex<Instant>>,
     pub(super) handshake: Handshake,
     pub(super) watches: Watches,
     pub(super) replaces_expired: bool,
@@ -148,6 +150,7 @@ impl State {
         let Some(request) = sent.remove(&xid) else {
             return Ok(None);
         };
+        *self.answered_at.lock() = Instant::now();
         self.handshake.request.last_zxid_seen = zxid.max(self.handshake.request.last_zxid_seen);
         self.watches.record(request.op, &request.body, code)?;
         if (request.op, code) == (OpCode::AUTH, ErrorCode::OK) {

@@ -27,7 +27,6 @@ pub(super) const PIPELINE_DEPTH: usize = 256;
 /// The nodes that a walk may have read before it returns them.
 const READ_AHEAD_MAX: usize = 1024;
 
-#[derive(Default)]
 struct Node {
     path: String,
     /// 0 for the root of the walk.
@@ -36,8 +35,24 @@ struct Node {
     stat: Stat,
     /// Empty unless the walk reads data.
     data: Vec<u8>,
-    /// The last one first. `None` until the node has been read.
-    children: Option<Result<Vec<Node>, RequestError>>,
+}
+
+/// The children of one node that the walk has not returned yet.
+struct Siblings {
+    /// What precedes each name in its path.
+    prefix: String,
+    depth: usize,
+    /// The last one first.
+    pending: Vec<Pending>,
+}
+
+/// A node with its children, or the error of reading it.
+type Reading = Result<(Node, Siblings), RequestError>;
+
+/// Small, because a walk can know millions of names.
+struct Pending {
+    name: Box<str>,
+    reading: Option<Box<Reading>>,
 }
 
 impl Node {
@@ -48,40 +63,38 @@ impl Node {
     fn printout(&self, text: String) -> Printout {
         Printout::new(json!({"path": self.path}), [text]).with_stat(&self.stat, false)
     }
+}
 
-    /// Reads the node's stat, and its data if the walk needs that. Returns its unread
-    /// children, or none at the walk's deepest level.
-    async fn read(
-        &mut self,
-        session: &Session,
-        options: WalkOptions,
-    ) -> Result<Vec<Node>, RequestError> {
-        let path = &self.path;
-        let list = async {
-            match options.depth_max == Some(self.depth) {
-                true => Ok((Vec::new(), session.stat(path).await?)),
-                false => {
-                    session.read(OpCode::GET_CHILDREN2, path, options.watches, read_children).await
-                }
-            }
-        };
-        let data =
-            async { if options.reads_data { Ok(session.data(path).await?.0) } else { Ok(None) } };
-        let (list, data) = tokio::join!(list, data);
-        let ((mut names, stat), data): (_, Option<Vec<u8>>) = (list?, data?);
-        (self.stat, self.data) = (stat, data.unwrap_or_default());
-
-        if options.skips_system_nodes && session.absolute(path) == "/" {
-            names.retain(|name| name != "zookeeper");
-        }
-        let children = names.iter().rev().enumerate().map(|(index, name)| Node {
-            path: format!("{}/{name}", path.trim_end_matches('/')),
-            depth: self.depth + 1,
-            is_last_sibling: index == 0,
-            ..Node::default()
-        });
-        Ok(children.collect())
+impl Siblings {
+    /// The prefix, the depth, and the nodes in the order of the walk.
+    fn in_order(&mut self) -> (&str, usize, impl Iterator<Item = &mut Pending>) {
+        (&self.prefix, self.depth, self.pending.iter_mut().rev())
     }
+}
+
+/// Reads a node's stat, its data if the walk needs that, and its children except at the deepest level.
+async fn read(session: &Session, options: WalkOptions, path: String, depth: usize) -> Reading {
+    let list = async {
+        match options.depth_max == Some(depth) {
+            true => Ok((Vec::new(), session.stat(&path).await?)),
+            false => {
+                session.read(OpCode::GET_CHILDREN2, &path, options.watches, read_children).await
+            }
+        }
+    };
+    let data =
+        async { if options.reads_data { Ok(session.data(&path).await?.0) } else { Ok(None) } };
+    let (list, data) = tokio::join!(list, data);
+    let ((mut names, stat), data): (_, Option<Vec<u8>>) = (list?, data?);
+
+    if options.skips_system_nodes && session.absolute(&path) == "/" {
+        names.retain(|name| name != "zookeeper");
+    }
+    let pending = names.into_iter().rev().map(|name| Pending { name: name.into(), reading: None });
+    let prefix = format!("{}/", path.trim_end_matches('/'));
+    let children = Siblings { prefix, depth: depth + 1, pending: pending.collect() };
+    let data = data.unwrap_or_default();
+    Ok((Node { path, depth, is_last_sibling: false, stat, data }, children))
 }
 
 #[derive(Clone, Copy, Default)]
@@ -96,29 +109,41 @@ struct WalkOptions {
 struct Walk<'a> {
     session: &'a Session,
     options: WalkOptions,
-    stack: Vec<Node>,
+    stack: Vec<Siblings>,
 }
 
 impl<'a> Walk<'a> {
     fn new(session: &'a Session, root: &str, options: WalkOptions) -> Self {
-        let stack = vec![Node { path: root.to_owned(), ..Node::default() }];
-        Walk { session, options, stack }
+        let pending = vec![Pending { name: root.into(), reading: None }];
+        Walk {
+            session,
+            options,
+            stack: vec![Siblings { prefix: String::new(), depth: 0, pending }],
+        }
     }
 
     /// The next node, or the error of reading it. `None` at the end of the walk.
     async fn next(&mut self) -> Option<Result<Node, RequestError>> {
         loop {
-            let Some(children) = self.stack.last_mut()?.children.take() else {
+            let siblings = self.stack.last_mut()?;
+            let Some(next) = siblings.pending.last_mut() else {
+                self.stack.pop();
+                continue;
+            };
+            let Some(reading) = next.reading.take() else {
                 self.read_ahead().await;
                 continue;
             };
-            let node = self.stack.pop()?;
-            match children {
-                Err(error) if error.code == ErrorCode::NO_NODE && node.depth > 0 => continue,
+            siblings.pending.pop();
+            match *reading {
+                Err(error) if error.code == ErrorCode::NO_NODE && siblings.depth > 0 => {}
                 Err(error) => return Some(Err(error)),
-                Ok(children) => self.stack.extend(children),
+                Ok((node, children)) => {
+                    let is_last_sibling = node.depth > 0 && siblings.pending.is_empty();
+                    self.stack.push(children);
+                    return Some(Ok(Node { is_last_sibling, ..node }));
+                }
             }
-            return Some(Ok(node));
         }
     }
 
@@ -126,24 +151,25 @@ impl<'a> Walk<'a> {
     /// round trip advances all nearby branches by a level.
     async fn read_ahead(&mut self) {
         let (session, options) = (self.session, self.options);
-        let (mut levels, mut unread, mut read) = (vec![self.stack.iter_mut().rev()], Vec::new(), 0);
-        while unread.len() < PIPELINE_DEPTH
-            && read < READ_AHEAD_MAX
-            && let Some(siblings) = levels.last_mut()
+        let mut levels = Vec::from_iter(self.stack.iter_mut().map(Siblings::in_order));
+        let (mut reads, mut passed) = (Vec::new(), 0);
+        while reads.len() < PIPELINE_DEPTH
+            && passed < READ_AHEAD_MAX
+            && let Some((prefix, depth, siblings)) = levels.last_mut()
         {
             match siblings.next() {
                 None => drop(levels.pop()),
-                Some(node) if node.children.is_none() => unread.push(node),
-                Some(node) => {
-                    read += 1;
-                    levels.extend(
-                        node.children.iter_mut().flatten().map(|below| below.iter_mut().rev()),
-                    );
+                Some(Pending { name, reading: unread @ None }) => {
+                    let reading = read(session, options, format!("{prefix}{name}"), *depth);
+                    reads.push(async move { *unread = Some(Box::new(reading.await)) });
+                }
+                Some(Pending { reading: Some(reading), .. }) => {
+                    passed += 1;
+                    levels.extend(reading.iter_mut().map(|(_, children)| children.in_order()));
                 }
             }
         }
-        let read = async |node: &mut Node| node.children = Some(node.read(session, options).await);
-        join_all(unread.into_iter().map(read)).await;
+        join_all(reads).await;
     }
 
     /// Calls `visit` for each node. Reports and skips the subtrees that the user may not read, and
