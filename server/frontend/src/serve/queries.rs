@@ -21,7 +21,7 @@ use zk_protocol::paths::{canonical, is_same_or_below};
 use zk_protocol::quota::UNENFORCED_NODE;
 use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, USAGE_NODE};
 use zk_tree::{
-    ChildLists, Database, FrozenDatabase, NodeRef, PreviousWatches, Tenants, WatchEvent, WatchMode,
+    Database, FrozenDatabase, NodeRef, Paths, PreviousWatches, Tenants, WatchEvent, WatchMode,
     WatcherType, Watches, session_cost,
 };
 
@@ -88,11 +88,11 @@ impl Layout {
     fn write(
         self,
         lookups: &[Lookup<'_, NodeRef<'_>>],
-        lists: &ChildLists,
+        write_names: impl FnOnce(&NodeRef<'_>, &mut Writer),
         out: &mut Writer,
     ) -> Result<(), ReadError> {
         if let (Layout::Single, [only]) = (self, lookups) {
-            return Ok(only.write_from(lists, out)?);
+            return Ok(only.write_from(write_names, out)?);
         }
         lookups.iter().for_each(|lookup| lookup.write_part(self == Layout::KeeperMulti, out));
         MultiHeader::END.write(out);
@@ -461,7 +461,8 @@ impl<'a> ReadContext<'a, '_, '_> {
         };
         let costs =
             lookups.iter().map(|lookup| cost_of_node(lookup.read.query, lookup.real_node()));
-        let cost = kept.map_or_else(|| sum_costs(costs), |list| 1 + list.len() / BYTES_PER_NODE);
+        let cost =
+            kept.as_ref().map_or_else(|| sum_costs(costs), |list| 1 + list.len() / BYTES_PER_NODE);
         // The caller counts one node for every request.
         let is_short = self.budget.try_spend(cost.saturating_sub(1), self.share)?;
         let (auth, tenants) = (self.auth, self.db.tree.tenants());
@@ -472,7 +473,11 @@ impl<'a> ReadContext<'a, '_, '_> {
         }
         lookups.iter().try_for_each(|lookup| self.watch(lookup))?;
         if is_short {
-            return layout.write(lookups, &self.db.child_lists, out).map(|()| Answer::Written);
+            let write_names = |node: &NodeRef<'_>, out: &mut Writer| match kept {
+                Some(list) => out.raw(&list),
+                None => lists.write(node, out),
+            };
+            return layout.write(lookups, write_names, out).map(|()| Answer::Written);
         }
 
         // A long read finds its nodes again in the frozen view, by their slots.
@@ -485,7 +490,7 @@ impl<'a> ReadContext<'a, '_, '_> {
             let checks =
                 ResultChecks { auth: &auth, tenants: tenants.as_ref(), skip_acl, share_bytes_max };
             *refused = checks.apply(layout, &mut lookups)?;
-            layout.write(&lookups, &lists, out)
+            layout.write(&lookups, |node, out| lists.write(node, out), out)
         })
     }
 
@@ -558,13 +563,14 @@ impl<'a> ReadContext<'a, '_, '_> {
             let wants_all = matches!(prefix.trim(), "" | "/");
             let (count_at, mut count) = (out.len(), 0);
             out.int(count);
+            let mut paths = Paths::default();
             for node in view.ephemerals(session) {
-                let path = node.path();
+                let path = paths.of(&node);
                 let is_visible = isolation
                     .as_ref()
-                    .is_none_or(|(tenants, ids)| tenants.allows(ids, &path, Access::Read));
+                    .is_none_or(|(tenants, ids)| tenants.allows(ids, path, Access::Read));
                 if is_visible && (wants_all || path.starts_with(&prefix)) {
-                    out.string(&path);
+                    out.string(path);
                     count += 1;
                 }
                 if bytes_max.is_some_and(|max| out.len() - count_at > max) {
@@ -578,10 +584,10 @@ impl<'a> ReadContext<'a, '_, '_> {
             Ok(())
         };
 
-        // Stops at the budget, because computing the cost builds the paths too.
+        // Stops at the budget, because computing the cost visits the nodes too.
         let mut cost = 0;
         for node in self.db.tree.ephemeral_nodes(session) {
-            cost += 1 + node.path().len() / BYTES_PER_NODE;
+            cost += 1 + node.path_bytes() / BYTES_PER_NODE;
             if cost > ReadBudget::NODES {
                 break;
             }

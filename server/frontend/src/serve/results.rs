@@ -5,7 +5,7 @@ use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::client::read::{Filter, NodeRead, Query};
 use zk_protocol::client::{ErrorCode, OpCode, Stat, keeper};
 use zk_protocol::jute::{Record, Writer};
-use zk_tree::{ChildLists, NodeRef};
+use zk_tree::NodeRef;
 
 /// A node that a member computes for a read. It is in no tree.
 #[derive(Default)]
@@ -82,10 +82,14 @@ impl<'n> Lookup<'_, NodeRef<'n>> {
         if has_only_names { self.real_node() } else { None }
     }
 
-    /// Like [`Self::write`], but takes the names of children from `lists`.
-    pub(super) fn write_from(&self, lists: &ChildLists, out: &mut Writer) -> Result<(), ErrorCode> {
+    /// Like [`Self::write`], but `write_names` writes the names of all children.
+    pub(super) fn write_from(
+        &self,
+        write_names: impl FnOnce(&NodeRef<'n>, &mut Writer),
+        out: &mut Writer,
+    ) -> Result<(), ErrorCode> {
         let Some(node) = self.listed_node() else { return self.write(out) };
-        lists.write(&node, out);
+        write_names(&node, out);
         if self.read.query.op != OpCode::GET_CHILDREN {
             node.stat().write(out);
         }

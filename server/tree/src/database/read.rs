@@ -146,19 +146,27 @@ impl<'a> NodeRef<'a> {
         if self.slot == Slot::ROOT {
             return "/".to_owned();
         }
-        let mut names = Vec::new();
-        let mut at = self.slot;
-        while at != Slot::ROOT {
-            let node = self.nodes.slab.get(at);
-            names.push(node.name());
-            at = node.parent;
-        }
-        let mut path = String::with_capacity(names.iter().map(|name| name.len() + 1).sum());
-        for name in names.iter().rev() {
-            path.push('/');
-            path.push_str(name);
+        let mut path = String::with_capacity(self.path_bytes());
+        for name in Vec::from_iter(self.names_upwards()).into_iter().rev() {
+            path.extend(["/", name]);
         }
         path
+    }
+
+    /// The length of [`Self::path`].
+    #[must_use]
+    pub fn path_bytes(&self) -> usize {
+        self.names_upwards().map(|name| name.len() + 1).sum::<usize>().max(1)
+    }
+
+    /// The node's name and those of its ancestors, without the root.
+    fn names_upwards(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        let (slab, mut at) = (self.nodes.slab, self.slot);
+        std::iter::from_fn(move || {
+            let node = (at != Slot::ROOT).then(|| slab.get(at))?;
+            at = node.parent;
+            Some(node.name())
+        })
     }
 
     /// The node and all below it, parents first.
@@ -254,5 +262,30 @@ impl Tree {
     #[must_use]
     pub fn extended_types(&self) -> bool {
         self.extended_types
+    }
+}
+
+/// Builds the paths of many nodes in one buffer. Consecutive siblings share the walk to the root.
+#[derive(Debug, Default)]
+pub struct Paths {
+    last: String,
+    /// The parent of the last node, and the length of its part of `last`.
+    parent: Option<(Slot, usize)>,
+}
+
+impl Paths {
+    /// The path of `node`. All nodes must be from one state of one tree.
+    pub fn of(&mut self, node: &NodeRef<'_>) -> &str {
+        match self.parent {
+            Some((parent, bytes)) if parent == node.node.parent && node.slot != Slot::ROOT => {
+                self.last.truncate(bytes);
+                self.last.push_str(node.name());
+            }
+            _ => {
+                self.last = node.path();
+                self.parent = Some((node.node.parent, self.last.len() - node.name().len()));
+            }
+        }
+        &self.last
     }
 }

@@ -428,3 +428,19 @@ fn the_kept_lists_stay_within_their_budget() {
         assert!((1_000_000..=8 << 20).contains(&db.child_lists.bytes()));
     }
 }
+
+#[test]
+fn paths_in_one_buffer_are_right_in_any_order_of_siblings_cousins_and_the_root() {
+    let mut world = World::default();
+    let all = ["/a", "/a/long", "/a/x", "/bb", "/bb/x"];
+    for (zxid, path) in (1..).zip(all) {
+        world.apply(&create(zxid, path, false, 1));
+    }
+    let mut paths = Paths::default();
+    for first in all.into_iter().chain(["/"]) {
+        for path in all.into_iter().chain(["/"]).flat_map(|second| [first, second]) {
+            let node = world.db.tree.get(path).unwrap();
+            assert_eq!((paths.of(&node), node.path_bytes()), (path, path.len()));
+        }
+    }
+}
