@@ -29,7 +29,7 @@ pub fn reference() -> String {
 mod tests {
     #[test]
     fn the_reference_page_is_current() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md");
+        let path = "../../docs/reference/metrics.md";
         assert!(
             std::fs::read_to_string(path).unwrap() == super::reference(),
             "run: cargo run -p zabra -- metric-names > docs/reference/metrics.md"
