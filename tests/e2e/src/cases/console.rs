@@ -16,11 +16,15 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     browser.wait_for(&[&name, "3 of 3", "iB of ", "days left"]);
     browser.look("kubernetes-fleet");
     for (link, picture, expected) in [
-        (&*name, "ensemble", &["QuorumAvailable", "Undo\nback to", &leader, "Examined at"][..]),
+        (
+            &*name,
+            "ensemble",
+            &["QuorumAvailable\tTrue", "follower", "Undo\nback to", &leader, "Examined at"][..],
+        ),
         ("Clients", "clients", &["Share of requests"]),
         ("Tree", "tree", &["What fills it"]),
         ("console", "node", &["seen"]),
-        ("History of this subtree", "history", &["/console", " as super"]),
+        ("History of this subtree", "history", &["created\n/console", " as super"]),
     ] {
         browser.click(link);
         browser.wait_for(expected);
