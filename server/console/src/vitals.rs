@@ -16,10 +16,24 @@ const CLUSTERS_AT_ONCE: usize = 3;
 /// Longer than the pause between two loads of the fleet's page.
 const UNWATCHED_MAX: Duration = Duration::from_secs(20);
 
+/// A reading and its time.
+struct Reading<T>(Instant, T);
+
+impl<T> Reading<T> {
+    fn is_due(&self, now: Instant) -> bool {
+        now - self.0 > AGE_MAX
+    }
+
+    /// A due reading is shown until the next one arrives, unless nobody has looked for a long time.
+    fn shown(&self, now: Instant) -> Option<&T> {
+        (now - self.0 < 2 * AGE_MAX).then_some(&self.1)
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Vitals {
-    /// By `namespace/name`, with the time of the reading.
-    read: RefCell<BTreeMap<String, (Instant, Rc<Overview>)>>,
+    /// By `namespace/name`.
+    read: RefCell<BTreeMap<String, Reading<Rc<Overview>>>>,
     asked_at: Cell<Option<Instant>>,
     is_reading: Cell<bool>,
 }
@@ -27,8 +41,7 @@ pub(crate) struct Vitals {
 impl Vitals {
     /// The last reading of the cluster `name`, unless that was long ago.
     pub(crate) fn of(&self, name: &str) -> Option<Rc<Overview>> {
-        let (at, overview) = self.read.borrow().get(name).cloned()?;
-        (at.elapsed() < 2 * AGE_MAX).then_some(overview)
+        self.read.borrow().get(name)?.shown(Instant::now()).cloned()
     }
 
     /// Begins to read those of the `clusters` that have no recent reading, in their order.
@@ -38,8 +51,9 @@ impl Vitals {
             return;
         }
         let read = self.read.borrow();
-        clusters
-            .retain(|target| read.get(&target.name()).is_none_or(|(at, _)| at.elapsed() > AGE_MAX));
+        clusters.retain(|target| {
+            read.get(&target.name()).is_none_or(|last| last.is_due(Instant::now()))
+        });
 
         let vitals = Rc::clone(self);
         tokio::task::spawn_local(async move {
@@ -52,11 +66,26 @@ impl Vitals {
                     vitals
                         .read
                         .borrow_mut()
-                        .insert(target.name(), (Instant::now(), Rc::new(overview)));
+                        .insert(target.name(), Reading(Instant::now(), Rc::new(overview)));
                 }
             };
             futures::stream::iter(clusters).for_each_concurrent(CLUSTERS_AT_ONCE, read).await;
             vitals.is_reading.set(false);
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reading_is_repeated_after_five_minutes_and_hidden_after_ten() {
+        let reading = Reading(Instant::now(), ());
+        let states = [4, 6, 11].map(|minutes| {
+            let now = reading.0 + Duration::from_mins(minutes);
+            (reading.is_due(now), reading.shown(now).is_some())
+        });
+        assert_eq!(states, [(false, true), (true, true), (true, false)]);
     }
 }

@@ -8,27 +8,34 @@ use std::process::Command;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// Forwards one connection, and collects the client's requests for 20 ms at a time. The thread returns how
-/// often it has passed some on.
-fn count_round_trips(server: SocketAddr) -> (SocketAddr, JoinHandle<usize>) {
+/// Accepts one connection, and gives it to `forward` with a new one to `server`.
+fn relay<T: Send + 'static>(
+    server: SocketAddr,
+    forward: fn(TcpStream, TcpStream) -> T,
+) -> (SocketAddr, JoinHandle<T>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
-    let forward = move || {
-        let (mut near, mut far) =
-            (listener.accept().unwrap().0, TcpStream::connect(server).unwrap());
-        let (mut replies, mut back) = (far.try_clone().unwrap(), near.try_clone().unwrap());
-        back.set_nodelay(true).unwrap();
-        thread::spawn(move || io::copy(&mut replies, &mut back));
-        let (mut buffer, mut rounds) = (vec![0; 1 << 20], 0);
-        while let Ok(1..) = near.peek(&mut buffer) {
-            thread::sleep(Duration::from_millis(20));
-            let length = near.read(&mut buffer).unwrap();
-            far.write_all(&buffer[..length]).unwrap();
-            rounds += 1;
-        }
-        rounds
-    };
-    (address, thread::spawn(forward))
+    let accept = move || forward(listener.accept().unwrap().0, TcpStream::connect(server).unwrap());
+    (address, thread::spawn(accept))
+}
+
+fn copy_in_background(from: &TcpStream, to: &TcpStream) {
+    let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+    to.set_nodelay(true).unwrap();
+    thread::spawn(move || io::copy(&mut from, &mut to));
+}
+
+/// Collects the client's requests for 20 ms at a time. Returns how often it has passed some on.
+fn count_round_trips(mut near: TcpStream, mut far: TcpStream) -> usize {
+    copy_in_background(&far, &near);
+    let (mut buffer, mut rounds) = (vec![0; 1 << 20], 0);
+    while let Ok(1..) = near.peek(&mut buffer) {
+        thread::sleep(Duration::from_millis(20));
+        let length = near.read(&mut buffer).unwrap();
+        far.write_all(&buffer[..length]).unwrap();
+        rounds += 1;
+    }
+    rounds
 }
 
 #[test]
@@ -37,7 +44,7 @@ fn a_walk_takes_far_fewer_round_trips_than_the_tree_has_inner_nodes() {
     let leaves =
         Vec::from_iter((0..50).map(|number| format!("/solr/c{number:02}/leaders/shard/leader")));
     script(&ensemble, &String::from_iter(leaves.iter().map(|path| format!("create -p {path};"))));
-    let (proxy, rounds) = count_round_trips(ensemble.members[0].client);
+    let (proxy, rounds) = relay(ensemble.members[0].client, count_round_trips);
 
     let mut list = Command::new(PROGRAM);
     let (code, listed, errors) = run(list.args([
@@ -58,23 +65,15 @@ fn a_walk_takes_far_fewer_round_trips_than_the_tree_has_inner_nodes() {
     assert!(rounds < 75, "{rounds} round trips for 151 inner nodes");
 }
 
-/// Forwards one connection, and passes on at most 1 MB of replies a second.
-fn throttle_replies(server: SocketAddr) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    thread::spawn(move || {
-        let (mut near, mut far) =
-            (listener.accept().unwrap().0, TcpStream::connect(server).unwrap());
-        let (mut requests, mut onward) = (near.try_clone().unwrap(), far.try_clone().unwrap());
-        thread::spawn(move || io::copy(&mut requests, &mut onward));
-        let mut buffer = [0; 20_000];
-        while let Ok(length @ 1..) = far.read(&mut buffer)
-            && near.write_all(&buffer[..length]).is_ok()
-        {
-            thread::sleep(Duration::from_micros(length as u64));
-        }
-    });
-    address
+/// Passes on at most 1 MB of replies a second.
+fn throttle_replies(mut near: TcpStream, mut far: TcpStream) {
+    copy_in_background(&near, &far);
+    let mut buffer = [0; 20_000];
+    while let Ok(length @ 1..) = far.read(&mut buffer)
+        && near.write_all(&buffer[..length]).is_ok()
+    {
+        thread::sleep(Duration::from_micros(length as u64));
+    }
 }
 
 #[test]
@@ -84,7 +83,7 @@ fn a_request_does_not_time_out_while_the_replies_before_it_arrive() {
     create(&mut client, "/a", "");
     (0..80).for_each(|number| create(&mut client, &format!("/a/{number}"), [b'x'; 50_000]));
 
-    let proxy = throttle_replies(ensemble.members[0].client).to_string();
+    let proxy = relay(ensemble.members[0].client, throttle_replies).0.to_string();
     let mut find = Command::new(PROGRAM);
     find.args(["shell", "--timeout=3", "--server", &proxy, "find", "/a", "--data", "x"]);
     let (code, found, errors) = run(&mut find);

@@ -28,12 +28,16 @@ pub(crate) fn member(pod: &str) -> serde_json::Value {
 
 impl Cluster {
     pub(super) fn start() -> Self {
+        Self::start_with("")
+    }
+
+    pub(super) fn start_with(config: &str) -> Self {
         let dir = scratch().unwrap();
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/kubectl.sh");
         symlink(script, dir.path().join("kubectl")).unwrap();
         let users = dir.path().join("users");
         fs::write(&users, "alice=hers").unwrap();
-        let config = format!("{SUPERUSER_CONFIG}\nsasl.usersFile={}", users.display());
+        let config = format!("{SUPERUSER_CONFIG}\n{config}\nsasl.usersFile={}", users.display());
         let cluster = Cluster { dir, ensemble: start("S", &config) };
         let resource = json!({
             "metadata": {"name": "demo", "namespace": "shop"},

@@ -2,6 +2,8 @@
 
 use crate::http::Request;
 use crate::{Context as _, Outcome, PATIENCE, wait_until};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -30,6 +32,11 @@ impl Console {
         let address = url.split('/').nth(2).unwrap_or_default().parse().context(&url)?;
         let token = url.split_once("#token=").ok_or("no token")?.1.to_owned();
         Ok(Console { process, _output: output, url, address, token })
+    }
+
+    /// Sends its process a signal.
+    pub fn signal(&self, signal: Signal) -> Outcome {
+        kill(Pid::from_raw(self.process.id().cast_signed()), signal).context("a signal")
     }
 
     /// The HTML of a part, such as `/tree?path=/a&part=node`.

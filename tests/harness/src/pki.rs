@@ -81,8 +81,14 @@ impl Authority {
     /// Issues a certificate that expired in 2001.
     #[must_use]
     pub fn issue_expired(&self, name: &str) -> Holder {
+        self.issue_until(name, (2001, 1, 1))
+    }
+
+    /// Issues a certificate that expires at midnight before this day, in UTC.
+    #[must_use]
+    pub fn issue_until(&self, name: &str, (year, month, day): (i32, u8, u8)) -> Holder {
         let mut params = with_common_name(name);
-        params.not_after = rcgen::date_time_ymd(2001, 1, 1);
+        params.not_after = rcgen::date_time_ymd(year, month, day);
         self.sign(&params)
     }
 

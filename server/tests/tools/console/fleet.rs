@@ -4,8 +4,9 @@ use super::{assert_shows, link};
 use crate::tools::kubectl::{Cluster, member};
 use crate::tools::run;
 use crate::tools::undo::assert_has;
-use harness::Console;
-use jiff::{SignedDuration, Timestamp};
+use harness::pki::Authority;
+use harness::{Console, free_ports, scratch};
+use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 use serde_json::{Value, json};
 
 /// `shop/demo`, which is well, and `bank/broken`, whose archive has stopped.
@@ -67,6 +68,33 @@ fn a_held_update_and_an_old_drill_need_attention_although_all_conditions_are_wel
         let resource = json!({"metadata": {"name": "demo", "namespace": "shop"}, "spec": {"replicas": 1}, "status": status});
         cluster.write("clusters", json!({"items": [resource]}));
         assert_shows(console, "/?part=fleet", &["One needs attention", reason]);
+    }
+}
+
+#[test]
+fn a_certificate_near_its_end_needs_attention_although_the_status_is_well() {
+    let cases = [
+        (100, ["All is well", " days left"]),
+        (3, ["A certificate expires soon", " left"]),
+        (0, ["A certificate has expired", " expired Memory and disk"]),
+    ];
+    for (days, expected) in cases {
+        let (dir, authority) = (scratch().unwrap(), Authority::new("ca"));
+        let end =
+            TimeZone::UTC.to_datetime(Timestamp::now() + SignedDuration::from_hours(24 * days));
+        let date = (end.year().into(), end.month() as u8, end.day() as u8);
+        authority.issue_until("server", date).write(&dir.path().join("key.pem")).unwrap();
+        let cluster = Cluster::start_with(&format!(
+            "secureClientPort={}\nsecureClientPortAddress=127.0.0.1\nssl.clientAuth=none\n\
+             ssl.keyStore.location={}/key.pem",
+            free_ports(1)[0],
+            dir.path().display()
+        ));
+        let status = json!({"members": [member("demo-observer-0")]});
+        let resource = json!({"metadata": {"name": "demo", "namespace": "shop"}, "spec": {"replicas": 1}, "status": status});
+        cluster.write("clusters", json!({"items": [resource]}));
+        let console = Console::start(&mut cluster.zk("ui", "")).unwrap();
+        console.wait_for("/?part=fleet", &expected).unwrap();
     }
 }
 

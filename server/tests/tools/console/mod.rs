@@ -3,16 +3,20 @@
 mod fleet;
 mod full;
 
+use crate::tools::shell::assert_exits;
 use crate::tools::undo::{
     advised, assert_has, command, connect, create, delete, log_in, script, set, start_with,
     succeed, zk,
 };
-use crate::tools::{SUPERUSER_CONFIG, start, tool};
+use crate::tools::{PROGRAM, SUPERUSER_CONFIG, run, start, tool};
 use flate2::{Compression, read::GzEncoder};
 use harness::http::Request;
 use harness::wire::{code, create_mode, op};
-use harness::{Console, Encoder, Ensemble, connect_tcp};
+use harness::{Console, Encoder, Ensemble, PATIENCE, connect_tcp, wait_until};
+use nix::sys::signal::Signal;
 use std::io::{Read, Write};
+use std::process::Command;
+use std::time::Duration;
 
 /// A valid name for a node.
 const HOSTILE: &str = "<img src=x onerror=alert(1)>\"'&$(touch pwned) #?%41\u{202e}";
@@ -319,4 +323,70 @@ fn links_from_the_past_keep_its_transaction_and_not_its_age() {
     let child = link(&console.html("/tree?path=/a&at=latest&part=past").unwrap(), "b", "past");
     script(&ensemble, "set /a/b afterwards");
     assert!(!assert_shows(console, &child, &["then"]).contains("afterwards"));
+}
+
+/// Creates nodes in whose names a search takes minutes, and returns the address of that search.
+fn prepare_long_search(ensemble: &Ensemble) -> String {
+    let mut client = connect(&ensemble.members[0]);
+    create(&mut client, "/slow", "");
+    for batch in 0..100 {
+        let mut multi = Encoder::default();
+        for number in 0..100 {
+            let path = format!("/slow/{batch}-{number}{}", "x".repeat(2000));
+            multi.multi_header(op::CREATE).string(&path).string("").open_acl();
+            multi.int(create_mode::PERSISTENT);
+        }
+        client.ask(op::MULTI, &multi.multi_end().0).unwrap();
+    }
+    format!("/tree?search={}y", "x".repeat(1000))
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn leaving_a_page_ends_its_search_on_the_member() {
+    let ensemble = start_with("S", "");
+    let (search, console) = (prepare_long_search(&ensemble), open(&ensemble));
+    let threads = format!("/proc/{}/task", ensemble.members[0].pid().unwrap());
+    let searches = || {
+        let mut threads = std::fs::read_dir(&threads).unwrap().flatten();
+        threads.any(|thread| {
+            std::fs::read(thread.path().join("comm")).is_ok_and(|name| name == b"survey\n")
+        })
+    };
+
+    let mut page = connect_tcp(console.address).unwrap();
+    let (host, token) = (console.address, &console.token);
+    write!(
+        page,
+        "GET {search}&part=sizes HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}\r\n\r\n"
+    )
+    .unwrap();
+    wait_until("the search", PATIENCE, searches).unwrap();
+    drop(page);
+    wait_until("the end of the search", Duration::from_secs(20), || !searches()).unwrap();
+    assert_shows(&console, "/tree?part=sizes", &["10,001 nodes"]);
+}
+
+#[test]
+fn the_tree_is_shown_again_after_the_consoles_session_has_expired() {
+    let ensemble = start_with("S", "tickTime=100\nmaxSessionTimeout=2000");
+    script(&ensemble, "create /a value");
+    let (console, node) = (open(&ensemble), "/tree?path=/a&part=node");
+    console.wait_for(node, &["value"]).unwrap();
+
+    // As when a laptop sleeps.
+    console.signal(Signal::SIGSTOP).unwrap();
+    let has_none = || ensemble.members[0].metric("zk_global_sessions") == Ok(0);
+    wait_until("the end of the session", PATIENCE, has_none).unwrap();
+    console.signal(Signal::SIGCONT).unwrap();
+    console.wait_for(node, &["value"]).unwrap();
+}
+
+#[test]
+fn a_taken_port_and_a_chroot_are_refused() {
+    let ensemble = start_with("S", "");
+    let taken = format!("ui --port={}", ensemble.members[0].admin_port);
+    assert_exits(1, run(&mut command(&ensemble, &taken)), "can't serve the pages");
+    let below = format!("--server={}/app", ensemble.connect_string());
+    assert_exits(2, run(Command::new(PROGRAM).args(["ui", &below])), "must not end with a path");
 }

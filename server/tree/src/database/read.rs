@@ -146,8 +146,9 @@ impl<'a> NodeRef<'a> {
         if self.slot == Slot::ROOT {
             return "/".to_owned();
         }
-        let mut path = String::with_capacity(self.path_bytes());
-        for name in Vec::from_iter(self.names_upwards()).into_iter().rev() {
+        let names = Vec::from_iter(self.names_upwards());
+        let mut path = String::with_capacity(names.iter().map(|name| name.len() + 1).sum());
+        for name in names.into_iter().rev() {
             path.extend(["/", name]);
         }
         path

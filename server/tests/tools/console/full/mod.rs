@@ -1,11 +1,14 @@
 //! The console in Chromium, and beside Apache's server.
 
-use super::{HOSTILE, assert_shows, create, gzip, open, set};
+use super::{HOSTILE, assert_shows, create, gzip, open, prepare_long_search, set};
 use crate::tools::dev::{Developer, start_dev};
-use crate::tools::undo::{connect, log_in, start_with, succeed};
+use crate::tools::undo::{connect, log_in, script, start_with, succeed};
 use crate::tools::{PROGRAM, tool};
 use harness::wire::create_mode;
-use harness::{ADMITS_OBSERVER, Browser, Client, Connect, Console, Ensemble, Observer, Programs};
+use harness::{
+    ADMITS_OBSERVER, Browser, Client, Connect, Console, Ensemble, Observer, PATIENCE, Programs,
+    wait_until,
+};
 use serde_json::json;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -112,6 +115,39 @@ fn a_person_finds_an_accident_in_the_browser_and_its_copied_command_undoes_it() 
     drop(console);
     browser.wait_for(&["The console does not answer"]);
     browser.look("stopped");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn tenants_a_member_that_is_down_and_a_long_search_are_shown() {
+    let mut ensemble = start_with("SSS", "");
+    let search = prepare_long_search(&ensemble);
+    let mut client = connect(&ensemble.members[0]);
+    client.log_in_as_superuser().unwrap();
+    client.share_ensemble().unwrap();
+    create(&mut client, "/zookeeper/config/tenants/shop.cart", r#"{"nodes": 2000}"#);
+    create(&mut client, "/zookeeper/config/tenants/shop.orders", r#"{"nodes": 4}"#);
+    script(&ensemble, "create -p /namespaces/shop/orders/a/b");
+    let (console, browser) = (open(&ensemble), Browser::start());
+    browser.open(&console.url);
+    browser.wait_for(&["leader", "now"]);
+    let leader = ensemble.leader().unwrap();
+    ensemble.members[leader].kill();
+    browser.wait_for(&["a leader was elected"]);
+    browser.open(&format!("http://{}/", console.address));
+    browser.wait_for(&["Connection refused", "follower", "Examined at"]);
+    browser.look("member-down");
+
+    browser.open(&format!("http://{}{search}", console.address));
+    let says_so =
+        || browser.run("return document.body.innerText.includes('You can leave')") == true;
+    wait_until("the progress", PATIENCE, says_so).unwrap();
+    browser.look("loading");
+    browser.click("Tree");
+    browser.wait_for(&["What fills it", "10,001 nodes"]);
+    browser.click("Clients");
+    browser.wait_for(&["shop.orders", "3 of 4"]);
+    browser.look("tenants");
 }
 
 fn serve_empty_pages() -> SocketAddr {
