@@ -278,7 +278,7 @@ impl Paths {
     /// The path of `node`. All nodes must be from one state of one tree.
     pub fn of(&mut self, node: &NodeRef<'_>) -> &str {
         match self.parent {
-            Some((parent, bytes)) if parent == node.node.parent && node.slot != Slot::ROOT => {
+            Some((parent, bytes)) if parent == node.node.parent => {
                 self.last.truncate(bytes);
                 self.last.push_str(node.name());
             }

@@ -121,9 +121,11 @@ fn a_person_finds_an_accident_in_the_browser_and_its_copied_command_undoes_it() 
 #[ignore = "needs Chromium"]
 fn tenants_a_member_that_is_down_and_a_long_search_are_shown() {
     let mut ensemble = start_with("SSS", "");
+    // Sharing would wait for the end of any earlier session.
+    ensemble.members[ensemble.leader().unwrap()].wait_for_line(&["get keyed passwords"]).unwrap();
     let search = prepare_long_search(&ensemble);
     let mut client = connect(&ensemble.members[0]);
-    client.log_in_as_superuser().unwrap();
+    client.add_digest_auth("super:change-me").unwrap();
     client.share_ensemble().unwrap();
     create(&mut client, "/zookeeper/config/tenants/shop.cart", r#"{"nodes": 2000}"#);
     create(&mut client, "/zookeeper/config/tenants/shop.orders", r#"{"nodes": 4}"#);
@@ -147,6 +149,7 @@ fn tenants_a_member_that_is_down_and_a_long_search_are_shown() {
     browser.wait_for(&["What fills it", "10,001 nodes"]);
     browser.click("Clients");
     browser.wait_for(&["shop.orders", "3 of 4"]);
+    browser.run("scrollTo(0, document.body.scrollHeight)");
     browser.look("tenants");
 }
 
