@@ -21,7 +21,7 @@ use zk_protocol::paths::{canonical, is_same_or_below};
 use zk_protocol::quota::UNENFORCED_NODE;
 use zk_protocol::tenant::{Access, Principal, SETTINGS_ROOT, Tenant, USAGE_NODE};
 use zk_tree::{
-    Database, FrozenDatabase, NodeRef, Paths, PreviousWatches, Tenants, WatchEvent, WatchMode,
+    Database, FrozenDatabase, NodeRef, PathPrefix, PreviousWatches, Tenants, WatchEvent, WatchMode,
     WatcherType, Watches, session_cost,
 };
 
@@ -563,13 +563,13 @@ impl<'a> ReadContext<'a, '_, '_> {
             let wants_all = matches!(prefix.trim(), "" | "/");
             let (count_at, mut count) = (out.len(), 0);
             out.int(count);
-            let mut paths = Paths::default();
+            let mut prefix = PathPrefix::new(if wants_all { "" } else { &prefix });
             for node in view.ephemerals(session) {
-                let path = paths.of(&node);
+                let Some(path) = prefix.select(&node) else { continue };
                 let is_visible = isolation
                     .as_ref()
                     .is_none_or(|(tenants, ids)| tenants.allows(ids, path, Access::Read));
-                if is_visible && (wants_all || path.starts_with(&prefix)) {
+                if is_visible {
                     out.string(path);
                     count += 1;
                 }

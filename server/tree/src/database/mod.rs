@@ -46,7 +46,7 @@ pub(crate) use digest::{digest_with_stat, is_outside_digest, node_digest, replac
 pub use frozen::FrozenDatabase;
 pub use limit::Limit;
 pub use node::StatPersisted;
-pub use read::{NodeRef, Paths};
+pub use read::{NodeRef, PathPrefix};
 pub use reply::write_reply;
 pub use secret::SECRET_NODE;
 pub(crate) use secret::access_list as secret_access_list;

@@ -146,7 +146,7 @@ impl<'a> NodeRef<'a> {
         if self.slot == Slot::ROOT {
             return "/".to_owned();
         }
-        let names = Vec::from_iter(self.names_upwards());
+        let names = Vec::from_iter(self.upwards().map(Node::name));
         let mut path = String::with_capacity(names.iter().map(|name| name.len() + 1).sum());
         for name in names.into_iter().rev() {
             path.extend(["/", name]);
@@ -157,16 +157,16 @@ impl<'a> NodeRef<'a> {
     /// The length of [`Self::path`].
     #[must_use]
     pub fn path_bytes(&self) -> usize {
-        self.names_upwards().map(|name| name.len() + 1).sum::<usize>().max(1)
+        self.upwards().map(|node| node.name_bytes().len() + 1).sum::<usize>().max(1)
     }
 
-    /// The node's name and those of its ancestors, without the root.
-    fn names_upwards(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+    /// The node and its ancestors, without the root.
+    fn upwards(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
         let (slab, mut at) = (self.nodes.slab, self.slot);
         std::iter::from_fn(move || {
             let node = (at != Slot::ROOT).then(|| slab.get(at))?;
             at = node.parent;
-            Some(node.name())
+            Some(node)
         })
     }
 
@@ -266,27 +266,43 @@ impl Tree {
     }
 }
 
-/// Builds the paths of many nodes in one buffer. Consecutive siblings share the walk to the root.
-#[derive(Debug, Default)]
-pub struct Paths {
-    last: String,
-    /// The parent of the last node, and the length of its part of `last`.
-    parent: Option<(Slot, usize)>,
+/// Selects nodes by the beginning of their paths. Consecutive siblings share the walk to the root.
+#[derive(Debug)]
+pub struct PathPrefix<'p> {
+    prefix: &'p [u8],
+    /// Of the last node.
+    parent: Option<Slot>,
+    /// Begins with that parent's path and a slash, which take `parent_bytes`.
+    path: String,
+    parent_bytes: usize,
+    /// How the name of a selected child begins. `None` if the parent rules all of them out.
+    name_prefix: Option<&'p [u8]>,
 }
 
-impl Paths {
-    /// The path of `node`. All nodes must be from one state of one tree.
-    pub fn of(&mut self, node: &NodeRef<'_>) -> &str {
-        match self.parent {
-            Some((parent, bytes)) if parent == node.node.parent => {
-                self.last.truncate(bytes);
-                self.last.push_str(node.name());
-            }
-            _ => {
-                self.last = node.path();
-                self.parent = Some((node.node.parent, self.last.len() - node.name().len()));
-            }
+impl<'p> PathPrefix<'p> {
+    /// The prefix may end within a name.
+    #[must_use]
+    pub fn new(prefix: &'p str) -> Self {
+        let prefix = prefix.as_bytes();
+        PathPrefix { prefix, parent: None, path: String::new(), parent_bytes: 0, name_prefix: None }
+    }
+
+    /// The path of `node`, if it has the prefix. All nodes must be from one state of one tree.
+    pub fn select(&mut self, node: &NodeRef<'_>) -> Option<&str> {
+        let name = node.node.name_bytes();
+        if self.parent.replace(node.node.parent) != Some(node.node.parent) {
+            self.path = node.path();
+            self.parent_bytes = self.path.len() - name.len();
+            let (start, rest) = self.prefix.split_at(self.parent_bytes.min(self.prefix.len()));
+            self.name_prefix = self.path.as_bytes().starts_with(start).then_some(rest);
         }
-        &self.last
+        let wanted = self.name_prefix?;
+        // The names of siblings mostly differ near their ends.
+        if !name.get(..wanted.len())?.iter().rev().eq(wanted.iter().rev()) {
+            return None;
+        }
+        self.path.truncate(self.parent_bytes);
+        self.path.push_str(node.name());
+        Some(&self.path)
     }
 }

@@ -430,17 +430,24 @@ fn the_kept_lists_stay_within_their_budget() {
 }
 
 #[test]
-fn paths_in_one_buffer_are_right_in_any_order_of_siblings_cousins_and_the_root() {
+fn a_prefix_selects_the_right_paths_in_any_order_of_siblings_cousins_and_the_root() {
     let mut world = World::default();
-    let all = ["/a", "/a/long", "/a/x", "/bb", "/bb/x"];
+    let all = ["/a", "/a/long", "/a/x", "/a/é", "/ab", "/ab/x", "/bb", "/bb/x"];
     for (zxid, path) in (1..).zip(all) {
         world.apply(&create(zxid, path, false, 1));
     }
-    let mut paths = Paths::default();
-    for first in all.into_iter().chain(["/"]) {
-        for path in all.into_iter().chain(["/"]).flat_map(|second| [first, second]) {
+    let all = || all.into_iter().chain(["/"]);
+    for prefix in all().chain(["", "a", "/a/", "/a/l", "/a/longer", "/a/x/", "/b", "/é", "/a/è"])
+    {
+        let mut selector = PathPrefix::new(prefix);
+        for path in all().flat_map(|first| all().flat_map(move |second| [first, second])) {
             let node = world.db.tree.get(path).unwrap();
-            assert_eq!((paths.of(&node), node.path_bytes()), (path, path.len()));
+            assert_eq!(
+                selector.select(&node),
+                path.starts_with(prefix).then_some(path),
+                "{prefix}"
+            );
+            assert_eq!(node.path_bytes(), path.len());
         }
     }
 }
