@@ -54,9 +54,7 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
     if has("tree") {
         ensure_installed(project, progress, &[debian("jcmd", "default-jdk-headless")])?;
     }
-    if has("backup") || has("soak") {
-        benchmark.env("S3_SERVER", S3_SERVER.install(project, progress)?);
-    }
+    benchmark.env("S3_SERVER", S3_SERVER.install(project, progress)?);
     run(&mut benchmark)
 }
 

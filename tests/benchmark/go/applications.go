@@ -1,20 +1,21 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
-	"io"
-	"log"
 	"strings"
 	"sync"
 
 	"github.com/go-zookeeper/zk"
+	etcd "go.etcd.io/etcd/client/v3"
 )
 
 // A request is one step of a worker, whose latency is measured.
 type request func(worker int, c client) error
 
 // An application creates its nodes, and returns its request and the sessions that it has opened.
-type application func(clients []client) (request, []*zk.Conn, error)
+type application func(clients []client) (request, []client, error)
 
 var applications = map[string]application{
 	"lists":      lists,
@@ -45,29 +46,26 @@ func createInTurns(clients []client, parents []string, children int, name func(i
 
 // syncAll returns once each client's member has applied all earlier writes.
 func syncAll(clients []client) error {
-	return runWorkers(clients, len(clients), func(_ int, c client) error {
-		_, err := session(c).Sync("/")
-		return err
-	})
+	return runWorkers(clients, len(clients), func(_ int, c client) error { return c.sync() })
 }
 
-func expectCount(path string, names []string, expected int) error {
-	if len(names) != expected {
-		return fmt.Errorf("%s has %d children instead of %d", path, len(names), expected)
+func expectCount(path string, count, expected int) error {
+	if count != expected {
+		return fmt.Errorf("%s has %d children instead of %d", path, count, expected)
 	}
 	return nil
 }
 
 func list(c client, path string, expected int) error {
-	names, _, err := session(c).Children(path)
+	count, err := c.list(path)
 	if err != nil {
 		return err
 	}
-	return expectCount(path, names, expected)
+	return expectCount(path, count, expected)
 }
 
 // lists reads the names of 10,000 children that do not change.
-func lists(clients []client) (request, []*zk.Conn, error) {
+func lists(clients []client) (request, []client, error) {
 	const children = 10_000
 	name := func(number int) string { return fmt.Sprintf("segment_%010d", number) }
 	if err := createInTurns(clients, []string{"/listed", "/other"}, children, name); err != nil {
@@ -78,7 +76,7 @@ func lists(clients []client) (request, []*zk.Conn, error) {
 
 // clickHouse gives each worker a table with 100 parts. Of its requests, 45 % list them, 20 % read one,
 // and 35 % are multis that replace the oldest part.
-func clickHouse(clients []client) (request, []*zk.Conn, error) {
+func clickHouse(clients []client) (request, []client, error) {
 	const parts = 100
 	name := func(number int) string { return fmt.Sprintf("202701_%d_%d_0", number, number) }
 	tables := make([]string, *workers)
@@ -104,28 +102,18 @@ func clickHouse(clients []client) (request, []*zk.Conn, error) {
 		}
 		next := table + "/" + name(oldest[worker]+parts)
 		oldest[worker]++
-		_, err := session(c).Multi(
-			&zk.CreateRequest{Path: next, Data: value, Acl: openACL},
-			&zk.DeleteRequest{Path: first, Version: -1},
-			&zk.SetDataRequest{Path: table, Data: value, Version: -1},
-		)
-		return err
+		return c.replace(next, first, table, value)
 	}, nil, syncAll(clients)
 }
 
-// openSessions opens sessions at the members in turn. Each takes two buffers of bufferBytes.
-func openSessions(count, bufferBytes int) ([]*zk.Conn, error) {
-	addresses, sessions := strings.Split(*members, ","), make([]*zk.Conn, count)
-	err := inParallel(count, fillWorkers, func(number int) error {
-		address := addresses[number%len(addresses)]
-		conn, _, err := zk.Connect([]string{address}, sessionTimeout, zk.WithHostProvider(oneMember(address)),
-			zk.WithLogger(log.New(io.Discard, "", 0)), zk.WithMaxConnBufferSize(bufferBytes))
-		if err != nil {
+// openSessions connects to the members in turn. Each of ZooKeeper's sessions takes two buffers of bufferBytes.
+func openSessions(count, bufferBytes int) ([]client, error) {
+	addresses, sessions := strings.Split(*members, ","), make([]client, count)
+	err := inParallel(count, fillWorkers, func(number int) (err error) {
+		if sessions[number], err = connect(*protocol, addresses[number%len(addresses)], bufferBytes); err != nil {
 			return err
 		}
-		sessions[number] = conn
-		_, err = conn.Sync("/")
-		return err
+		return sessions[number].sync()
 	})
 	return sessions, err
 }
@@ -165,9 +153,49 @@ func (h herd) watch(read func(number int) (<-chan zk.Event, error)) error {
 	})
 }
 
+func expectBytes(path string, value []byte, expected int) error {
+	if len(value) != expected {
+		return fmt.Errorf("%s has %d bytes instead of %d", path, len(value), expected)
+	}
+	return nil
+}
+
+// watchNodes lets all sessions watch path. The function that it returns waits until each has read a new value.
+func watchNodes(sessions []client, path string, bytes int) (func() error, error) {
+	watching := make(herd, len(sessions))
+	read := func() error {
+		return watching.watch(func(number int) (<-chan zk.Event, error) {
+			found, _, events, err := session(sessions[number]).GetW(path)
+			return events, cmp.Or(err, expectBytes(path, found, bytes))
+		})
+	}
+	return read, read()
+}
+
+// watchKeys is watchNodes for etcd, whose events contain the value.
+func watchKeys(sessions []client, path string, bytes int) (func() error, error) {
+	var watches []etcd.WatchChan
+	for _, c := range sessions {
+		watch := c.(etcdClient).conn.Watch(context.Background(), path, etcd.WithCreatedNotify())
+		if created := <-watch; !created.Created {
+			return nil, fmt.Errorf("no watch on %s: %w", path, created.Err())
+		}
+		watches = append(watches, watch)
+	}
+	return func() error {
+		return inParallel(len(watches), len(watches), func(number int) error {
+			reply := <-watches[number]
+			if len(reply.Events) != 1 {
+				return fmt.Errorf("%d events for %s: %w", len(reply.Events), path, reply.Err())
+			}
+			return expectBytes(path, reply.Events[0].Kv.Value, bytes)
+		})
+	}, nil
+}
+
 // pinot rewrites values of 100 kB to 1 MB in turn. A request ends when 24 watchers have read the new one.
 // It has one worker.
-func pinot(clients []client) (request, []*zk.Conn, error) {
+func pinot(clients []client) (request, []client, error) {
 	const watchers, values, stepBytes = 24, 10, 100_000
 	path := func(index int) string { return fmt.Sprintf("/ideal-state-%d", index) }
 	data := make([]byte, values*stepBytes)
@@ -181,19 +209,13 @@ func pinot(clients []client) (request, []*zk.Conn, error) {
 		return nil, nil, err
 	}
 
-	herds := make([]herd, values)
-	read := func(index int) error {
-		return herds[index].watch(func(number int) (<-chan zk.Event, error) {
-			found, _, events, err := sessions[number].GetW(path(index))
-			if err == nil && len(found) != (index+1)*stepBytes {
-				err = fmt.Errorf("%s has %d bytes", path(index), len(found))
-			}
-			return events, err
-		})
+	watch := watchNodes
+	if *protocol == "etcd" {
+		watch = watchKeys
 	}
-	for index := range herds {
-		herds[index] = make(herd, watchers)
-		if err := read(index); err != nil {
+	reads := make([]func() error, values)
+	for index := range reads {
+		if reads[index], err = watch(sessions, path(index), (index+1)*stepBytes); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -203,13 +225,13 @@ func pinot(clients []client) (request, []*zk.Conn, error) {
 		if err := c.write(path(index), data[:(index+1)*stepBytes]); err != nil {
 			return err
 		}
-		return read(index)
+		return reads[index]()
 	}, sessions, nil
 }
 
 // registry has 10,000 sessions, most of them idle. A provider joins or leaves 100 others, and a request
-// ends when 1,000 consumers have listed them. It has one worker.
-func registry(clients []client) (request, []*zk.Conn, error) {
+// ends when 1,000 consumers have listed them. It has one worker, and needs ZooKeeper's protocol.
+func registry(clients []client) (request, []client, error) {
 	const all, consumers, providers, service = 10_000, 1_000, 100, "/providers"
 	if err := clients[0].create([]string{service}, nil); err != nil {
 		return nil, nil, err
@@ -220,7 +242,7 @@ func registry(clients []client) (request, []*zk.Conn, error) {
 	}
 	path := func(number int) string { return fmt.Sprintf("%s/10.42.0.%d:20880", service, number) }
 	join := func(number int) error {
-		_, err := sessions[consumers+number].Create(path(number), nil, zk.FlagEphemeral, openACL)
+		_, err := session(sessions[consumers+number]).Create(path(number), nil, zk.FlagEphemeral, openACL)
 		return err
 	}
 	if err := inParallel(providers, providers, join); err != nil {
@@ -232,17 +254,17 @@ func registry(clients []client) (request, []*zk.Conn, error) {
 
 	watching, present := make(herd, consumers), providers
 	read := func(number int) (<-chan zk.Event, error) {
-		names, _, events, err := sessions[number].ChildrenW(service)
+		names, _, events, err := session(sessions[number]).ChildrenW(service)
 		if err != nil {
 			return nil, err
 		}
-		return events, expectCount(service, names, present)
+		return events, expectCount(service, len(names), present)
 	}
 	return func(int, client) (err error) {
 		if present == providers {
 			present, err = providers+1, join(providers)
 		} else {
-			present, err = providers, sessions[consumers+providers].Delete(path(providers), -1)
+			present, err = providers, session(sessions[consumers+providers]).Delete(path(providers), -1)
 		}
 		if err != nil {
 			return err
@@ -251,10 +273,10 @@ func registry(clients []client) (request, []*zk.Conn, error) {
 	}, sessions, watching.watch(read)
 }
 
-// runApplication measures the application with this name. It needs ZooKeeper's protocol.
+// runApplication measures the application with this name.
 func runApplication(name string, clients []client) (figures, error) {
 	start, exists := applications[name]
-	if !exists || *protocol != "zookeeper" {
+	if !exists || (name == "registry" && *protocol != "zookeeper") {
 		return nil, fmt.Errorf("%s has no application %q", *protocol, name)
 	}
 	step, sessions, err := start(clients)
@@ -266,7 +288,7 @@ func runApplication(name string, clients []client) (figures, error) {
 		return nil, err
 	}
 	return measured, inParallel(len(sessions), fillWorkers, func(number int) error {
-		sessions[number].Close()
+		sessions[number].close()
 		return nil
 	})
 }

@@ -14,6 +14,8 @@ import (
 
 const (
 	sessionTimeout = 30 * time.Second
+	// That of go-zookeeper.
+	defaultBufferBytes = 1536 << 10
 	// go-zookeeper's own pause is a second, which would count against a server that closes its
 	// connections during an election.
 	reconnectPause = 20 * time.Millisecond
@@ -24,14 +26,20 @@ type client interface {
 	create(keys []string, value []byte) error
 	write(key string, value []byte) error
 	read(key string) ([]byte, error)
+	// list reads the names below parent, and returns their number.
+	list(parent string) (int, error)
+	// replace creates one key, deletes another and writes their parent, in one transaction.
+	replace(created, deleted, parent string, value []byte) error
+	// sync returns once the member has applied all earlier writes.
+	sync() error
 	close()
 }
 
-func connect(protocol, address string) (client, error) {
+func connect(protocol, address string, bufferBytes int) (client, error) {
 	switch protocol {
 	case "zookeeper":
 		conn, _, err := zk.Connect([]string{address}, sessionTimeout,
-			zk.WithHostProvider(oneMember(address)), zk.WithLogger(log.New(io.Discard, "", 0)))
+			zk.WithHostProvider(oneMember(address)), zk.WithLogger(log.New(io.Discard, "", 0)), zk.WithMaxConnBufferSize(bufferBytes))
 		if err != nil {
 			return nil, err
 		}
@@ -63,7 +71,7 @@ type zooKeeperClient struct{ conn *zk.Conn }
 // Each node is a transaction of its own, because servers count transactions until the next snapshot.
 func (c zooKeeperClient) create(keys []string, value []byte) error {
 	for _, key := range keys {
-		if _, err := c.conn.Create(key, value, zk.FlagPersistent, zk.WorldACL(zk.PermAll)); err != nil {
+		if _, err := c.conn.Create(key, value, zk.FlagPersistent, openACL); err != nil {
 			return err
 		}
 	}
@@ -78,6 +86,25 @@ func (c zooKeeperClient) write(key string, value []byte) error {
 func (c zooKeeperClient) read(key string) ([]byte, error) {
 	value, _, err := c.conn.Get(key)
 	return value, err
+}
+
+func (c zooKeeperClient) list(parent string) (int, error) {
+	names, _, err := c.conn.Children(parent)
+	return len(names), err
+}
+
+func (c zooKeeperClient) replace(created, deleted, parent string, value []byte) error {
+	_, err := c.conn.Multi(
+		&zk.CreateRequest{Path: created, Data: value, Acl: openACL},
+		&zk.DeleteRequest{Path: deleted, Version: -1},
+		&zk.SetDataRequest{Path: parent, Data: value, Version: -1},
+	)
+	return err
+}
+
+func (c zooKeeperClient) sync() error {
+	_, err := c.conn.Sync("/")
+	return err
 }
 
 func (c zooKeeperClient) close() { c.conn.Close() }
@@ -105,6 +132,25 @@ func (c etcdClient) read(key string) ([]byte, error) {
 		return nil, err
 	}
 	return reply.Kvs[0].Value, nil
+}
+
+func (c etcdClient) list(parent string) (int, error) {
+	reply, err := c.conn.Get(context.Background(), parent+"/", etcd.WithPrefix(), etcd.WithKeysOnly(), etcd.WithSerializable())
+	if err != nil {
+		return 0, err
+	}
+	return len(reply.Kvs), nil
+}
+
+func (c etcdClient) replace(created, deleted, parent string, value []byte) error {
+	_, err := c.conn.Txn(context.Background()).
+		Then(etcd.OpPut(created, string(value)), etcd.OpDelete(deleted), etcd.OpPut(parent, string(value))).Commit()
+	return err
+}
+
+func (c etcdClient) sync() error {
+	_, err := c.conn.Get(context.Background(), "/")
+	return err
 }
 
 func (c etcdClient) close() { c.conn.Close() }

@@ -54,7 +54,7 @@ func run(command string) error {
 	var clients []client
 	for number := range *connections {
 		address := addresses[number%len(addresses)]
-		connected, err := connect(*protocol, address)
+		connected, err := connect(*protocol, address, defaultBufferBytes)
 		if err != nil {
 			return fmt.Errorf("connect to %s: %w", address, err)
 		}

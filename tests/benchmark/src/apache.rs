@@ -46,3 +46,10 @@ pub(crate) const BATCH_AND_FAIL_OVER_OPTIONS: &[&str] = &[
     // A member reads its last log file before it votes. Source: `ZKDatabase.java` fastForwardDataBase.
     "-Dzookeeper.txnLogSizeLimitInKb=2048",
 ];
+
+/// The values of `zoo.cfg` that the benchmark would otherwise replace.
+pub(crate) const DEFAULT_CONFIG: &str =
+    "snapCount=100000\nsnapSizeLimitInKb=4194304\nglobalOutstandingLimit=1000\n";
+
+/// After [`JVM_OPTIONS`]: the JVM's own choice of a collector, and the heap of `zkEnv.sh`.
+pub(crate) const DEFAULT_OPTIONS: &[&str] = &["-XX:-UseParallelGC", "-Xmx1000m"];

@@ -3,11 +3,11 @@
 use crate::floor::ReferenceServer;
 use crate::library::{self, Protocol};
 use crate::load::{Target, leader_last};
-use crate::topics::{Config, Setup};
-use crate::{apache, etcd, operator, tree};
+use crate::topics::{Config, Setup, Variant};
+use crate::{apache, backup, distance, etcd, operator, tree};
 use harness::http::SUPER_DIGEST;
 use harness::pki::Authority;
-use harness::{Context, Ensemble, Outcome, Programs, free_ports};
+use harness::{Context, Delay, Ensemble, Outcome, Programs, S3, free_ports};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -38,6 +38,8 @@ const MEMBER_TLS_CONFIG: &str = "sslQuorum=true\n\
 pub(crate) struct Candidate {
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
+    /// Otherwise a peer has its defaults in the comparison.
+    pub(crate) is_tuned: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,33 +63,71 @@ impl Candidate {
         matches!(&self.kind, Kind::Apache { jvm_options } if jvm_options.iter().any(|option| option == apache::NETTY))
     }
 
-    /// Starts an ensemble, and creates the keys that its measurements need.
-    pub(crate) fn start(&self, setup: &Setup) -> Outcome<Servers> {
-        let servers = match &self.kind {
-            Kind::Zabra(server) => self.start_zookeeper(&Programs::ours(server), setup)?,
-            Kind::Apache { .. } => self.start_zookeeper(&Programs::from_env()?, setup)?,
-            Kind::Etcd => Servers::Etcd(etcd::Cluster::start(setup.layout.len())?),
+    fn has_defaults(&self, setup: &Setup) -> bool {
+        matches!(setup.config, Config::Comparison(variant) if !self.is_tuned || variant == Variant::Idle)
+    }
+
+    /// Starts an ensemble, and creates the keys that its measurements need. Distant members have `delay`
+    /// between them.
+    pub(crate) fn start(&self, setup: &Setup, delay: &Delay) -> Outcome<Servers> {
+        let delay = (setup.config == Config::Comparison(Variant::Distant)).then_some(delay);
+        let mut servers = match &self.kind {
+            Kind::Zabra(server) => self.start_zookeeper(&Programs::ours(server), setup, delay)?,
+            Kind::Apache { .. } => self.start_zookeeper(&Programs::from_env()?, setup, delay)?,
+            Kind::Etcd => Servers::Etcd(etcd::Cluster::start(
+                setup.layout.len(),
+                self.has_defaults(setup),
+                delay,
+            )?),
             Kind::Reference => {
                 let references = setup.layout.chars().map(|_| ReferenceServer::start());
                 Servers::References(references.collect::<Outcome<_>>()?)
             }
         };
-        if setup.config == Config::Comparison {
+        if matches!(setup.config, Config::Comparison(variant) if variant != Variant::Idle) {
             library::fill(servers.protocol(), &servers.targets()?)?;
+        }
+        if let Servers::ZooKeeper { ensemble, archive: Some(_), .. } = &mut servers {
+            // A single writer uses this member.
+            let follower = *ensemble.followers().first().ok_or("there is no follower")?;
+            backup::start_archiving(&ensemble.members[follower])?;
         }
         Ok(servers)
     }
 
-    fn start_zookeeper(&self, programs: &Programs, setup: &Setup) -> Outcome<Servers> {
+    /// Those of Apache's server, after [`apache::JVM_OPTIONS`].
+    fn jvm_options(&self, setup: &Setup) -> Vec<String> {
+        let Kind::Apache { jvm_options } = &self.kind else { return Vec::new() };
+        let of_setup = match setup.config {
+            _ if self.has_defaults(setup) => {
+                return apache::DEFAULT_OPTIONS.iter().map(ToString::to_string).collect();
+            }
+            Config::Comparison(_) if self.has_netty() => {
+                [apache::COMPARISON_OPTIONS, apache::BATCH_AND_FAIL_OVER_OPTIONS].concat()
+            }
+            Config::Comparison(_) => apache::COMPARISON_OPTIONS.into(),
+            _ if setup.layout.contains('o') => tree::JVM_OPTIONS.into(),
+            _ => Vec::new(),
+        };
+        of_setup.into_iter().map(str::to_owned).chain(jvm_options.clone()).collect()
+    }
+
+    fn start_zookeeper(
+        &self,
+        programs: &Programs,
+        setup: &Setup,
+        delay: Option<&Delay>,
+    ) -> Outcome<Servers> {
         let (voter, observer) = if self.is_apache() { ("J", "j") } else { ("S", "s") };
         let layout = setup.layout.replace('x', voter).replace('o', observer);
         let secure_port = free_ports(1)[0];
         let mut config = match setup.config {
-            Config::Comparison if self.has_netty() => {
+            _ if self.has_defaults(setup) => apache::DEFAULT_CONFIG.into(),
+            Config::Comparison(_) if self.has_netty() => {
                 format!("{}preAllocSize=4096\n", apache::COMPARISON_CONFIG)
             }
-            Config::Comparison if self.is_apache() => apache::COMPARISON_CONFIG.into(),
-            Config::Plain | Config::Comparison => String::new(),
+            Config::Comparison(_) if self.is_apache() => apache::COMPARISON_CONFIG.into(),
+            Config::Plain | Config::Comparison(_) => String::new(),
             Config::ClientTls => client_tls_config(secure_port, self.is_apache()),
             Config::MemberTls => MEMBER_TLS_CONFIG.into(),
         };
@@ -107,25 +147,22 @@ impl Candidate {
             secure = (setup.config == Config::ClientTls).then_some((address, authority));
         }
 
-        if let Kind::Apache { jvm_options } = &self.kind {
-            let of_setup = match setup.config {
-                Config::Comparison => apache::COMPARISON_OPTIONS,
-                _ if setup.layout.contains('o') => &tree::JVM_OPTIONS,
-                _ => &[],
-            };
-            let of_layer = match setup.config {
-                Config::Comparison if self.has_netty() => apache::BATCH_AND_FAIL_OVER_OPTIONS,
-                _ => &[],
-            };
-            for member in &mut ensemble.members {
-                member.options.extend(of_setup.iter().chain(of_layer).map(ToString::to_string));
-                member.options.extend_from_slice(jvm_options);
-            }
-        } else if setup.config == Config::Comparison {
+        if !self.is_apache() && matches!(setup.config, Config::Comparison(_)) {
             operator::configure(&mut ensemble)?;
         }
+        let is_archived = setup.config == Config::Comparison(Variant::Archived);
+        let archive = is_archived.then(S3::start).transpose()?;
+        for member in &mut ensemble.members {
+            member.options.extend(self.jvm_options(setup));
+            if let Some(s3) = &archive {
+                member.edit_config(|text| text + &backup::archive_config(s3))?;
+            }
+        }
+        if let Some(delay) = delay {
+            distance::insert_relays(&ensemble, delay)?;
+        }
         ensemble.start_all()?;
-        Ok(Servers::ZooKeeper { ensemble, secure })
+        Ok(Servers::ZooKeeper { ensemble, secure, archive })
     }
 }
 
@@ -172,6 +209,7 @@ pub(crate) enum Servers {
         ensemble: Ensemble,
         /// Where clients connect with TLS.
         secure: Option<(SocketAddr, Arc<Authority>)>,
+        archive: Option<S3>,
     },
     Etcd(etcd::Cluster),
     References(Vec<ReferenceServer>),

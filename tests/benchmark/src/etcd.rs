@@ -1,8 +1,9 @@
 //! A cluster of etcd on the loopback interface.
 
+use crate::distance::relay_to;
 use crate::load::{Target, leader_last};
 use harness::http::Request;
-use harness::{Context, Outcome, free_ports};
+use harness::{Context, Delay, Outcome, free_ports};
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -10,8 +11,7 @@ use std::process::{Child, Command};
 use tempfile::TempDir;
 
 /// `docs/inside/performance.md` gives the reason for each.
-const SETTINGS: [(&str, &str); 5] = [
-    ("ETCD_LOG_LEVEL", "error"),
+const SETTINGS: [(&str, &str); 4] = [
     ("ETCD_BACKEND_BATCH_INTERVAL", "2s"),
     ("ETCD_BACKEND_BATCH_LIMIT", "100000"),
     ("ETCD_SNAPSHOT_COUNT", "100000"),
@@ -34,11 +34,13 @@ struct Member {
 }
 
 impl Cluster {
-    pub(crate) fn start(size: usize) -> Outcome<Self> {
+    pub(crate) fn start(size: usize, has_defaults: bool, delay: Option<&Delay>) -> Outcome<Self> {
         let dir = TempDir::new().context("create a directory")?;
         let ports = free_ports(2 * size);
         let (client_ports, peer_ports) = ports.split_at(size);
-        let peer_url = |index: usize| format!("http://127.0.0.1:{}", peer_ports[index]);
+        let advertise = |&port: &u16| delay.map_or(Ok(port), |delay| relay_to(port, delay));
+        let advertised = peer_ports.iter().map(advertise).collect::<Outcome<Vec<_>>>()?;
+        let peer_url = |index: usize| format!("http://127.0.0.1:{}", advertised[index]);
         let all = Vec::from_iter((0..size).map(|index| format!("{index}={}", peer_url(index))));
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
 
@@ -52,11 +54,14 @@ impl Cluster {
                 format!("--name={index}"),
                 format!("--listen-client-urls=http://{client}"),
                 format!("--advertise-client-urls=http://{client}"),
-                format!("--listen-peer-urls={}", peer_url(index)),
+                format!("--listen-peer-urls=http://127.0.0.1:{}", peer_ports[index]),
                 format!("--initial-advertise-peer-urls={}", peer_url(index)),
                 format!("--initial-cluster={}", all.join(",")),
             ]);
-            command.envs(SETTINGS).env("GOMAXPROCS", cpus.div_ceil(size).to_string());
+            command.arg("--log-level=error");
+            if !has_defaults {
+                command.envs(SETTINGS).env("GOMAXPROCS", cpus.div_ceil(size).to_string());
+            }
             let process = command.spawn().context("start etcd")?;
             members.push(Member { client, process, log });
         }

@@ -31,7 +31,7 @@ pub(crate) struct Workers {
 pub(crate) enum Requests {
     /// Reads and writes of random keys.
     Keys { read_percent: u8 },
-    /// Those of the application with this name in `../go/applications.go`, which needs ZooKeeper's protocol.
+    /// Those of the application with this name in `../go/applications.go`.
     Application(&'static str),
 }
 

@@ -7,6 +7,8 @@ use harness::wire::{Decoder, Encoder, create_mode, op};
 use harness::{
     Client, Connect, Context, Memory, Outcome, PATIENCE, connect_tcp, request, wait_for,
 };
+use nix::time::{ClockId, clock_getcpuclockid};
+use nix::unistd::Pid;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::net::SocketAddr;
@@ -433,9 +435,8 @@ pub(crate) fn memory_mib(members: &[Target]) -> Outcome<f64> {
 /// The CPU time that the members have used.
 pub(crate) fn cpu_time(members: &[Target]) -> Outcome<Duration> {
     let times = members.iter().map(|member| {
-        let path = format!("/proc/{}/stat", member.pid);
-        let stat = std::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-        Ok(parse_cpu_time(&stat))
+        let clock = clock_getcpuclockid(Pid::from_raw(member.pid.cast_signed()));
+        clock.and_then(ClockId::now).map(Duration::from).context("a member's CPU time")
     });
     times.sum()
 }

@@ -9,7 +9,9 @@ mod apache;
 mod archive_day;
 mod backup;
 mod client;
+mod distance;
 mod ensemble;
+mod ephemerals;
 mod etcd;
 mod failover;
 mod figures;
@@ -32,7 +34,7 @@ mod tree;
 use clap::Parser;
 use ensemble::Servers;
 use figures::Figures;
-use harness::{Context, Outcome, Programs};
+use harness::{Context, Delay, Outcome, Programs};
 use harness::{WriteKind, Writers};
 use options::{Options, no_match};
 use plan::{Run, candidates, plan};
@@ -147,7 +149,7 @@ fn measure(runs: &[Run<'_>], length: Duration) -> Outcome<Vec<Sample>> {
     let (begun, mut past) = (Instant::now(), Duration::ZERO);
     let mut samples = Vec::new();
     for run in runs {
-        let mut running = BTreeMap::new();
+        let (mut running, delay) = (BTreeMap::new(), Delay::default());
         for turn in &run.turns {
             // Corrects the estimate by how wrong it has been so far. The added minute keeps a short
             // first turn, which also starts its ensemble, from distorting that.
@@ -159,9 +161,9 @@ fn measure(runs: &[Run<'_>], length: Duration) -> Outcome<Vec<Sample>> {
             eprintln!("[{number} of {count}, {minutes} min left] {label}: {name}");
             let servers = match running.entry(name) {
                 Entry::Occupied(started) => started.into_mut(),
-                Entry::Vacant(entry) => entry.insert(turn.candidate.start(&run.setup)?),
+                Entry::Vacant(entry) => entry.insert(turn.candidate.start(&run.setup, &delay)?),
             };
-            let figures = turn.step.work.run(servers, turn.warm_up, length)?;
+            let figures = turn.step.work.run(servers, &delay, turn.warm_up, length)?;
             eprintln!("  {}", figures::line(&figures));
             samples.push(Sample {
                 measurement: label,
@@ -175,11 +177,23 @@ fn measure(runs: &[Run<'_>], length: Duration) -> Outcome<Vec<Sample>> {
 }
 
 impl Work {
-    fn run(self, servers: &mut Servers, warm_up: Duration, length: Duration) -> Outcome<Figures> {
+    fn run(
+        self,
+        servers: &mut Servers,
+        delay: &Delay,
+        warm_up: Duration,
+        length: Duration,
+    ) -> Outcome<Figures> {
         match self {
             Work::Library(workers) => {
                 workers.run(servers.protocol(), &servers.targets()?, warm_up, length)
             }
+            Work::Distant(workers, round_trip) => {
+                delay.set(round_trip / 2);
+                Work::Library(workers).run(servers, delay, warm_up, length)
+            }
+            Work::Ephemerals => ephemerals::measure(&servers.targets()?, warm_up, length),
+            Work::Idle => sessions::measure_none(&servers.targets()?, warm_up, length),
             Work::Load(load) => load.run(&servers.targets()?, warm_up, length),
             Work::SecureLoad(load) => load.run(&servers.secure_targets()?, warm_up, length),
             Work::FailOver(signal) => failover::measure(servers, signal),

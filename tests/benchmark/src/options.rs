@@ -28,7 +28,7 @@ pub(crate) struct Options {
     /// Measure only this server
     #[arg(long, value_parser = [ZABRA, APACHE, ETCD], ignore_case = true, conflicts_with = "baseline")]
     pub(crate) server: Option<String>,
-    /// Seconds for which each load is measured; `backup` takes at least 10 [default: 8 with
+    /// Seconds for which each load is measured; `backup` takes at least 10 [default: 5 with
     /// `comparison`, 7200 with `soak`, otherwise 3]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: Option<u64>,
@@ -38,6 +38,9 @@ pub(crate) struct Options {
     /// A further option of Apache's JVM
     #[arg(long, value_name = "OPTION", allow_hyphen_values = true, conflicts_with = "baseline")]
     pub(crate) jvm: Vec<String>,
+    /// Run the peers of the comparison with their default settings
+    #[arg(long, conflicts_with_all = ["baseline", "jvm"])]
+    pub(crate) defaults: bool,
     /// Measure nothing, and generate the tables and the plot from the last results
     #[arg(long)]
     pub(crate) report: bool,
@@ -52,7 +55,7 @@ impl Options {
         let default = if self.topics == [Topic::Soak] {
             7200
         } else if self.topics.contains(&Topic::Comparison) {
-            8
+            5
         } else {
             // These topics delete no logs, so longer loads could fill the disk.
             3
@@ -62,7 +65,7 @@ impl Options {
 
     /// Whether the servers or their settings differ from the usual ones.
     pub(crate) fn is_experiment(&self) -> bool {
-        self.baseline.is_some() || self.server.is_some() || !self.jvm.is_empty()
+        self.baseline.is_some() || self.server.is_some() || !self.jvm.is_empty() || self.defaults
     }
 
     /// Only a whole comparison is published, so that all figures share one commit and one machine.

@@ -7,7 +7,7 @@ use crate::ensemble::{Candidate, Kind};
 use crate::library;
 use crate::load::{Requests, WARM_UP};
 use crate::options::Options;
-use crate::topics::{Config, Setup, Step, Topic, Work};
+use crate::topics::{Config, Setup, Step, Topic, Variant, Work};
 use std::time::Duration;
 
 // The headings of the tables' columns.
@@ -37,7 +37,10 @@ pub(crate) fn candidates(options: &Options, server: String) -> Vec<Candidate> {
     if let Some(selected) = &options.server {
         kinds.retain(|(name, _)| name.to_lowercase().starts_with(&selected.to_lowercase()));
     }
-    kinds.into_iter().map(|(name, kind)| Candidate { name, kind }).collect()
+    kinds
+        .into_iter()
+        .map(|(name, kind)| Candidate { name, kind, is_tuned: !options.defaults })
+        .collect()
 }
 
 /// Measurements whose ensembles run at the same time, one ensemble for each server.
@@ -68,9 +71,13 @@ impl Turn<'_> {
     pub(crate) fn expected_length(&self, length: Duration) -> Duration {
         let is_apache = self.candidate.is_apache();
         match self.step.work {
-            Work::Library(_) | Work::Load(_) | Work::SecureLoad(_) | Work::Disk => {
-                self.warm_up + length
-            }
+            Work::Library(_)
+            | Work::Distant(..)
+            | Work::Ephemerals
+            | Work::Idle
+            | Work::Load(_)
+            | Work::SecureLoad(_)
+            | Work::Disk => self.warm_up + length,
             Work::FailOver(_) => Duration::from_secs(8),
             Work::Tree { nodes } => {
                 let nodes_per_second = if is_apache { 30_000.0 } else { 100_000.0 };
@@ -143,13 +150,14 @@ fn is_measured(candidate: &Candidate, topic: Topic, setup: &Setup, work: Work) -
             topic == Topic::Throughput
                 && matches!(work, Work::Load(load) if load.requests == Requests::Reads)
         }
+        (name, _) if setup.config == Config::Comparison(Variant::Archived) => name == ZABRA,
         (ETCD, Work::Library(workers)) => {
-            matches!(workers.requests, library::Requests::Keys { .. })
+            workers.requests != library::Requests::Application("registry")
         }
-        (ETCD, _) => matches!(work, Work::FailOver(_)),
+        (ETCD, _) => matches!(work, Work::Distant(..) | Work::Idle | Work::FailOver(_)),
         // In the comparison, each row has only the network layer that is better for it.
-        (APACHE | NETTY, _) if setup.config == Config::Comparison => {
-            (candidate.name == APACHE) == matches!(work, Work::Library(_))
+        (APACHE | NETTY, _) if topic == Topic::Comparison => {
+            (candidate.name == NETTY) == matches!(work, Work::Load(_) | Work::FailOver(_))
         }
         // With TLS for clients, `APACHE` has Netty already.
         (NETTY, _) => matches!(setup.config, Config::Plain | Config::MemberTls),
@@ -168,7 +176,8 @@ fn warm_up(candidate: &Candidate, step: &Step, earlier: &[Turn<'_>]) -> Duration
     }
     let is_own = |turn: &&Turn<'_>| turn.candidate.name == candidate.name;
     let mut own = earlier.iter().filter(is_own).peekable();
-    if own.peek().is_none() {
+    // Without requests it compiles nothing, and at a distance the time is the network's.
+    if own.peek().is_none() && !matches!(step.work, Work::Idle | Work::Distant(..)) {
         20 * WARM_UP
     } else if own.any(|turn| turn.step == *step) {
         2 * WARM_UP
@@ -220,7 +229,10 @@ mod tests {
     #[test]
     fn a_part_of_the_comparison_or_an_experiment_is_not_published() {
         assert!(Options::parse_from(["bench"]).publishes());
-        for option in ["--runs=4", "--only=x", "--server=etcd", "--baseline=x", "--jvm=x", "tls"] {
+        let experiments = ["--baseline=x", "--jvm=x", "--defaults"];
+        for option in
+            ["--runs=4", "--only=x", "--server=etcd", "tls"].into_iter().chain(experiments)
+        {
             assert!(!Options::parse_from(["bench", option]).publishes(), "{option}");
         }
     }

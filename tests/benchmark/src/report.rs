@@ -4,8 +4,8 @@ use crate::figures::{Figure, Spread};
 use crate::plot::{self, Panel};
 use crate::results::{Conditions, Results, Sample};
 use crate::topics::{
-    CLICKHOUSE, KILLED_LEADER, LISTS, MANY_WRITERS, MOSTLY_READS, ONE_WRITER, PINOT, REGISTRY,
-    SILENT_LEADER,
+    CLICKHOUSE, IDLE, KILLED_LEADER, LISTS, MANY_WRITERS, MOSTLY_READS, ONE_WRITER, PINOT,
+    REGISTRY, SILENT_LEADER,
 };
 use harness::{Context, Outcome};
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ const README: &str = "README.md";
 const README_MARKERS: [&str; 2] =
     ["<!-- `cargo xtask bench` generates these tables. -->\n", "<!-- End of the tables. -->\n"];
 
-const README_ROWS: [(&str, Figure); 10] = [
+const README_ROWS: [(&str, Figure); 11] = [
     (MANY_WRITERS, Figure::PerSecond),
     (MANY_WRITERS, Figure::MemoryMib),
     (ONE_WRITER, Figure::MedianMs),
@@ -32,6 +32,7 @@ const README_ROWS: [(&str, Figure); 10] = [
     (LISTS, Figure::CpuUs),
     (PINOT, Figure::MedianMs),
     (REGISTRY, Figure::MedianMs),
+    (IDLE, Figure::IdleCpuPercent),
     (SILENT_LEADER, Figure::GapMs),
     (KILLED_LEADER, Figure::GapMs),
 ];

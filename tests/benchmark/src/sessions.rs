@@ -58,6 +58,19 @@ fn memory(ensemble: &Ensemble) -> Outcome<u64> {
     members.map(|member| member.memory_bytes(Memory::Anonymous)).sum()
 }
 
+/// What the members do by themselves.
+pub(crate) fn measure_none(
+    targets: &[Target],
+    warm_up: Duration,
+    length: Duration,
+) -> Outcome<Figures> {
+    std::thread::sleep(warm_up);
+    let before = cpu_time(targets)?;
+    std::thread::sleep(length);
+    let cpu = cpu_time(targets)?.saturating_sub(before);
+    Ok(Figures::from([(Figure::IdleCpuPercent, 100.0 * cpu.div_duration_f64(length))]))
+}
+
 /// Opens sessions that only send pings.
 pub(crate) fn measure_idle(
     ensemble: &Ensemble,

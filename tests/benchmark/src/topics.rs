@@ -7,6 +7,7 @@ use crate::load::Load;
 use crate::load::Requests::{Creates, Deletes, Mix, Multis, Reads, Scattered, Writes};
 use clap::ValueEnum;
 use nix::sys::signal::Signal;
+use std::time::Duration;
 
 // The measurements that the README shows.
 pub(crate) const MANY_WRITERS: &str = "512 writers";
@@ -16,6 +17,7 @@ pub(crate) const LISTS: &str = "lists of 10,000 children";
 pub(crate) const CLICKHOUSE: &str = "ClickHouse's mix of lists and multis";
 pub(crate) const PINOT: &str = "24 watchers read a new value of up to 1 MB";
 pub(crate) const REGISTRY: &str = "1,000 of 10,000 sessions list a changed service";
+pub(crate) const IDLE: &str = "no clients";
 pub(crate) const SILENT_LEADER: &str = "the leader goes silent";
 pub(crate) const KILLED_LEADER: &str = "the leader is killed";
 
@@ -54,6 +56,12 @@ pub(crate) enum Topic {
 pub(crate) enum Work {
     /// Requests through an ordinary client library.
     Library(Workers),
+    /// The same, with this time for a round trip between two members.
+    Distant(Workers, Duration),
+    /// A session asks for a few of its many ephemeral nodes.
+    Ephemerals,
+    /// No client is connected.
+    Idle,
     /// Requests from the benchmark's own client.
     Load(Load),
     /// The same with TLS.
@@ -99,8 +107,20 @@ pub(crate) enum Config {
     /// With TLS on a second port of a single server.
     ClientTls,
     MemberTls,
-    /// Filled with [`KEYS`]. Zabra has the operator's settings, and its peers have their best ones.
-    Comparison,
+    /// Zabra has the operator's settings, and its peers have their best ones.
+    Comparison(Variant),
+}
+
+/// How an ensemble of the comparison differs from the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Variant {
+    Usual,
+    /// The members talk through relays.
+    Distant,
+    /// A follower archives to an S3 server.
+    Archived,
+    /// The only one without [`KEYS`]. The peers have their defaults, with which they wake least often.
+    Idle,
 }
 
 /// An ensemble and the measurements that run on it one after the other.
@@ -168,7 +188,7 @@ impl Topic {
     pub(crate) fn setups(self) -> Vec<Setup> {
         match self {
             Topic::Throughput => throughput_setups(),
-            Topic::Comparison => vec![comparison_setup()],
+            Topic::Comparison => comparison_setups(),
             Topic::Values => {
                 let sizes = [100, 1_000, 10_000, 100_000].into_iter();
                 let steps = sizes.flat_map(|data_bytes| {
@@ -237,29 +257,52 @@ fn writes_and_reads(clients: usize, outstanding: usize) -> [Load; 2] {
     [Writes, Reads].map(|requests| Load::new(requests, clients, outstanding))
 }
 
-fn comparison_setup() -> Setup {
-    let workers = |count, read_percent| {
-        Work::Library(Workers { count, requests: Requests::Keys { read_percent } })
+fn comparison_setups() -> Vec<Setup> {
+    let keys = |count, read_percent| Workers { count, requests: Requests::Keys { read_percent } };
+    let workers = |count, read_percent| Work::Library(keys(count, read_percent));
+    let distant = |count, ms| Work::Distant(keys(count, 0), Duration::from_millis(ms));
+    let application = |count, application| {
+        Work::Library(Workers { count, requests: Requests::Application(application) })
     };
-    let application =
-        |count, name| Work::Library(Workers { count, requests: Requests::Application(name) });
-    let batches = Load::new(Scattered { nodes: KEYS, read_percent: 0 }, 16, 32);
-    let steps = [
+    let setup = |variant, steps: &[(&str, Work)]| {
+        let step = |&(name, work): &(&str, Work)| Step { name: name.into(), size: None, work };
+        let steps = steps.iter().map(step).collect();
+        Setup { config: Config::Comparison(variant), ..Setup::new("xxx", steps) }
+    };
+    let loads = [
         (MANY_WRITERS, workers(512, 0)),
         ("64 writers", workers(64, 0)),
         (ONE_WRITER, workers(1, 0)),
         (MOSTLY_READS, workers(512, 95)),
-        ("writes in batches of 32, which common libraries do not send", Work::Load(batches)),
         (LISTS, application(8, "lists")),
         (CLICKHOUSE, application(64, "clickhouse")),
+        ("getEphemerals finds 10 of 10,000", Work::Ephemerals),
         (PINOT, application(1, "pinot")),
         (REGISTRY, application(1, "registry")),
+    ];
+    let archived = [
+        ("512 writers with an archive", workers(512, 0)),
+        ("one writer with an archive", workers(1, 0)),
+    ];
+    let distances = [
+        ("512 writers, members 25 ms apart", distant(512, 25)),
+        ("one writer, members 2 ms apart", distant(1, 2)),
+    ];
+    let batches = Load::new(Scattered { nodes: KEYS, read_percent: 0 }, 16, 32);
+    // A virtual machine can stall for a while after the registry's clients have freed their memory.
+    let faults = [
+        ("writes in batches of 32, which common libraries do not send", Work::Load(batches)),
         // In this order no member restarts. A JVM that has just started would be slow in an election.
         (SILENT_LEADER, Work::FailOver(Signal::SIGSTOP)),
         (KILLED_LEADER, Work::FailOver(Signal::SIGKILL)),
     ];
-    let steps = steps.map(|(name, work)| Step { name: name.into(), size: None, work });
-    Setup { config: Config::Comparison, ..Setup::new("xxx", steps.into()) }
+    vec![
+        setup(Variant::Usual, &loads),
+        setup(Variant::Archived, &archived),
+        setup(Variant::Distant, &distances),
+        setup(Variant::Idle, &[(IDLE, Work::Idle)]),
+        setup(Variant::Usual, &faults),
+    ]
 }
 
 fn throughput_setups() -> Vec<Setup> {

@@ -2,7 +2,6 @@
 
 use crate::environment::Environment;
 use crate::network::{CLIENTS, Host, Network, Partition};
-use crate::relay::relay;
 use harness::{Outcome, PATIENCE, Server, scratch, wait_for};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -120,8 +119,10 @@ impl Ensemble {
     /// Restarts all members with `delay` in each direction between them. Their connections then pass a
     /// proxy on the clients' host.
     pub fn restart_at_distance(&mut self, delay: Duration) -> Outcome {
+        let relays = harness::Delay::default();
+        relays.set(delay);
         for (listener, target) in self.network.intercept_members()? {
-            std::thread::spawn(move || relay(&listener, target, delay));
+            relays.relay(listener, target);
         }
         self.restart_with(&format!(
             "quorum.allowedAddresses={}\n",

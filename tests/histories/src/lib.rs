@@ -14,5 +14,4 @@ pub mod history;
 pub mod nemesis;
 pub mod network;
 pub mod reconfigurer;
-mod relay;
 pub mod workload;

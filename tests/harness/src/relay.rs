@@ -2,18 +2,32 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::mpsc;
+use std::sync::{Arc, RwLock, mpsc};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
-/// Passes each connection on to `target`, with `delay` in each direction.
-pub(crate) fn relay(listener: &TcpListener, target: SocketAddr, delay: Duration) -> io::Result<()> {
-    loop {
-        let (source, _) = listener.accept()?;
+/// How long a relay holds bytes back, in each direction. Clones share the value.
+#[derive(Clone, Debug, Default)]
+pub struct Delay(Arc<RwLock<Duration>>);
+
+impl Delay {
+    /// Changes it for all relays that have it.
+    pub fn set(&self, delay: Duration) {
+        *self.0.write().expect("no holder panics") = delay;
+    }
+
+    /// Passes each connection on to `target`, until the program ends.
+    pub fn relay(&self, listener: TcpListener, target: SocketAddr) {
+        let delay = self.clone();
         spawn(move || {
-            let target = connect_patiently(target)?;
-            copy_delayed(source.try_clone()?, target.try_clone()?, delay)?;
-            copy_delayed(target, source, delay)
+            while let Ok((source, _)) = listener.accept() {
+                let delay = delay.clone();
+                spawn(move || {
+                    let target = connect_patiently(target)?;
+                    copy_delayed(source.try_clone()?, target.try_clone()?, delay.clone())?;
+                    copy_delayed(target, source, delay)
+                });
+            }
         });
     }
 }
@@ -29,7 +43,7 @@ fn connect_patiently(target: SocketAddr) -> io::Result<TcpStream> {
     }
 }
 
-fn copy_delayed(mut from: TcpStream, mut to: TcpStream, delay: Duration) -> io::Result<()> {
+fn copy_delayed(mut from: TcpStream, mut to: TcpStream, Delay(delay): Delay) -> io::Result<()> {
     to.set_nodelay(true)?;
     let (sender, chunks) = mpsc::channel();
     spawn(move || {
@@ -40,6 +54,7 @@ fn copy_delayed(mut from: TcpStream, mut to: TcpStream, delay: Duration) -> io::
     });
     spawn(move || {
         for (read_at, bytes) in chunks {
+            let delay = *delay.read().expect("no holder panics");
             sleep(delay.saturating_sub(read_at.elapsed()));
             to.write_all(&bytes)?;
         }

@@ -1,0 +1,59 @@
+//! `getEphemerals` with a prefix. go-zookeeper lacks this request, so the benchmark's own client sends it.
+
+use crate::client::{LONG_TIMEOUT, open_session};
+use crate::figures::{Figure, Figures};
+use crate::load::{Target, cpu_time, wait_until_warm};
+use harness::wire::{Decoder, Encoder, code, create_mode, op};
+use harness::{Client, Context, Outcome};
+use std::thread;
+use std::time::{Duration, Instant};
+
+const NODES: usize = 10_000;
+/// Creates that are sent before their replies are read.
+const BATCH: usize = 500;
+const PREFIX: &str = "/ephemeral-0001";
+const MATCHES: i32 = 10;
+
+/// One session at the first member asks again and again.
+pub(crate) fn measure(members: &[Target], warm_up: Duration, length: Duration) -> Outcome<Figures> {
+    let mut client = open_session(members[0].client, LONG_TIMEOUT).context("open a session")?;
+    for first in (0..NODES).step_by(BATCH) {
+        for number in first..first + BATCH {
+            let mut create = Encoder::default();
+            create.string(&format!("/ephemeral-{number:05}")).buffer(b"").open_acl();
+            client.send(op::CREATE, &create.int(create_mode::EPHEMERAL).0).context("create")?;
+        }
+        (0..BATCH).try_for_each(|_| client.receive().map(drop)).context("create")?;
+    }
+    thread::scope(|scope| {
+        let warming = scope.spawn(|| wait_until_warm(members, warm_up));
+        ask_until(&mut client, || warming.is_finished())?;
+        warming.join().map_err(|_| "the warm-up panicked")?
+    })?;
+
+    let (cpu_before, begun) = (cpu_time(members)?, Instant::now());
+    let mut latencies = ask_until(&mut client, || begun.elapsed() >= length)?;
+    let (cpu, elapsed) = (cpu_time(members)?.saturating_sub(cpu_before), begun.elapsed());
+    client.close().context("close the session")?;
+    latencies.sort_unstable();
+    let count = latencies.len() as f64;
+    Ok(Figures::from([
+        (Figure::PerSecond, count / elapsed.as_secs_f64()),
+        (Figure::MedianMs, latencies[latencies.len() / 2].as_secs_f64() * 1e3),
+        (Figure::CpuUs, cpu.as_secs_f64() * 1e6 / count),
+    ]))
+}
+
+/// The latencies of at least one request.
+fn ask_until(client: &mut Client, is_done: impl Fn() -> bool) -> Outcome<Vec<Duration>> {
+    let (request, mut latencies) = (Encoder::default().string(PREFIX).0.clone(), Vec::new());
+    while latencies.is_empty() || !is_done() {
+        let sent = Instant::now();
+        let reply = client.ask(op::GET_EPHEMERALS, &request).context("getEphemerals")?;
+        latencies.push(sent.elapsed());
+        if reply.error != code::OK || Decoder(&reply.body).int().ok() != Some(MATCHES) {
+            return Err(format!("getEphemerals has not found {MATCHES} nodes: {reply:?}"));
+        }
+    }
+    Ok(latencies)
+}
