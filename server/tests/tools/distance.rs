@@ -65,6 +65,24 @@ fn a_walk_takes_far_fewer_round_trips_than_the_tree_has_inner_nodes() {
     assert!(rounds < 75, "{rounds} round trips for 151 inner nodes");
 }
 
+#[test]
+fn commands_that_write_a_subtree_do_not_wait_for_each_node() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, &String::from_iter((0..200).map(|number| format!("create -p /a/{number};"))));
+    let file = ensemble.dir().join("a.json").display().to_string();
+    let [export, import] = ["export /a", "import /b"].map(|command| format!("{command} {file}"));
+    for command in [&export, &import, "setAcl -R /b world:anyone:rd", "deleteall /a"] {
+        let (proxy, rounds) = relay(ensemble.members[0].client, count_round_trips);
+        let mut shell = Command::new(PROGRAM);
+        shell.args(["shell", "--timeout=60", "--server", &proxy.to_string()]);
+        let (code, _, errors) = run(shell.args(command.split(' ')));
+        assert_eq!(code, 0, "{command}: {errors}");
+        let rounds = rounds.join().unwrap();
+        assert!(rounds < 100, "{command}: {rounds} round trips for 201 nodes");
+    }
+    assert_eq!(script(&ensemble, "getAcl /b/199; ls /"), "world:anyone:dr\n[b, zookeeper]\n");
+}
+
 /// Passes on at most 1 MB of replies a second.
 fn throttle_replies(mut near: TcpStream, mut far: TcpStream) {
     copy_in_background(&near, &far);

@@ -3,13 +3,13 @@
 use super::watches::Watches;
 use super::{Event, Request, relative};
 use crate::connect::{Connector, Handshake};
-use crate::wire::{AUTH_XID, decode, encode, read_frame, within, write_frame};
+use crate::wire::{AUTH_XID, decode, encode, read_frame, with_length, within, write_frame};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, BufReader};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter};
 use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio::time::Instant;
 use zk_protocol::client::reply::{NOTIFICATION_XID, PING_XID};
@@ -85,8 +85,8 @@ impl State {
         stream: impl AsyncRead + AsyncWrite,
         queue: &mut Queue,
     ) -> io::Result<()> {
-        let (input, mut output) = tokio::io::split(stream);
-        let mut input = BufReader::new(input);
+        let (input, output) = tokio::io::split(stream);
+        let (mut input, mut output) = (BufReader::new(input), BufWriter::new(output));
         let ping_interval =
             Duration::from_millis(self.handshake.request.timeout_ms.unsigned_abs().into()) / 3;
         let watches = self.watches.requests(self.handshake.request.last_zxid_seen);
@@ -97,6 +97,10 @@ impl State {
                     .await?;
             }
             for number in (1..LAST_XID.0).cycle() {
+                // Requests that wait together share a system call, and the server handles them as a batch.
+                if queue.is_empty() {
+                    output.flush().await?;
+                }
                 let message = match tokio::time::timeout(ping_interval, queue.recv()).await {
                     Err(_) => encode(PING_XID, OpCode::PING, &[]),
                     Ok(None) => break,
@@ -109,7 +113,7 @@ impl State {
                         message
                     }
                 };
-                write_frame(&mut output, &message).await?;
+                output.write_all(&with_length(&message)).await?;
             }
             // Without this request, the ensemble would keep a dropped session until it expires.
             let (op, reply) = (OpCode::CLOSE_SESSION, oneshot::channel().0);

@@ -2,6 +2,7 @@
 
 use super::acl::format_entry;
 use super::print::{Printer, Printout, node_json};
+use super::subtree::PIPELINE_DEPTH;
 use super::syntax::{
     Command, Create, Get, ReadOptions, Reconfig, RemoveWatches, Set, SetAcl, WatchMode,
 };
@@ -10,6 +11,7 @@ use crate::process::Exit;
 use crate::target::Target;
 use crate::text::hex_dump;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use futures::future::try_join_all;
 use serde_json::json;
 use zk_admin_api::member::VERSION;
 use zk_client::{RequestError, Session};
@@ -197,8 +199,10 @@ impl Executor<'_> {
         // The new list may forbid listing the children.
         let subtree = if set.recursive { self.paths(path).await? } else { Vec::new() };
         let stat = self.session.set_acl(path, acl, version).await?;
-        for path in subtree.iter().skip(1) {
-            unless(ErrorCode::NO_NODE, self.session.set_acl(path, acl, version).await)?;
+        let set_below =
+            async |path| unless(ErrorCode::NO_NODE, self.session.set_acl(path, acl, version).await);
+        for paths in subtree.get(1..).unwrap_or_default().chunks(PIPELINE_DEPTH) {
+            try_join_all(paths.iter().map(|path| set_below(path))).await?;
         }
         self.print_stat(path, &stat, set.stat)
     }

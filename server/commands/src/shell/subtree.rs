@@ -1,7 +1,7 @@
 //! Commands that visit all nodes of a subtree.
 
 use super::commands::{Executor, unless};
-use super::print::Printout;
+use super::print::{Printer, Printout};
 use super::syntax::Find;
 use super::{Outcome, refuse, refuse_as};
 use crate::arguments::Output;
@@ -60,8 +60,13 @@ impl Node {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 
-    fn printout(&self, text: String) -> Printout {
-        Printout::new(json!({"path": self.path}), [text]).with_stat(&self.stat, false)
+    /// Formatting the stat takes longer than reading the node, so only JSON has it.
+    fn print(&self, out: Printer, text: String) -> Outcome {
+        let printout = Printout::new(json!({"path": self.path}), [text]);
+        out.print(match out.format {
+            Output::Text => printout,
+            Output::Json => printout.with_stat(&self.stat, false),
+        })
     }
 }
 
@@ -205,7 +210,7 @@ impl Executor<'_> {
 
     pub(super) async fn list_subtree(self, root: &str, watches: bool) -> Outcome {
         let options = WalkOptions { watches, ..WalkOptions::default() };
-        let print = |node: Node| self.out.print(node.printout(node.path.clone()));
+        let print = |node: Node| node.print(self.out, node.path.clone());
         Walk::new(self.session, root, options).visit(print).await
     }
 
@@ -314,7 +319,7 @@ impl Executor<'_> {
             if depth_max == Some(node.depth) && node.stat.num_children > 0 {
                 line += &format!("  children: {}", node.stat.num_children);
             }
-            self.out.print(node.printout(line))
+            node.print(self.out, line)
         };
         Walk::new(self.session, root, options).visit(print).await
     }
@@ -329,7 +334,7 @@ impl Executor<'_> {
                 && node.stat.data_length >= find.min_bytes
                 && node.stat.num_children >= find.min_children
             {
-                self.out.print(node.printout(node.path.clone()))?;
+                node.print(self.out, node.path.clone())?;
             }
             Ok(())
         };
