@@ -54,7 +54,9 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
     if has("tree") {
         ensure_installed(project, progress, &[debian("jcmd", "default-jdk-headless")])?;
     }
-    benchmark.env("S3_SERVER", S3_SERVER.install(project, progress)?);
+    if has("backup") || has("soak") {
+        benchmark.env("S3_SERVER", S3_SERVER.install(project, progress)?);
+    }
     run(&mut benchmark)
 }
 

@@ -533,3 +533,15 @@ fn deleteall_asks_a_person_and_prints_the_restore_of_the_moment_after_the_answer
     assert_eq!(declined.wait_for_exit().code(), Some(1));
     Terminal::start(shell(&ensemble, "deleteall /team --yes"), 250, 24).wait_for("Deleted 1 node.");
 }
+
+#[test]
+fn a_recursive_set_acl_that_fails_says_how_many_nodes_it_has_changed() {
+    let ensemble = start("S", "");
+    let lines =
+        "create /a; create /a/b x world:anyone:r; create /a/c; setAcl -R /a world:anyone:rw";
+    assert_exits(
+        3,
+        script(&ensemble, lines),
+        "2 of 3 nodes already have the new list: /a/b: permission",
+    );
+}

@@ -64,12 +64,7 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
 }
 
 pub(crate) fn config(s3: &S3) -> String {
-    format!("{SUPER_DIGEST}{}{}", tree::CONFIG, archive_config(s3))
-}
-
-/// The lines of `zoo.cfg` with which a member waits for [`start_archiving`].
-pub(crate) fn archive_config(s3: &S3) -> String {
-    format!("{}archive.standby=true\n", s3.config(PREFIX))
+    format!("{SUPER_DIGEST}{}{}\narchive.standby=true", tree::CONFIG, s3.config(PREFIX))
 }
 
 /// The `archive` of the member's report.
@@ -104,7 +99,6 @@ fn measure_load(
     let mut servers = Servers::ZooKeeper {
         ensemble: ensemble::start(programs, "SSS", &config(&s3))?,
         secure: None,
-        archive: Some(s3),
     };
     let targets = servers.targets()?;
     let ensemble = servers.ensemble()?;

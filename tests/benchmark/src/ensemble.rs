@@ -4,10 +4,10 @@ use crate::floor::ReferenceServer;
 use crate::library::{self, Protocol};
 use crate::load::{Target, leader_last};
 use crate::topics::{Config, Setup, Variant};
-use crate::{apache, backup, distance, etcd, operator, tree};
+use crate::{apache, distance, etcd, operator, tree};
 use harness::http::SUPER_DIGEST;
 use harness::pki::Authority;
-use harness::{Context, Delay, Ensemble, Outcome, Programs, S3, free_ports};
+use harness::{Context, Delay, Ensemble, Outcome, Programs, free_ports};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -63,22 +63,21 @@ impl Candidate {
         matches!(&self.kind, Kind::Apache { jvm_options } if jvm_options.iter().any(|option| option == apache::NETTY))
     }
 
-    fn has_defaults(&self, setup: &Setup) -> bool {
-        matches!(setup.config, Config::Comparison(variant) if !self.is_tuned || variant == Variant::Idle)
+    fn is_apache_with_defaults(&self, setup: &Setup) -> bool {
+        self.is_apache()
+            && matches!(setup.config, Config::Comparison(variant) if !self.is_tuned || variant == Variant::Idle)
     }
 
     /// Starts an ensemble, and creates the keys that its measurements need. Distant members have `delay`
     /// between them.
     pub(crate) fn start(&self, setup: &Setup, delay: &Delay) -> Outcome<Servers> {
         let delay = (setup.config == Config::Comparison(Variant::Distant)).then_some(delay);
-        let mut servers = match &self.kind {
+        let servers = match &self.kind {
             Kind::Zabra(server) => self.start_zookeeper(&Programs::ours(server), setup, delay)?,
             Kind::Apache { .. } => self.start_zookeeper(&Programs::from_env()?, setup, delay)?,
-            Kind::Etcd => Servers::Etcd(etcd::Cluster::start(
-                setup.layout.len(),
-                self.has_defaults(setup),
-                delay,
-            )?),
+            Kind::Etcd => {
+                Servers::Etcd(etcd::Cluster::start(setup.layout.len(), self.is_tuned, delay)?)
+            }
             Kind::Reference => {
                 let references = setup.layout.chars().map(|_| ReferenceServer::start());
                 Servers::References(references.collect::<Outcome<_>>()?)
@@ -87,11 +86,6 @@ impl Candidate {
         if matches!(setup.config, Config::Comparison(variant) if variant != Variant::Idle) {
             library::fill(servers.protocol(), &servers.targets()?)?;
         }
-        if let Servers::ZooKeeper { ensemble, archive: Some(_), .. } = &mut servers {
-            // A single writer uses this member.
-            let follower = *ensemble.followers().first().ok_or("there is no follower")?;
-            backup::start_archiving(&ensemble.members[follower])?;
-        }
         Ok(servers)
     }
 
@@ -99,7 +93,7 @@ impl Candidate {
     fn jvm_options(&self, setup: &Setup) -> Vec<String> {
         let Kind::Apache { jvm_options } = &self.kind else { return Vec::new() };
         let of_setup = match setup.config {
-            _ if self.has_defaults(setup) => {
+            _ if self.is_apache_with_defaults(setup) => {
                 return apache::DEFAULT_OPTIONS.iter().map(ToString::to_string).collect();
             }
             Config::Comparison(_) if self.has_netty() => {
@@ -122,7 +116,7 @@ impl Candidate {
         let layout = setup.layout.replace('x', voter).replace('o', observer);
         let secure_port = free_ports(1)[0];
         let mut config = match setup.config {
-            _ if self.has_defaults(setup) => apache::DEFAULT_CONFIG.into(),
+            _ if self.is_apache_with_defaults(setup) => apache::DEFAULT_CONFIG.into(),
             Config::Comparison(_) if self.has_netty() => {
                 format!("{}preAllocSize=4096\n", apache::COMPARISON_CONFIG)
             }
@@ -150,19 +144,14 @@ impl Candidate {
         if !self.is_apache() && matches!(setup.config, Config::Comparison(_)) {
             operator::configure(&mut ensemble)?;
         }
-        let is_archived = setup.config == Config::Comparison(Variant::Archived);
-        let archive = is_archived.then(S3::start).transpose()?;
         for member in &mut ensemble.members {
             member.options.extend(self.jvm_options(setup));
-            if let Some(s3) = &archive {
-                member.edit_config(|text| text + &backup::archive_config(s3))?;
-            }
         }
         if let Some(delay) = delay {
             distance::insert_relays(&ensemble, delay)?;
         }
         ensemble.start_all()?;
-        Ok(Servers::ZooKeeper { ensemble, secure, archive })
+        Ok(Servers::ZooKeeper { ensemble, secure })
     }
 }
 
@@ -209,7 +198,6 @@ pub(crate) enum Servers {
         ensemble: Ensemble,
         /// Where clients connect with TLS.
         secure: Option<(SocketAddr, Arc<Authority>)>,
-        archive: Option<S3>,
     },
     Etcd(etcd::Cluster),
     References(Vec<ReferenceServer>),

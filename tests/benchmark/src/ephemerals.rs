@@ -11,19 +11,19 @@ use std::time::{Duration, Instant};
 const NODES: usize = 10_000;
 /// Creates that are sent before their replies are read.
 const BATCH: usize = 500;
-const PREFIX: &str = "/ephemeral-0001";
+/// The nodes are created below these in turn.
+const PARENTS: usize = 10;
+const PREFIX: &str = "/locks-3/lock-001";
 const MATCHES: i32 = 10;
 
 /// One session at the first member asks again and again.
 pub(crate) fn measure(members: &[Target], warm_up: Duration, length: Duration) -> Outcome<Figures> {
     let mut client = open_session(members[0].client, LONG_TIMEOUT).context("open a session")?;
+    let parent = |number: usize| format!("/locks-{}", number % PARENTS);
+    create(&mut client, (0..PARENTS).map(parent), create_mode::PERSISTENT)?;
     for first in (0..NODES).step_by(BATCH) {
-        for number in first..first + BATCH {
-            let mut create = Encoder::default();
-            create.string(&format!("/ephemeral-{number:05}")).buffer(b"").open_acl();
-            client.send(op::CREATE, &create.int(create_mode::EPHEMERAL).0).context("create")?;
-        }
-        (0..BATCH).try_for_each(|_| client.receive().map(drop)).context("create")?;
+        let path = |number| format!("{}/lock-{number:05}", parent(number));
+        create(&mut client, (first..first + BATCH).map(path), create_mode::EPHEMERAL)?;
     }
     thread::scope(|scope| {
         let warming = scope.spawn(|| wait_until_warm(members, warm_up));
@@ -42,6 +42,19 @@ pub(crate) fn measure(members: &[Target], warm_up: Duration, length: Duration) -
         (Figure::MedianMs, latencies[latencies.len() / 2].as_secs_f64() * 1e3),
         (Figure::CpuUs, cpu.as_secs_f64() * 1e6 / count),
     ]))
+}
+
+fn create(client: &mut Client, paths: impl ExactSizeIterator<Item = String>, mode: i32) -> Outcome {
+    let count = paths.len();
+    for path in paths {
+        let mut request = Encoder::default();
+        request.string(&path).buffer(b"").open_acl().int(mode);
+        client.send(op::CREATE, &request.0).context("create")?;
+    }
+    (0..count).try_for_each(|_| match client.receive().context("create")?.error {
+        code::OK => Ok(()),
+        error => Err(format!("create: error {error}")),
+    })
 }
 
 /// The latencies of at least one request.

@@ -34,7 +34,7 @@ struct Member {
 }
 
 impl Cluster {
-    pub(crate) fn start(size: usize, has_defaults: bool, delay: Option<&Delay>) -> Outcome<Self> {
+    pub(crate) fn start(size: usize, is_tuned: bool, delay: Option<&Delay>) -> Outcome<Self> {
         let dir = TempDir::new().context("create a directory")?;
         let ports = free_ports(2 * size);
         let (client_ports, peer_ports) = ports.split_at(size);
@@ -59,7 +59,7 @@ impl Cluster {
                 format!("--initial-cluster={}", all.join(",")),
             ]);
             command.arg("--log-level=error");
-            if !has_defaults {
+            if is_tuned {
                 command.envs(SETTINGS).env("GOMAXPROCS", cpus.div_ceil(size).to_string());
             }
             let process = command.spawn().context("start etcd")?;

@@ -7,7 +7,7 @@ use crate::ensemble::{Candidate, Kind};
 use crate::library;
 use crate::load::{Requests, WARM_UP};
 use crate::options::Options;
-use crate::topics::{Config, Setup, Step, Topic, Variant, Work};
+use crate::topics::{Config, Setup, Step, Topic, Work};
 use std::time::Duration;
 
 // The headings of the tables' columns.
@@ -150,7 +150,6 @@ fn is_measured(candidate: &Candidate, topic: Topic, setup: &Setup, work: Work) -
             topic == Topic::Throughput
                 && matches!(work, Work::Load(load) if load.requests == Requests::Reads)
         }
-        (name, _) if setup.config == Config::Comparison(Variant::Archived) => name == ZABRA,
         (ETCD, Work::Library(workers)) => {
             workers.requests != library::Requests::Application("registry")
         }
@@ -176,8 +175,7 @@ fn warm_up(candidate: &Candidate, step: &Step, earlier: &[Turn<'_>]) -> Duration
     }
     let is_own = |turn: &&Turn<'_>| turn.candidate.name == candidate.name;
     let mut own = earlier.iter().filter(is_own).peekable();
-    // Without requests it compiles nothing, and at a distance the time is the network's.
-    if own.peek().is_none() && !matches!(step.work, Work::Idle | Work::Distant(..)) {
+    if own.peek().is_none() && step.work != Work::Idle {
         20 * WARM_UP
     } else if own.any(|turn| turn.step == *step) {
         2 * WARM_UP

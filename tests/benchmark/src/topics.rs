@@ -117,9 +117,7 @@ pub(crate) enum Variant {
     Usual,
     /// The members talk through relays.
     Distant,
-    /// A follower archives to an S3 server.
-    Archived,
-    /// The only one without [`KEYS`]. The peers have their defaults, with which they wake least often.
+    /// The only one without [`KEYS`]. Apache's server has its defaults, with which it wakes least often.
     Idle,
 }
 
@@ -269,6 +267,7 @@ fn comparison_setups() -> Vec<Setup> {
         let steps = steps.iter().map(step).collect();
         Setup { config: Config::Comparison(variant), ..Setup::new("xxx", steps) }
     };
+    let batches = Load::new(Scattered { nodes: KEYS, read_percent: 0 }, 16, 32);
     let loads = [
         (MANY_WRITERS, workers(512, 0)),
         ("64 writers", workers(64, 0)),
@@ -278,30 +277,21 @@ fn comparison_setups() -> Vec<Setup> {
         (CLICKHOUSE, application(64, "clickhouse")),
         ("getEphemerals finds 10 of 10,000", Work::Ephemerals),
         (PINOT, application(1, "pinot")),
-        (REGISTRY, application(1, "registry")),
-    ];
-    let archived = [
-        ("512 writers with an archive", workers(512, 0)),
-        ("one writer with an archive", workers(1, 0)),
-    ];
-    let distances = [
-        ("512 writers, members 25 ms apart", distant(512, 25)),
-        ("one writer, members 2 ms apart", distant(1, 2)),
-    ];
-    let batches = Load::new(Scattered { nodes: KEYS, read_percent: 0 }, 16, 32);
-    // A virtual machine can stall for a while after the registry's clients have freed their memory.
-    let faults = [
         ("writes in batches of 32, which common libraries do not send", Work::Load(batches)),
         // In this order no member restarts. A JVM that has just started would be slow in an election.
         (SILENT_LEADER, Work::FailOver(Signal::SIGSTOP)),
         (KILLED_LEADER, Work::FailOver(Signal::SIGKILL)),
     ];
+    let distances = [
+        ("512 writers, members 25 ms apart", distant(512, 25)),
+        ("one writer, members 2 ms apart", distant(1, 2)),
+    ];
     vec![
         setup(Variant::Usual, &loads),
-        setup(Variant::Archived, &archived),
         setup(Variant::Distant, &distances),
         setup(Variant::Idle, &[(IDLE, Work::Idle)]),
-        setup(Variant::Usual, &faults),
+        // Last, because a virtual machine can stall for a while after its clients have freed their memory.
+        setup(Variant::Usual, &[(REGISTRY, application(1, "registry"))]),
     ]
 }
 

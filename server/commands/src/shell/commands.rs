@@ -9,9 +9,9 @@ use super::syntax::{
 use super::{Outcome, file_error, read_file, refuse, refuse_as};
 use crate::process::Exit;
 use crate::target::Target;
-use crate::text::hex_dump;
+use crate::text::{explain, hex_dump};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use futures::future::try_join_all;
+use futures::future::join_all;
 use serde_json::json;
 use zk_admin_api::member::VERSION;
 use zk_client::{RequestError, Session};
@@ -199,10 +199,17 @@ impl Executor<'_> {
         // The new list may forbid listing the children.
         let subtree = if set.recursive { self.paths(path).await? } else { Vec::new() };
         let stat = self.session.set_acl(path, acl, version).await?;
+        let mut changed = 1;
         let set_below =
             async |path| unless(ErrorCode::NO_NODE, self.session.set_acl(path, acl, version).await);
         for paths in subtree.get(1..).unwrap_or_default().chunks(PIPELINE_DEPTH) {
-            try_join_all(paths.iter().map(|path| set_below(path))).await?;
+            let results = join_all(paths.iter().map(|path| set_below(path))).await;
+            changed += results.iter().flatten().count();
+            if let Some(error) = results.into_iter().find_map(Result::err) {
+                let (total, error) = (subtree.len(), explain(&error));
+                let text = format!("{changed} of {total} nodes already have the new list: {error}");
+                return refuse_as(Exit::Partial, text);
+            }
         }
         self.print_stat(path, &stat, set.stat)
     }

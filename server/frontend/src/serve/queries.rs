@@ -558,14 +558,13 @@ impl<'a> ReadContext<'a, '_, '_> {
         let (session, bytes_max) = (self.session, self.reply_bytes_max());
         // A session can be resumed without its login.
         let isolation = self.db.tree.tenants().map(|tenants| (tenants.clone(), self.auth.to_vec()));
-        let prefix = input.string_or_null()?.unwrap_or_default();
+        let prefix = input.string_or_null()?.filter(|text| !matches!(text.trim(), "" | "/"));
+        let prefix = PathPrefix::new(&self.db.tree, prefix.as_deref().unwrap_or("/"));
         let write = move |view: &FrozenDatabase, out: &mut Writer| {
-            let wants_all = matches!(prefix.trim(), "" | "/");
             let (count_at, mut count) = (out.len(), 0);
             out.int(count);
-            let mut prefix = PathPrefix::new(if wants_all { "" } else { &prefix });
-            for node in view.ephemerals(session) {
-                let Some(path) = prefix.select(&node) else { continue };
+            for node in view.ephemerals(session).filter(|node| prefix.selects(node)) {
+                let path = &node.path();
                 let is_visible = isolation
                     .as_ref()
                     .is_none_or(|(tenants, ids)| tenants.allows(ids, path, Access::Read));

@@ -143,15 +143,14 @@ impl<'a> NodeRef<'a> {
     /// The full path, "/" for the root. Built from the names of all ancestors: not for hot paths.
     #[must_use]
     pub fn path(&self) -> String {
-        if self.slot == Slot::ROOT {
-            return "/".to_owned();
+        let mut path = vec![b'/'; self.path_bytes()];
+        let mut end = path.len();
+        for name in self.upwards().map(Node::name_bytes) {
+            path[end - name.len()..end].copy_from_slice(name);
+            end -= name.len() + 1;
         }
-        let names = Vec::from_iter(self.upwards().map(Node::name));
-        let mut path = String::with_capacity(names.iter().map(|name| name.len() + 1).sum());
-        for name in names.into_iter().rev() {
-            path.extend(["/", name]);
-        }
-        path
+        // Names are created from strings.
+        String::from_utf8(path).unwrap_or_default()
     }
 
     /// The length of [`Self::path`].
@@ -266,43 +265,36 @@ impl Tree {
     }
 }
 
-/// Selects nodes by the beginning of their paths. Consecutive siblings share the walk to the root.
+/// Selects nodes by the beginning of their paths, without building these.
 #[derive(Debug)]
-pub struct PathPrefix<'p> {
-    prefix: &'p [u8],
-    /// Of the last node.
+pub struct PathPrefix {
+    /// The node that the prefix names up to its last slash.
     parent: Option<Slot>,
-    /// Begins with that parent's path and a slash, which take `parent_bytes`.
-    path: String,
-    parent_bytes: usize,
-    /// How the name of a selected child begins. `None` if the parent rules all of them out.
-    name_prefix: Option<&'p [u8]>,
+    /// The rest, with which a name must begin.
+    name: Box<[u8]>,
 }
 
-impl<'p> PathPrefix<'p> {
-    /// The prefix may end within a name.
+impl PathPrefix {
+    /// It is valid until `tree` changes, and in a view that is taken before.
     #[must_use]
-    pub fn new(prefix: &'p str) -> Self {
-        let prefix = prefix.as_bytes();
-        PathPrefix { prefix, parent: None, path: String::new(), parent_bytes: 0, name_prefix: None }
+    pub fn new(tree: &Tree, prefix: &str) -> Self {
+        let parent = match prefix.rsplit_once('/') {
+            Some(("", _)) => Some(Slot::ROOT),
+            // The tree has two names for its root.
+            Some((path, _)) if !path.starts_with("//") && path != "/" => {
+                tree.get(path).map(|node| node.slot)
+            }
+            _ => None,
+        };
+        PathPrefix { parent, name: prefix.rsplit('/').next().unwrap_or_default().as_bytes().into() }
     }
 
-    /// The path of `node`, if it has the prefix. All nodes must be from one state of one tree.
-    pub fn select(&mut self, node: &NodeRef<'_>) -> Option<&str> {
-        let name = node.node.name_bytes();
-        if self.parent.replace(node.node.parent) != Some(node.node.parent) {
-            self.path = node.path();
-            self.parent_bytes = self.path.len() - name.len();
-            let (start, rest) = self.prefix.split_at(self.parent_bytes.min(self.prefix.len()));
-            self.name_prefix = self.path.as_bytes().starts_with(start).then_some(rest);
-        }
-        let wanted = self.name_prefix?;
+    /// Whether the path of `node` has the prefix. Never for the root.
+    #[must_use]
+    pub fn selects(&self, node: &NodeRef<'_>) -> bool {
+        let child = node.upwards().find(|node| Some(node.parent) == self.parent);
+        let start = child.and_then(|child| child.name_bytes().get(..self.name.len()));
         // The names of siblings mostly differ near their ends.
-        if !name.get(..wanted.len())?.iter().rev().eq(wanted.iter().rev()) {
-            return None;
-        }
-        self.path.truncate(self.parent_bytes);
-        self.path.push_str(node.name());
-        Some(&self.path)
+        start.is_some_and(|start| start.iter().rev().eq(self.name.iter().rev()))
     }
 }

@@ -430,24 +430,20 @@ fn the_kept_lists_stay_within_their_budget() {
 }
 
 #[test]
-fn a_prefix_selects_the_right_paths_in_any_order_of_siblings_cousins_and_the_root() {
+fn a_prefix_selects_the_nodes_whose_paths_begin_with_it() {
     let mut world = World::default();
     let all = ["/a", "/a/long", "/a/x", "/a/é", "/ab", "/ab/x", "/bb", "/bb/x"];
     for (zxid, path) in (1..).zip(all) {
         world.apply(&create(zxid, path, false, 1));
     }
-    let all = || all.into_iter().chain(["/"]);
-    for prefix in all().chain(["", "a", "/a/", "/a/l", "/a/longer", "/a/x/", "/b", "/é", "/a/è"])
-    {
-        let mut selector = PathPrefix::new(prefix);
-        for path in all().flat_map(|first| all().flat_map(move |second| [first, second])) {
+    let partial = ["/", "/a/", "/a/l", "/a/longer", "/a/x/", "/b", "/é", "/a/è", "/none/x"];
+    let odd = ["a", "a/x", "//", "//a", "//a/x", "/a//", "/a//x", "/a/./x"];
+    for prefix in all.into_iter().chain(partial).chain(odd) {
+        let selector = PathPrefix::new(&world.db.tree, prefix);
+        for path in all {
             let node = world.db.tree.get(path).unwrap();
-            assert_eq!(
-                selector.select(&node),
-                path.starts_with(prefix).then_some(path),
-                "{prefix}"
-            );
-            assert_eq!(node.path_bytes(), path.len());
+            assert_eq!(selector.selects(&node), path.starts_with(prefix), "{prefix} {path}");
+            assert_eq!(node.path(), path);
         }
     }
 }
