@@ -538,7 +538,7 @@ fn deleteall_asks_a_person_and_prints_the_restore_of_the_moment_after_the_answer
 fn a_recursive_set_acl_that_fails_says_how_many_nodes_it_has_changed() {
     let ensemble = start("S", "");
     let lines =
-        "create /a; create /a/b x world:anyone:r; create /a/c; setAcl -R /a world:anyone:rw";
+        "create /a\ncreate /a/b x world:anyone:r\ncreate /a/c\nsetAcl -R /a world:anyone:rw";
     assert_exits(
         3,
         script(&ensemble, lines),
