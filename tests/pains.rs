@@ -1,4 +1,4 @@
-//! Every test that `docs/inside/operator-tests.md` names exists.
+//! Every test that `tests/operator-problems.md` names exists.
 
 use std::fs;
 use std::path::Path;
@@ -19,7 +19,7 @@ fn read_sources(directory: &Path, text: &mut String) {
 fn each_of_the_twenty_one_problems_names_tests_that_exist() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
     let document =
-        fs::read_to_string(project.join("docs/inside/operator-tests.md")).expect("the document");
+        fs::read_to_string(project.join("tests/operator-problems.md")).expect("the document");
     let mut sources = String::new();
     for directory in ["src", "tests", "server/src", "server/tests"] {
         read_sources(&project.join(directory), &mut sources);

@@ -84,11 +84,9 @@ impl Run {
     fn title_and_page(self) -> (&'static str, &'static str) {
         match self {
             Run::Full => ("all tests", "testing.md"),
-            Run::Simulation => ("simulated servers", "simulation.md"),
-            Run::Histories => ("histories under faults", "histories.md"),
-            Run::MixedHistories => {
-                ("histories with Apache's members", "histories.md#with-apaches-servers")
-            }
+            Run::Simulation => ("simulated servers", "testing.md#simulation"),
+            Run::Histories => ("histories under faults", "testing.md#histories"),
+            Run::MixedHistories => ("histories with Apache's members", "testing.md#histories"),
             Run::BadDays => ("bad days beside Apache's server", "bad-days.md"),
             Run::GeneratedDays => ("generated days", "bad-days.md#generated-days"),
             Run::Benchmark => ("the benchmark", "performance.md"),

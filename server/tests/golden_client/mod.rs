@@ -214,7 +214,8 @@ fn every_request_and_every_error_that_can_be_provoked_was_recorded() {
         };
         assert!(is_recorded(request_type, op), "no request of type {op}");
     }
-    // docs/inside/client-tests.md lists the errors that servers never send.
+    // The other errors are unused, are raised by client libraries, pass only between members, or need Apache's
+    // request throttle. In place of SessionExpired and SessionMoved, a server closes the connection.
     let errors = [
         -5, -6, -8, -13, -14, -101, -102, -103, -108, -110, -111, -114, -115, -119, -120, -121,
         -123, -124, -125,

@@ -315,7 +315,7 @@ impl Violation {
     }
 }
 
-/// What Apache's 3.9.5 also does without any member of ours. `docs/inside/histories.md` describes each.
+/// What Apache's 3.9.5 also does without any member of ours. `docs/reference/known-defects.md` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ApacheDefect {
     /// After a sync, the member lacks a write that was completed under the same leader.

@@ -2,7 +2,7 @@
 //!
 //! Reading order: an [`ensemble`] runs each member in its own [`network`] namespace, the
 //! [`workload`]'s clients record a [`history`] of their operations while the [`nemesis`] injects
-//! faults, and the [`checks`] look for violations in that history. `docs/inside/histories.md` lists
+//! faults, and the [`checks`] look for violations in that history. `docs/use/clients.md` lists
 //! the guarantees that are checked.
 
 pub mod checks;

@@ -1,6 +1,6 @@
 //! Runs ensembles of the whole server on `simulated-linux`, with the clients and checks of
 //! `histories`. A seed decides the ensemble, its settings, its faults and all timing.
-//! `docs/inside/simulation.md` says what is checked.
+//! `docs/inside/testing.md` says what is checked.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod simulation;
