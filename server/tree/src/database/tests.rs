@@ -443,7 +443,10 @@ fn a_prefix_selects_the_nodes_whose_paths_begin_with_it() {
         for path in all {
             let node = world.db.tree.get(path).unwrap();
             assert_eq!(selector.selects(&node), path.starts_with(prefix), "{prefix} {path}");
-            assert_eq!(node.path(), path);
         }
+    }
+    for path in all.into_iter().chain(["/"]) {
+        let node = world.db.tree.get(path).unwrap();
+        assert_eq!((&*node.path(), node.path_bytes()), (path, path.len()));
     }
 }
