@@ -15,7 +15,7 @@ fn the_committed_copies_of_the_crds_are_up_to_date() {
     for (name, printed) in crd::definitions_yaml().expect("the CRDs are YAML") {
         for directory in ["crds", "charts/zabra-operator/files"] {
             let path = format!("{directory}/{name}.yaml");
-            let committed = Path::new(env!("CARGO_MANIFEST_DIR")).join(&path);
+            let committed = Path::new(&path);
             assert!(
                 std::fs::read_to_string(committed).ok() == Some(printed.clone()),
                 "{path} is stale: run `cargo xtask crds`"
@@ -117,7 +117,7 @@ fn every_field_has_a_description_and_every_enum_explains_its_values_and_its_defa
 
 #[test]
 fn the_reference_page_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/zookeepercluster.md");
+    let path = Path::new("docs/reference/zookeepercluster.md");
     let page = std::fs::read_to_string(path).unwrap();
     assert!(
         page == crd::reference(),
@@ -128,7 +128,7 @@ fn the_reference_page_is_up_to_date() {
 #[test]
 fn the_programs_define_the_domain_of_the_api_group_once() {
     let domain = zk_admin_api::api_group::DOMAIN;
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(".");
     let mut unread = Vec::from(["api", "src", "server", "xtask/src"].map(|dir| root.join(dir)));
     let mut definitions = Vec::new();
     while let Some(path) = unread.pop() {

@@ -58,7 +58,7 @@ fn add_documents(directory: &Path, paths: &mut Vec<PathBuf>) {
 /// The chart appends the alert's name in lower case to the page's address.
 #[test]
 fn every_alert_has_a_test_and_a_section_for_its_runbook_url() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(".");
     let page = parse(&fs::read_to_string(root.join("docs/operate/monitoring.md")).unwrap());
     let alerts = include_str!("../charts/zabra-operator/files/alerts.yaml");
     let names = alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
@@ -104,38 +104,31 @@ fn panels_about_archives_and_quotas_use_metrics_that_exist() {
 
 #[test]
 fn the_test_of_every_cve_exists() {
-    let page = include_str!("../docs/reference/cves.md");
+    let page = include_str!("../docs/operate/threat-model.md");
     let rows: Vec<_> = page.lines().filter(|line| line.starts_with("| CVE-")).collect();
     assert!(!rows.is_empty());
     for row in rows {
         // A row ends with "`TEST` in `FILE` |".
         let parts: Vec<_> = row.rsplit('`').collect();
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("server").join(parts[1]);
+        let file = Path::new("server").join(parts[1]);
         let source = fs::read_to_string(file).expect(row);
         assert!(source.contains(&format!("fn {}()", parts[3])), "{row}");
     }
 }
 
-/// GitHub would not show the files that mdBook includes.
-#[test]
-fn the_page_about_logins_shows_the_code_that_is_tested() {
-    let sources = concat!(
-        include_str!("../examples/logins/login.py"),
-        include_str!("../examples/logins/go/main.go"),
-        include_str!("../examples/logins/rust/src/main.rs"),
-    );
-    for block in include_str!("../docs/use/logins.md").split("```").skip(1).step_by(2) {
-        assert!(sources.contains(block.trim_start_matches(char::is_alphabetic)), "{block}");
-    }
-}
-
 #[test]
 fn every_link_leads_somewhere() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut paths =
-        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md"]
-            .map(|name| root.join(name))
-            .to_vec();
+    let root = std::env::current_dir().unwrap();
+    let mut paths = [
+        "README.md",
+        "ARCHITECTURE.md",
+        "CONTRIBUTING.md",
+        "CHANGELOG.md",
+        "SECURITY.md",
+        "examples/README.md",
+    ]
+    .map(|name| root.join(name))
+    .to_vec();
     add_documents(&root.join("docs"), &mut paths);
     let documents = paths
         .iter()
@@ -164,9 +157,9 @@ fn every_link_leads_somewhere() {
 /// The sample of the newest format shows what a release really writes.
 #[test]
 fn the_list_of_stored_data_has_every_annotation_and_every_file_of_the_newest_sample() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(".");
     let read = |file: &str| fs::read_to_string(root.join(file)).unwrap();
-    let pages = read("docs/inside/stored-data.md") + &read("docs/reference/annotations.md");
+    let pages = read("docs/inside/stored-data.md") + &read("docs/operate/changes.md");
     let names = read("api/src/names.rs");
     let definitions = names
         .split("pub const ")
@@ -191,6 +184,8 @@ fn the_list_of_stored_data_has_every_annotation_and_every_file_of_the_newest_sam
         }
     }
     assert!(stored.len() > 40, "{stored:?}");
-    stored.retain(|name| !pages.contains(&format!("{name}`")));
+    stored.retain(|name| {
+        !pages.contains(&format!("{name}`")) && !pages.contains(&format!("{name}/`"))
+    });
     assert_eq!(stored, [""; 0]);
 }

@@ -116,7 +116,7 @@ fn apaches_client_logs_in_with_the_certificate_or_the_password_that_the_operator
     ensemble.start_all().expect("a server");
     let output = Command::new("java")
         .args(["-cp", &variable("ZOOKEEPER_CLASSPATH")])
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/java_client/Users.java"))
+        .arg(std::path::absolute("tests/java_client/Users.java").unwrap())
         .arg(format!("127.0.0.1:{port}"))
         .args([dir.join("alice"), dir.join("bob")])
         .output()

@@ -17,7 +17,7 @@ fn read_sources(directory: &Path, text: &mut String) {
 
 #[test]
 fn each_of_the_twenty_one_problems_names_tests_that_exist() {
-    let project = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let project = Path::new(".");
     let document =
         fs::read_to_string(project.join("tests/operator-problems.md")).expect("the document");
     let mut sources = String::new();

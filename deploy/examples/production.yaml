@@ -3,8 +3,7 @@
 #
 # Before you apply it:
 # - Replace the user, the namespaces and the bucket, and choose storage classes that encrypt.
-# - Create the Secrets archive-credentials, archive-key and sealing-key: see docs/operate/backup.md
-#   and docs/operate/rebuild.md.
+# - Create the Secrets archive-credentials, archive-key and sealing-key: see docs/operate/backup.md.
 # - Use a namespace of its own: whoever may read Secrets or create pods there is the superuser.
 apiVersion: zookeeper.ensemble.dev/v1beta1
 kind: ZooKeeperCluster

@@ -22,7 +22,7 @@ fn stderr(output: &Output) -> String {
 }
 
 fn golden(name: &str) -> String {
-    format!("{}/tests/golden/java-3.9.5/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/tests/golden/java-3.9.5/{name}", std::env::current_dir().unwrap().display())
 }
 
 /// Creates a directory with a `zoo.cfg`, and returns the file's path with it.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 use zk_config::Compression;
 use zk_protocol::client::OpCode;
@@ -22,7 +22,7 @@ use zk_tree::{Database, NodeRef};
 const LAST: Zxid = Zxid(0x17);
 
 fn golden() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/java-3.9.5")
+    std::path::absolute("tests/golden/java-3.9.5").unwrap()
 }
 
 fn snapshot(extension: &str) -> SnapshotFile {

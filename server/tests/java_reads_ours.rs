@@ -15,7 +15,7 @@ use zk_storage::{
 use zk_tree::Database;
 
 fn golden(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/java-3.9.5/version-2").join(name)
+    Path::new("tests/golden/java-3.9.5/version-2").join(name)
 }
 
 fn classpath() -> String {

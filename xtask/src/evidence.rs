@@ -87,8 +87,8 @@ impl Run {
             Run::Simulation => ("simulated servers", "testing.md#simulation"),
             Run::Histories => ("histories under faults", "testing.md#histories"),
             Run::MixedHistories => ("histories with Apache's members", "testing.md#histories"),
-            Run::BadDays => ("bad days beside Apache's server", "bad-days.md"),
-            Run::GeneratedDays => ("generated days", "bad-days.md#generated-days"),
+            Run::BadDays => ("bad days beside Apache's server", "performance.md#bad-days"),
+            Run::GeneratedDays => ("generated days", "performance.md#bad-days"),
             Run::Benchmark => ("the benchmark", "performance.md"),
             Run::Soak => ("hours of mixed load", "#hours-of-mixed-load"),
         }

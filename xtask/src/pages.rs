@@ -17,16 +17,13 @@ const KUBERNETES: &[&str] = &[
     "use/clients.md",
     // Installs `kubectl zk`, which later pages may use.
     "operate/tools.md",
-    "operate/on-call.md",
+    "operate/monitoring.md",
     "operate/undo.md",
     "operate/status.md",
     "operate/recover.md",
     "operate/operator.md",
-    "operate/disks.md",
-    "operate/tls.md",
-    "operate/users.md",
-    "operate/hardening.md",
-    "operate/security-machines.md",
+    "operate/backup.md",
+    "operate/security.md",
     "operate/changes.md",
 ];
 /// What every page about Kubernetes expects, and the first one deletes at its end.
@@ -36,9 +33,8 @@ kubectl wait --for=condition=Ready zk/demo --timeout=5m";
 pub(crate) const COMPOSE: &[&str] = &["start/compose.md"];
 /// Pages about the Debian package. The first one removes the package at its end.
 pub(crate) const DEBIAN: &[&str] = &["start/debian.md", "move/apache.md"];
-/// Pages about the programs in `examples`.
-pub(crate) const EXAMPLES: &[&str] =
-    &["use/examples.md", "use/naming.md", "use/configuration.md", "use/election.md", "use/lock.md"];
+/// The page about the programs in `examples`.
+pub(crate) const EXAMPLES: &[&str] = &["../examples/README.md"];
 
 /// Where the pages' commands build. In the common directory, they would replace the programs of other stages.
 pub(crate) fn build_directory(project: &Project) -> PathBuf {
@@ -129,8 +125,8 @@ mod tests {
             .filter(|page| !page.starts_with("inside/") && !console_blocks(&read(page)).is_empty())
             .collect();
         // The end-to-end cases run these, because they need ensembles of Apache's server.
-        let adoptions = &["move/bitnami.md", "move/observe.md", "move/pravega.md"];
-        let run = [KUBERNETES, COMPOSE, DEBIAN, EXAMPLES, adoptions].concat();
+        let adoptions = &["move/adoption.md", "move/observe.md"];
+        let run = [KUBERNETES, COMPOSE, DEBIAN, adoptions].concat();
         assert_eq!(
             BTreeSet::from_iter(run),
             with_commands,

@@ -24,6 +24,16 @@ pub(crate) fn install_clickhouse(project: &Project, progress: &Progress) -> Resu
     install(project, progress, "xtask/requirements-clickhouse.txt", "ClickHouse")
 }
 
+/// Runs Ruff with the settings in `ruff.toml`.
+pub(crate) fn lint(project: &Project, progress: &Progress, log: &Path) -> Result<()> {
+    let mut ruff =
+        Command::new(install(project, progress, "xtask/requirements-lints.txt", "Ruff")?);
+    command::run_logged(
+        ruff.args(["-m", "ruff", "check", "--no-cache"]).current_dir(&project.root),
+        log,
+    )
+}
+
 /// Creates an environment unless it is in the cache, and returns the path of its Python. The file
 /// `requirements` lists the packages with exact versions and hashes.
 pub(crate) fn install(

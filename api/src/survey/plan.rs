@@ -398,7 +398,7 @@ impl<'a> Survey<'a> {
         format!(
             "the StatefulSet mounts the PVC {claim} by name (existingClaim), but each of the \
              operator's members has a PVC of its own: give the volume to a PVC {volume}-{}-0, as \
-             the section \"An existing claim\" of the book's page for Bitnami's chart shows",
+             the section \"An existing claim\" of the book's page about adoptions shows",
             self.cluster.name
         )
     }

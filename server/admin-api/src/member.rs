@@ -20,7 +20,7 @@ use std::net::IpAddr;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
-/// The Apache ZooKeeper release whose security fixes this build has (`docs/reference/cves.md`), then its
+/// The Apache ZooKeeper release whose security fixes this build has (`docs/operate/threat-model.md`), then its
 /// own version.
 pub const VERSION: &str = concat!("3.9.7-", env!("CARGO_PKG_VERSION"));
 

@@ -1,5 +1,5 @@
 //! The continuous archive: snapshots and the transaction log in object storage.
-//! `docs/inside/archive.md` describes the format. The functions block, so threads that serve clients
+//! `docs/inside/formats.md` describes the format. The functions block, so threads that serve clients
 //! may only read an archiver's status. This crate never changes a member's tree, log or snapshots.
 //!
 //! | module | content |

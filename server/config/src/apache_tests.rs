@@ -56,7 +56,7 @@ fn ask_apache(settings: &[String]) -> Vec<Reading> {
         .args(["-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"])
         .args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"])
         .arg(std::env::var("ZOOKEEPER_CLASSPATH").expect("ZOOKEEPER_CLASSPATH"))
-        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/src/ReadSettings.java"))
+        .arg("src/ReadSettings.java")
         .current_dir(&dir)
         .stdin(input)
         .output()

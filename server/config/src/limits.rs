@@ -13,7 +13,7 @@ use zk_tree::acl::Schemes;
 pub(crate) const KEYS: &[(&str, &str)] = &[
     (
         "limit.NAME.user",
-        "The clients that [the limit](../operate/load.md#limit-a-user-or-a-subtree) `NAME` applies to, such as `alice`, `digest:bob` or `ip:10.0.0.0/8`. Default: all but the superuser. Limits exist only in Zabra.",
+        "The clients that [the limit](../operate/tools.md#limit-a-user-or-a-subtree) `NAME` applies to, such as `alice`, `digest:bob` or `ip:10.0.0.0/8`. Default: all but the superuser. Limits exist only in Zabra.",
     ),
     ("limit.NAME.path", "The subtree that it applies to. Default: `/`."),
     (

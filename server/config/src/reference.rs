@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn the_reference_page_is_up_to_date() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/zoo-cfg.md");
+        let path = Path::new("../../docs/reference/zoo-cfg.md");
         let page = std::fs::read_to_string(path).unwrap();
         assert!(page == reference(), "run: cargo run -p zabra -- keys > docs/reference/zoo-cfg.md");
     }

@@ -11,7 +11,7 @@
 //!    - A **read** is answered from the tree (`serve/read.rs`). If a write of its connection is
 //!      outstanding, the read joins the connection's queue, and is answered after that write.
 //!    - A **write** joins that queue, and goes to [`Consensus::submit`]. Once it is committed, the
-//!      engine calls [`Frontend::apply`] or [`Frontend::apply_part`] (`apply.rs`), which changes the
+//!      engine calls [`Frontend::apply`] or [`Frontend::apply_part`] (`apply`), which changes the
 //!      tree and writes the reply.
 //! 4. Replies and events are appended to the connection's one buffer (`connection/output.rs`) while
 //!    the tree is locked. So no client sees a state before the event that announces it.

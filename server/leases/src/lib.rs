@@ -13,7 +13,7 @@
 //!
 //! A member answers only within both leases. Its own one is short, so that it soon stops if it is cut off. A
 //! session's lease spans the time between two pings, so that a quiet client waits for nobody.
-//! `docs/inside/sessions.md` has the whole argument.
+//! `docs/inside/design.md` has the reasons.
 
 // No I/O, clock or randomness: see `clippy.toml`.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -2,7 +2,7 @@
 //!
 //! Each member of Zabra announces its [`Dialect`] in its election notifications, and in the first
 //! packet between a leader and a learner. Both ends of a link then use [`Dialect::common`]. Code asks
-//! for a [`Capability`], never for a version. `docs/inside/formats.md` is the specification.
+//! for a [`Capability`], never for a version. `docs/inside/formats.md` has the rule for changes.
 //!
 //! ```
 //! use zk_protocol::dialect::{Capability, Dialect};

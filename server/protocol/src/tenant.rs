@@ -66,7 +66,7 @@ impl<'a> Tenant<'a> {
         Self::of_user(path.strip_prefix(SETTINGS_ROOT)?.strip_prefix('/')?)
     }
 
-    /// The tenant whose [`Tenant::usage_path`] is `path`. `None` for any other path.
+    /// The tenant whose [`Usage`] getData returns for `path`, as JSON. No node has such a path.
     #[must_use]
     pub fn of_usage_path(path: &'a str) -> Option<Self> {
         Self::of_settings_path(path.strip_suffix("/usage")?)
@@ -82,12 +82,6 @@ impl<'a> Tenant<'a> {
     #[must_use]
     pub fn settings_path(self) -> String {
         format!("{SETTINGS_ROOT}/{self}")
-    }
-
-    /// The path for which getData returns the tenant's [`Usage`] as JSON. No node has this path.
-    #[must_use]
-    pub fn usage_path(self) -> String {
-        format!("{SETTINGS_ROOT}/{self}/usage")
     }
 }
 

@@ -17,7 +17,8 @@
 //! | `disk` | [`Disk`]: the disk of a running server, with the threads that write to it |
 //! | [`timeline`] | reads the past from a data directory or an archive, and restores a moment |
 //!
-//! `docs/inside/storage.md` lists all places that delete a snapshot.
+//! Only `retention` deletes a finished snapshot outside of `version-2/damaged`. The exception is that of a
+//! standalone server without any change, at its first start as a member.
 //!
 //! ```
 //! use zk_protocol::ids::Zxid;

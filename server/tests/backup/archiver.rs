@@ -212,7 +212,7 @@ fn two_archivers_write_one_history_that_the_documented_script_restores_into_java
     assert_eq!(archived_paths(&s3, start), paths);
 
     let mut java = Ensemble::configure(&programs(), "J", "tickTime=30000\n").unwrap();
-    let page = include_str!("../../../docs/inside/archive.md");
+    let page = include_str!("../../../docs/inside/formats.md");
     let script = page.split("```").find_map(|block| block.strip_prefix("bash")).unwrap();
     let mut bash = Command::new("bash");
     bash.args(["-c", script, "to-data-dir"])

@@ -85,7 +85,7 @@ fn start_archived(layout: &str, s3: &S3) -> (Ensemble, Location, Workload) {
     (ensemble, archive, workload)
 }
 
-/// Follows `docs/operate/backup-machines.md`.
+/// Follows `docs/operate/backup.md`.
 fn start_restored(layout: &str, archive: &Location, at: &str) -> Ensemble {
     let mut ensemble = configure(layout, "");
     let (first, from) = (&ensemble.members[0].dir, arguments(archive, "--"));

@@ -21,7 +21,7 @@ const TARGETS: [(&str, Decoder); 8] = [
 ];
 
 fn corpus(target: &str) -> Vec<Vec<u8>> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus").join(target);
+    let dir = Path::new("../../fuzz/corpus").join(target);
     let files = fs::read_dir(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
     let mut paths: Vec<_> = files.map(|file| file.expect("a file of the corpus").path()).collect();
     paths.sort();

@@ -416,7 +416,7 @@ fn a_log_that_is_too_large_for_its_new_volume_moves_only_with_autopurge() {
     let member = &mut ensemble.members[0];
     fs::create_dir(member.dir.join("logs")).unwrap();
     let disk = SmallDisk::mount_at(member, "logs");
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/java-3.9.5/version-2");
+    let golden = std::path::absolute("tests/golden/java-3.9.5/version-2").unwrap();
     let data = member.dir.join("data/version-2");
     fs::create_dir_all(&data).unwrap();
     fs::copy(golden.join("snapshot.17"), data.join("snapshot.17")).unwrap();

@@ -1,4 +1,4 @@
-//! The attacks of Apache ZooKeeper's CVEs that no other test covers. `docs/reference/cves.md` lists all.
+//! The attacks of Apache ZooKeeper's CVEs that no other test covers. `docs/operate/threat-model.md` lists all.
 
 use crate::security::access::{Access, OPEN};
 use crate::security::sasl::{log_in, try_log_in};

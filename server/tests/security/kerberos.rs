@@ -320,18 +320,18 @@ fn expect_refusal(server: &Ensemble, token: &[u8], cause: &str) {
     server.members[0].wait_for_line(&["failed to log in", &session, cause]).unwrap();
 }
 
-#[test]
-#[ignore = "needs Java and a KDC: cargo xtask test"]
-fn javas_client_and_kazoo_log_in_beside_a_user_with_a_password() {
-    let kdc = start_realm(REALM, &[]);
-    let server = start_in(&kdc, "S", "sessionRequireClientSASLAuth=true\nsasl.user.bob=secret");
-    log_in_with_both_clients(&kdc, &server);
-    assert_eq!(sasl::log_in(&mut connect(&server), "bob", "secret").error, code::OK);
-}
-
 /// `cargo xtask test` leaves these out.
 mod full {
     use super::*;
+
+    #[test]
+    #[ignore = "needs Java and a KDC: cargo xtask test full"]
+    fn javas_client_and_kazoo_log_in_beside_a_user_with_a_password() {
+        let kdc = start_realm(REALM, &[]);
+        let server = start_in(&kdc, "S", "sessionRequireClientSASLAuth=true\nsasl.user.bob=secret");
+        log_in_with_both_clients(&kdc, &server);
+        assert_eq!(sasl::log_in(&mut connect(&server), "bob", "secret").error, code::OK);
+    }
 
     #[test]
     #[ignore = "needs a KDC: cargo xtask test full"]

@@ -58,8 +58,8 @@ fn a_server_keeps_its_data_on_a_file_system_without_locks_or_syncs_of_directorie
     // Not in the ensemble's directory, which may forbid executable files.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let library = dir.path().join("shared_folder.so");
-    let arguments = ["-std=gnu2x", "-shared", "-fPIC", "tests/tools/shared_folder.c", "-o"];
-    let (code, _, errors) = run(Command::new("cc").args(arguments).arg(&library));
+    let arguments = "-std=gnu23 -Wall -Wextra -Werror -shared -fPIC tests/tools/shared_folder.c -o";
+    let (code, _, errors) = run(Command::new("cc").args(arguments.split(' ')).arg(&library));
     assert_eq!(code, 0, "{errors}");
     let mut ensemble = Ensemble::configure(&Programs::ours(PROGRAM), "S", "").unwrap();
     ensemble.members[0].variables.push(("LD_PRELOAD".into(), library.into()));

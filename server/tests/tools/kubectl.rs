@@ -33,7 +33,7 @@ impl Cluster {
 
     pub(super) fn start_with(config: &str) -> Self {
         let dir = scratch().unwrap();
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/kubectl.sh");
+        let script = std::path::absolute("tests/tools/kubectl.sh").unwrap();
         symlink(script, dir.path().join("kubectl")).unwrap();
         let users = dir.path().join("users");
         fs::write(&users, "alice=hers").unwrap();

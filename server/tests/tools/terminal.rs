@@ -108,8 +108,8 @@ impl Terminal {
     /// With `RECORD_PICTURES=1`, writes the screen to `docs/operate/tools/NAME.svg`.
     pub(crate) fn record(&self, name: &str) {
         if std::env::var_os("RECORD_PICTURES").is_some() {
-            let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/tools");
-            fs::create_dir_all(&dir).unwrap();
+            let dir = Path::new("../docs/operate/tools");
+            fs::create_dir_all(dir).unwrap();
             fs::write(dir.join(format!("{name}.svg")), self.svg()).unwrap();
         }
     }

@@ -353,7 +353,7 @@ async fn a_trusted_certificate_that_is_not_a_ca_cannot_issue_others() {
 /// OpenSSL 3.0 creates version 1 if there are no extensions.
 #[tokio::test]
 async fn certificates_of_version_1_are_checked_too() {
-    const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/stores/");
+    const DIR: &str = "../tests/golden/stores/";
     let read = |name: &str| std::fs::read_to_string(format!("{DIR}{name}")).unwrap();
     let old = PemIdentity { key: read("server.key.pem"), chain: read("server.pem") };
     let files = ServerFiles::new();

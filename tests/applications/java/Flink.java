@@ -40,7 +40,7 @@ public class Flink extends RichMapFunction<Long, Long> implements CheckpointList
     }
 
     static void run(String connect, File directory) throws Exception {
-        Configuration config = Configuration.fromMap(Program.settings("flink", connect));
+        Configuration config = Configuration.fromMap(Program.settings("Flink", connect));
         config.setString("high-availability.storageDir", directory.toURI().toString());
         config.setString("rest.bind-port", "0");
         MiniCluster cluster = new MiniCluster(new MiniClusterConfiguration.Builder().setConfiguration(config).build());

@@ -38,7 +38,7 @@ public class HBase {
     static Configuration configuration(String connect, File directory) throws Exception {
         Configuration config = HBaseConfiguration.create();
         config.set("hbase.cluster.distributed", "true");
-        Program.settings("hbase", connect).forEach(config::set);
+        Program.settings("HBase", connect).forEach(config::set);
         config.set("hbase.rootdir", directory.toURI().toString());
         config.set("hbase.tmp.dir", new File(directory, "tmp").getPath());
         // On a file system that does not promise to keep what is flushed.

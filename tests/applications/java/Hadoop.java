@@ -53,7 +53,7 @@ public class Hadoop implements ActiveStandbyElector.ActiveStandbyElectorCallback
 
     static void run(String connect, File directory) throws Exception {
         Configuration config = new Configuration();
-        Program.settings("hadoop", connect).forEach(config::set);
+        Program.settings("Hadoop", connect).forEach(config::set);
         Hadoop first = new Hadoop(config, "first");
         first.expectRoles("active");
         Hadoop second = new Hadoop(config, "second");

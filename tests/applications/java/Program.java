@@ -109,9 +109,9 @@ final class Program {
         }
     }
 
-    /** The first block of properties on the application's page in the book. */
-    static Map<String, String> settings(String page, String connect) throws IOException {
-        String text = Files.readString(Path.of("../../docs/use/" + page + ".md"));
+    /** The first block of properties in the application's section of the book. */
+    static Map<String, String> settings(String heading, String connect) throws IOException {
+        String text = Files.readString(Path.of("../../docs/use/applications.md")).split("\n## " + heading + "\n")[1];
         Map<String, String> settings = new HashMap<>();
         for (String line : text.split("```properties\n")[1].split("\n```")[0].split("\n")) {
             String[] pair = line.split("=|: ", 2);

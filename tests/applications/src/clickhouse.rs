@@ -26,7 +26,7 @@ pub(crate) fn run_mixed(ensemble: &mut Ensemble) -> Outcome {
 /// Runs the engine with the page's settings for TLS and a login.
 pub(crate) fn run_secured(ensemble: &mut Ensemble) -> Outcome {
     let access = require_login(ensemble, "clickhouse")?;
-    let mut settings = access.settings("clickhouse")?;
+    let mut settings = access.settings("ClickHouse")?;
     for (number, address) in access.connect_string.split(',').enumerate() {
         let (host, port) = address.split_once(':').ok_or("an address without a port")?;
         let node = format!("demo-{number}.default.svc.cluster.local</host><port>2281<");

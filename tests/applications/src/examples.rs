@@ -1,4 +1,4 @@
-//! The twelve programs of `examples/`, with the commands of `docs/use`. Each loses a leader after its
+//! The twelve programs of `examples/`, with the commands of their README. Each loses a leader after its
 //! first line of output.
 
 use crate::process::{Process, replace_leader, run_to_end};
@@ -29,7 +29,7 @@ pub(crate) fn run(ensemble: &mut Ensemble) -> Outcome {
             run_to_end(&mut shell(command))?;
             continue;
         };
-        // The pages show only one of the four programs in Python and Java.
+        // The README shows only one of the four programs in Python and Java.
         for (name, class, success) in EXAMPLES {
             commands.insert(command.replace(shown_name, name).replace(shown_class, class), success);
         }

@@ -56,12 +56,12 @@ const CASES: [(&str, &str, Case); 17] = [
     ("long::bookkeeper", "SSS", |ensemble| run_java(ensemble, "BookKeeper")),
     ("solr", "SSS", |ensemble| {
         let access = production::require_login(ensemble, "solr")?;
-        let options = [access.java_options("solr")?, vec!["-Daccident=true".to_owned()]].concat();
+        let options = [access.java_options()?, vec!["-Daccident=true".to_owned()]].concat();
         run_java_with(ensemble, "Solr", &access.connect_string, &options)
     }),
     ("pinot", "SSS", |ensemble| {
         let access = production::require_login(ensemble, "pinot")?;
-        run_java_with(ensemble, "Pinot", &access.connect_string, &access.java_options("pinot")?)
+        run_java_with(ensemble, "Pinot", &access.connect_string, &access.java_options()?)
     }),
     ("hbase", "SSS", run_hbase),
     ("long::hadoop", "SSS", |ensemble| run_java(ensemble, "Hadoop")),
@@ -121,11 +121,13 @@ fn run_hbase(ensemble: &mut Ensemble) -> Outcome {
         })?;
     }
     let access = production::require_login(ensemble, "unused")?;
-    let options = [options("Client", "hbase/localhost")?, access.java_options("hbase")?].concat();
+    let mut options = [options("Client", "hbase/localhost")?, access.java_options()?].concat();
+    // As the page says for Kerberos.
+    options.pop();
     run_java_with(ensemble, "HBase", &access.connect_string, &options)
 }
 
-/// The examples of the book's page on test suites. Each starts its own server.
+/// The programs in `examples/testing`. Each starts its own server.
 fn run_test_suites() -> Outcome {
     let variable = |name| env::var(name).context(name);
     let programs = Path::new(&variable("ZABRA_SERVER")?).with_file_name("");

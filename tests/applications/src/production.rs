@@ -51,19 +51,17 @@ pub(crate) fn require_login(ensemble: &mut Ensemble, user: &str) -> Outcome<Acce
 }
 
 impl Access {
-    /// The first block of code in the section "TLS and a login" of a page, for this user's files.
-    pub(crate) fn settings(&self, page: &str) -> Outcome<String> {
-        let text = fs::read_to_string(format!("../../docs/use/{page}.md")).context(page)?;
-        let section = text.split_once("\n## TLS and a login\n").map(|(_, section)| section);
+    /// The first block of code in a section of the page about applications, for this user's files.
+    pub(crate) fn settings(&self, heading: &str) -> Outcome<String> {
+        let page = include_str!("../../../docs/use/applications.md");
+        let section = page.split_once(&format!("\n## {heading}\n")).map(|(_, section)| section);
         let block = section.and_then(|section| section.split("```").nth(1)?.split_once('\n'));
-        let (_language, block) = block.ok_or(format!("{page}.md has no settings for TLS"))?;
+        let (_language, block) = block.ok_or(format!("the page has no settings for {heading}"))?;
         Ok(block.replace("/secret/", &format!("{}/", self.secret.display())))
     }
 
-    /// The system properties in those settings.
-    pub(crate) fn java_options(&self, page: &str) -> Outcome<Vec<String>> {
-        let settings = self.settings(page)?;
-        let words = settings.split([' ', '\n', '"']);
-        Ok(words.filter(|word| word.starts_with("-D")).map(str::to_owned).collect())
+    /// The page's options for a JVM. The last one is the login by certificate.
+    pub(crate) fn java_options(&self) -> Outcome<Vec<String>> {
+        Ok(self.settings("TLS and a login")?.lines().map(str::to_owned).collect())
     }
 }

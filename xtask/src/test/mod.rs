@@ -36,6 +36,9 @@ pub(crate) struct TestOptions {
     /// Skip these stages
     #[arg(long, value_delimiter = ',', hide_possible_values = true)]
     skip: Vec<Stage>,
+    /// In stages with single tests, run only those that have this in their names
+    #[arg(long, value_name = "TEXT", requires = "only")]
+    name: Option<String>,
     /// Keep the local cluster after the tests
     #[arg(long)]
     keep: bool,
@@ -65,7 +68,9 @@ enum Stage {
     Download,
     /// Check the lints
     Clippy,
-    /// Check the console's script and style sheet, and the benchmark's Go code
+    /// Check the links and the markup in the code's documentation
+    Docs,
+    /// Lint the fuzz targets, the examples, and the code in other languages
     Lints,
     /// Check that no documented name of the last release has vanished without a word in the changelog
     Surface,
@@ -168,6 +173,7 @@ const PHASES: [&[Lane]; 3] = {
                 &[
                     Surface,
                     Clippy,
+                    Docs,
                     Lints,
                     Helm,
                     Merge,
@@ -192,7 +198,7 @@ impl Stage {
         match self {
             Fmt | Build | Clippy | Surface | Unit => Form::Fast,
             Download | Simulation | Disks | Interop | Histories | Conformance | Merge | Helm
-            | Up | E2e | Lints => Form::Short,
+            | Up | E2e | Docs | Lints => Form::Short,
             _ => Form::Full,
         }
     }
@@ -253,7 +259,8 @@ pub(crate) fn test(
         DEFAULT_INSTANCE => TEST_INSTANCE,
         other => other,
     };
-    let session = Session { project, progress, instance, form: options.form };
+    let session =
+        Session { project, progress, instance, form: options.form, name: options.name.as_deref() };
     let started = Instant::now();
     let mut outcomes = Vec::new();
     for phase in PHASES {
@@ -271,8 +278,11 @@ pub(crate) fn test(
     fs::create_dir_all(project.logs())?;
     fs::write(project.logs().join("times.txt"), report)?;
     if outcomes.iter().any(|outcome| outcome.verdict == Verdict::Failed) {
-        bail!("stages failed; the logs are in {}", project.logs().display());
+        let (logs, commands) = (project.logs(), report::repetitions(&outcomes, options.form));
+        bail!("stages failed; the logs are in {}. To see it again:\n{commands}", logs.display());
     }
+    let has_tests = outcomes.iter().any(|outcome| !outcome.tests.is_empty());
+    ensure!(options.name.is_none() || has_tests, "no test of these stages has that in its name");
     Ok(())
 }
 
@@ -319,11 +329,13 @@ fn measure(session: &Session, stage: Stage) -> Outcome {
     if let Err(error) = &result {
         eprintln!("{error:#}");
     }
+    let output = fs::read_to_string(log).unwrap_or_default();
     Outcome {
         stage,
         verdict: result.map_or(Verdict::Failed, |()| Verdict::Passed),
         duration: started.elapsed(),
-        tests: nextest::durations(&fs::read_to_string(log).unwrap_or_default()),
+        tests: nextest::durations(&output),
+        failed_tests: nextest::failures(&output),
     }
 }
 
@@ -332,7 +344,8 @@ mod tests {
     use super::*;
 
     fn selected(form: Form, only: &[Stage], skip: &[Stage]) -> Vec<Stage> {
-        let options = TestOptions { form, only: only.to_vec(), skip: skip.to_vec(), keep: false };
+        let options =
+            TestOptions { form, only: only.to_vec(), skip: skip.to_vec(), name: None, keep: false };
         let lanes = PHASES.iter().copied().flatten();
         let stages = lanes.flat_map(|(_, stages)| *stages).copied();
         stages.filter(|stage| options.selects(*stage)).collect()

@@ -1,5 +1,6 @@
 //! One build of all tests, and runs of parts of it with nextest. The short form omits each module `full`.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
@@ -93,6 +94,17 @@ pub(super) fn durations(output: &str) -> Vec<(Duration, String)> {
     results.map(|(duration, rest)| (duration, without_counts(rest))).collect()
 }
 
+/// The names of the tests that failed or hung, from the output.
+pub(super) fn failures(output: &str) -> BTreeSet<String> {
+    let name = |line: &str| {
+        let (verdict, rest) = line.trim().split_once(" [")?;
+        let (_program, name) = rest.split_once(") ")?.1.split_once(' ')?;
+        (["FAIL", "TIMEOUT"].contains(&verdict) || verdict.starts_with("SIG"))
+            .then(|| name.to_owned())
+    };
+    output.lines().filter_map(name).collect()
+}
+
 /// Splits a line such as `PASS [ 1.250s] ( 7/20) package name` after the duration.
 fn result(line: &str) -> Option<(Duration, &str)> {
     let (seconds, rest) = line.trim().strip_prefix("PASS [")?.split_once("s] ")?;
@@ -108,6 +120,16 @@ fn counts(rest: &str) -> Option<(usize, usize)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failed_test_is_named_once_and_without_its_program() {
+        let failure = "   FAIL [   1.250s] ( 7/20) interop::interop a (b) c\n";
+        let others = "PASS [2.0s] (8/20) a d\nSIGABRT [2.0s] (9/20) a e::f\n";
+        assert_eq!(
+            Vec::from_iter(failures(&[failure, others, failure].concat())),
+            ["a (b) c", "e::f"]
+        );
+    }
 
     #[test]
     fn durations_come_from_the_lines_of_passed_tests() {

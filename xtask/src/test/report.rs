@@ -1,9 +1,10 @@
 //! The results and times of a run.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::time::Duration;
 
-use super::Stage;
+use super::{Form, Stage};
 
 /// The number of tests in the list of the slowest.
 const SLOWEST: usize = 10;
@@ -16,6 +17,7 @@ pub(super) struct Outcome {
     pub duration: Duration,
     /// The duration and the name of each test.
     pub tests: Vec<(Duration, String)>,
+    pub failed_tests: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +35,7 @@ impl Outcome {
             verdict: Verdict::Skipped(reason),
             duration: Duration::ZERO,
             tests: Vec::new(),
+            failed_tests: BTreeSet::new(),
         }
     }
 }
@@ -66,9 +69,42 @@ pub(super) fn report(outcomes: &[Outcome], total: Duration) -> String {
     text + &format!("{test_count} tests passed; stages: {stages}\n")
 }
 
+/// A command for each test that has failed, or for its stage if that names none.
+pub(super) fn repetitions(outcomes: &[Outcome], form: Form) -> String {
+    let form = format!("{form:?}").to_lowercase();
+    let mut commands = Vec::new();
+    for outcome in outcomes.iter().filter(|outcome| outcome.verdict == Verdict::Failed) {
+        let stage = format!("  cargo xtask test {form} --only {}", outcome.stage.name());
+        let of_test = |name: &String| format!("{stage} --name '{}'", name.replace('\'', r"'\''"));
+        commands.extend(outcome.failed_tests.iter().map(of_test));
+        if outcome.failed_tests.is_empty() {
+            commands.push(stage);
+        }
+    }
+    commands.join("\n")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_failure_has_a_command_that_repeats_it() {
+        let failed = |stage, tests: &[&str]| Outcome {
+            verdict: Verdict::Failed,
+            failed_tests: tests.iter().map(|name| (*name).to_owned()).collect(),
+            ..Outcome::skipped(stage, "")
+        };
+        let outcomes = [
+            failed(Stage::Fmt, &[]),
+            Outcome::skipped(Stage::Up, ""),
+            failed(Stage::Interop, &["it's"]),
+        ];
+        assert_eq!(
+            repetitions(&outcomes, Form::Full),
+            "  cargo xtask test full --only fmt\n  cargo xtask test full --only interop --name 'it'\\''s'"
+        );
+    }
 
     #[test]
     fn the_report_names_the_ten_slowest_tests_and_counts_the_stages() {
@@ -78,6 +114,7 @@ mod tests {
             verdict: Verdict::Failed,
             duration: Duration::ZERO,
             tests: (1..=11).map(test).collect(),
+            failed_tests: BTreeSet::new(),
         };
         let text = report(&[unit, Outcome::skipped(Stage::Up, "why")], Duration::ZERO);
         assert_eq!(text.lines().nth(1), Some("   11.0 s  test_11"));

@@ -74,6 +74,8 @@ pub(super) struct Session<'a> {
     /// The name of the local cluster.
     pub instance: &'a str,
     pub form: Form,
+    /// A part of the names of the only tests to run.
+    pub name: Option<&'a str>,
 }
 
 impl Session<'_> {
@@ -92,11 +94,9 @@ impl Session<'_> {
             }
             Stage::Build => nextest::build(project, progress, log, step),
             Stage::Download => self.download(),
-            Stage::Clippy => {
-                let mut clippy = self.cargo(&["clippy", "--workspace", "--all-targets"]);
-                cargo::build(clippy.args(["--locked", "--", "-D", "warnings"]), log, step)
-            }
-            Stage::Lints => self.lint_other_languages(log),
+            Stage::Clippy => self.clippy(".", log, step),
+            Stage::Docs => self.document(log, step),
+            Stage::Lints => self.lint_the_rest(log, step),
             Stage::Surface => surface::check(&project.root, &self.built("")),
             Stage::Unit => run(self.tests("all()")?),
             Stage::CargoTest => {
@@ -185,6 +185,19 @@ impl Session<'_> {
         cargo::command(self.project, arguments)
     }
 
+    /// Lints the workspace in a directory.
+    fn clippy(&self, directory: &str, log: &Path, step: &Step) -> Result<()> {
+        let mut clippy = self.cargo(&["clippy", "--workspace", "--all-targets", "--locked"]);
+        clippy.args(["--", "-D", "warnings"]).current_dir(self.project.root.join(directory));
+        cargo::build(&mut clippy, log, step)
+    }
+
+    fn document(&self, log: &Path, step: &Step) -> Result<()> {
+        let mut doc = self.cargo(&["doc", "--workspace", "--no-deps", "--locked"]);
+        doc.arg("--document-private-items").env("RUSTDOCFLAGS", "-D warnings");
+        cargo::build(&mut doc, log, step)
+    }
+
     /// Another task in a new process, so that its output goes to the log of the stage.
     pub(super) fn xtask(&self, arguments: &[&str]) -> Result<Command> {
         let program = env::current_exe().context("find this program")?;
@@ -228,6 +241,10 @@ impl Session<'_> {
             Form::Long => "long",
         };
         let mut tests = nextest::command(self.project, self.progress, profile, filter)?;
+        if let Some(name) = self.name {
+            // A stage may have several commands, of which one has the test.
+            tests.args(["--no-tests=pass", name]);
+        }
         self.configure(&mut tests);
         Ok(tests)
     }
@@ -254,13 +271,17 @@ impl Session<'_> {
         java::classpath(self.project, self.progress).map(drop)
     }
 
-    /// Only these checks need Node. The console's files are part of the programs as they are.
-    fn lint_other_languages(&self, log: &Path) -> Result<()> {
+    /// Lints what is outside of the workspace. Only these checks need Node. The console's files are part of the programs as they are.
+    fn lint_the_rest(&self, log: &Path, step: &Step) -> Result<()> {
         const CHECKS: [&str; 2] = [
             "--package=@biomejs/biome@2.6.13 biome lint --error-on-warnings .",
             "--package=typescript@7.1.2 tsc --noEmit --allowJs --checkJs --strict --target esnext console.js",
         ];
+        self.ensure_installed(&[debian("c++", "g++")])?;
+        self.clippy("server/fuzz", log, step)?;
+        self.clippy("examples/logins/rust", log, step)?;
         bench::vet_clients(self.project, self.progress, log)?;
+        python::lint(self.project, self.progress, log)?;
         self.ensure_installed(&[debian("npx", "npm")])?;
         CHECKS.into_iter().try_for_each(|check| {
             let mut npx = Command::new("npx");
@@ -297,9 +318,9 @@ impl Session<'_> {
     }
 
     fn interop(&self) -> Result<Command> {
-        self.install_kerberos()?;
         self.ensure_installed(&[debian("openssl", "openssl"), debian("unshare", "util-linux")])?;
         if self.form >= Form::Full {
+            self.install_kerberos()?;
             self.ensure_installed(&[
                 debian("faketime", "faketime"),
                 debian("/usr/sbin/collectd", "collectd-core"),

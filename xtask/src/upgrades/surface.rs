@@ -18,15 +18,15 @@ use crate::names::{CHART, VERSION};
 const FILE: &str = "surface.txt";
 const RESOURCES: [&str; 3] = ["zookeeperclusters", "zookeeperusers", "zookeeperbackups"];
 
-/// The kind of the names in the first column of a page's tables, and the page. A page may end with names that have no
-/// effect, so the last entry is the heading at which the list stops.
-const TABLES: [(&str, &str, Option<&str>); 6] = [
-    ("key of zoo.cfg", "reference/zoo-cfg.md", Some("## Keys without effect")),
-    ("metric", "reference/metrics.md", Some("## Apache's metrics that do not exist here")),
-    ("metric", "operate/monitoring.md", None),
-    ("container variable", "reference/container-variables.md", None),
-    ("annotation", "reference/annotations.md", None),
-    ("reason", "operate/status.md", None),
+/// The kind of the names in the first column of a page's tables, the page, and the headings between which they
+/// stand. An empty heading is the page's beginning or end.
+const TABLES: [(&str, &str, &str, &str); 6] = [
+    ("key of zoo.cfg", "reference/zoo-cfg.md", "", "## Keys without effect"),
+    ("metric", "reference/metrics.md", "", "## Apache's metrics that do not exist here"),
+    ("metric", "operate/monitoring.md", "## Metrics", "## Alerts"),
+    ("container variable", "start/compose.md", "## Variables", "## Replace another image"),
+    ("annotation", "operate/changes.md", "## Annotations that give orders", ""),
+    ("reason", "operate/status.md", "", ""),
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -146,9 +146,10 @@ fn read(root: &Path, programs: &Path) -> Result<Surface> {
     let alerts = alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
     add("alert", &file, alerts.map(str::to_owned).collect())?;
 
-    for (kind, page, end) in TABLES {
+    for (kind, page, start, end) in TABLES {
         let text = fs::read_to_string(root.join("docs").join(page))?;
-        let lines = text.lines().take_while(|line| Some(*line) != end);
+        let lines = text.lines().skip_while(|line| !line.starts_with(start));
+        let lines = lines.take_while(|line| end.is_empty() || *line != end);
         add(kind, page, lines.flat_map(names_in_first_column).collect())?;
     }
     for program in PROGRAMS {

@@ -12,32 +12,56 @@ use std::collections::BTreeMap;
 /// The names of the checks. Scripts rely on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-#[allow(missing_docs)] // The page on `doctor` explains them.
 pub enum Check {
+    /// The cluster's conditions show a problem, a change or a pause
     Conditions,
+    /// An unlisted observer's data has differed from the leader's
     Agreement,
+    /// Something prevents a move from Apache ZooKeeper
     Move,
+    /// There is no quorum, or more than one leader
     Quorum,
+    /// A member does not serve, or will soon be short of memory
     Members,
+    /// A snapshot or log is damaged, or a member's data differs
     Damage,
+    /// A member can't resolve a member's name within 3 s
     Dns,
+    /// A member is more than 2 s behind, or is slow to acknowledge
     Lag,
+    /// A disk has less than 15 % free, will be full within 30 days, or shortens undo
     DiskSpace,
+    /// 5 % of a member's fsyncs take longer than --max-fsync-ms
     Fsync,
+    /// A certificate expires within 14 days, or can't be loaded
     Certificates,
+    /// A keytab lacks keys, or logins can be replayed
     Kerberos,
+    /// Any client can lock the others out, or see other tenants' paths
     Access,
+    /// Two members' clocks are a second apart
     Clocks,
+    /// A limit delays a client, or one client causes most of the load
     Load,
+    /// Watches take over 80 % of watchMaxBytes
     Watches,
+    /// Clients have asked for more than maxSessionTimeout
     Timeouts,
+    /// A node's data or list of children takes over half of jute.maxbuffer
     LargeNodes,
+    /// The data needs a setting that the members lack
     Settings,
+    /// There is one voter, or an even number
     Size,
+    /// One machine or zone has several voters
     Placement,
+    /// The archive fails, or without one, nobody has downloaded a snapshot lately. It can't see copies of files
     Backups,
+    /// The members have no volumes, or autopurge is off
     Storage,
+    /// The pods have a CPU limit
     CpuLimit,
+    /// The operator has another warning
     Operator,
 }
 

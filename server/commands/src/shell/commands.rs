@@ -44,6 +44,26 @@ pub(super) fn unless<T>(
     }
 }
 
+/// Sends the writes of each batch together, and stops after a batch with an error. Returns how many
+/// paths are done, and that error. A node that is already gone counts as done.
+pub(super) async fn write_batches<'a, T, Write: Future<Output = Result<T, RequestError>>>(
+    batches: impl Iterator<Item = impl Iterator<Item = &'a String>>,
+    write: impl Fn(&'a str) -> Write,
+) -> (usize, Option<RequestError>) {
+    let mut done = 0;
+    for batch in batches {
+        let results = join_all(batch.map(|path| write(path))).await;
+        let count = results.len();
+        let errors = results.into_iter().map(|result| unless(ErrorCode::NO_NODE, result));
+        let errors: Vec<_> = errors.filter_map(Result::err).collect();
+        done += count - errors.len();
+        if let Some(error) = errors.into_iter().next() {
+            return (done, Some(error));
+        }
+    }
+    (done, None)
+}
+
 /// `/a` and `/a/b` for `/a/b/c`.
 pub(super) fn ancestors(path: &str) -> impl DoubleEndedIterator<Item = &str> {
     let prefixes = path.match_indices('/').map(|(end, _)| &path[..end]);
@@ -199,17 +219,13 @@ impl Executor<'_> {
         // The new list may forbid listing the children.
         let subtree = if set.recursive { self.paths(path).await? } else { Vec::new() };
         let stat = self.session.set_acl(path, acl, version).await?;
-        let mut changed = 1;
-        let set_below =
-            async |path| unless(ErrorCode::NO_NODE, self.session.set_acl(path, acl, version).await);
-        for paths in subtree.get(1..).unwrap_or_default().chunks(PIPELINE_DEPTH) {
-            let results = join_all(paths.iter().map(|path| set_below(path))).await;
-            changed += results.iter().flatten().count();
-            if let Some(error) = results.into_iter().find_map(Result::err) {
-                let (total, error) = (subtree.len(), explain(&error));
-                let text = format!("{changed} of {total} nodes already have the new list: {error}");
-                return refuse_as(Exit::Partial, text);
-            }
+        let batches = subtree.get(1..).unwrap_or_default().chunks(PIPELINE_DEPTH);
+        let set_below = |path| self.session.set_acl(path, acl, version);
+        let (below, failure) = write_batches(batches.map(|paths| paths.iter()), set_below).await;
+        if let Some(error) = failure {
+            let (changed, total, error) = (1 + below, subtree.len(), explain(&error));
+            let text = format!("{changed} of {total} nodes already have the new list: {error}");
+            return refuse_as(Exit::Partial, text);
         }
         self.print_stat(path, &stat, set.stat)
     }

@@ -1,6 +1,6 @@
 //! Commands that visit all nodes of a subtree.
 
-use super::commands::{Executor, unless};
+use super::commands::{Executor, write_batches};
 use super::print::{Printer, Printout};
 use super::syntax::Find;
 use super::{Outcome, refuse, refuse_as};
@@ -268,19 +268,15 @@ impl Executor<'_> {
             // Before the first deletion, so that it is on the screen however the process ends.
             eprintln!("To undo this deletion:\n  {undo}");
         }
-        // The version -1 matches any version.
-        let delete = async |path| unless(ErrorCode::NO_NODE, self.session.delete(path, -1).await);
-        let (mut deleted, total, mut failure) = (0, paths.len(), None);
+        let total = paths.len();
         let progress = Progress::new("Deleting", total as u64);
-        for batch in paths.rchunks(batch) {
-            let results = join_all(batch.iter().rev().map(|path| delete(path))).await;
-            deleted += results.iter().flatten().count();
-            progress.advance(batch.len() as u64);
-            failure = results.into_iter().find_map(Result::err);
-            if failure.is_some() {
-                break;
-            }
-        }
+        let delete = |path| {
+            progress.advance(1);
+            // The version -1 matches any version.
+            self.session.delete(path, -1)
+        };
+        let batches = paths.rchunks(batch).map(|batch| batch.iter().rev());
+        let (deleted, failure) = write_batches(batches, delete).await;
         drop(progress);
         let json = json!({"path": root, "deleted": deleted, "ephemeral": ephemeral, "undo": undo});
         let printed = self.out.print(Printout::new(json, []));

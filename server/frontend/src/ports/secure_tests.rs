@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use zk_config::{ClientAuth, StoreFile, StoreKind, TlsConfig, TlsFiles};
 
 fn tls() -> Arc<TlsServer> {
-    const KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/stores/keystore.pem");
+    const KEY: &str = "../tests/golden/stores/keystore.pem";
     let side = TlsConfig {
         files: TlsFiles {
             key_store: Some(StoreFile {

@@ -197,12 +197,6 @@ impl Disk {
         self.log.flush_within(timeout)
     }
 
-    /// Waits until the submitted transactions and jobs are durable. There is no timeout, so only a
-    /// member that neither serves nor leads may call this.
-    pub fn flush_log(&self) -> Result<(), StorageError> {
-        self.log.flush()
-    }
-
     /// Runs `job` on the log thread, after the submitted transactions. If it fails, the thread ends
     /// without writing later transactions.
     pub fn run_after_appends(

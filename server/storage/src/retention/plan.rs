@@ -285,7 +285,7 @@ impl Plan {
     }
 
     /// Deletes what is least useful. Returns false if everything else should remain.
-    /// `docs/operate/disks.md` explains the order. Snapshot 0 is the oldest.
+    /// `docs/inside/design.md` has the order. Snapshot 0 is the oldest.
     fn delete_next(&mut self, policy: &Policy) -> bool {
         let files = &mut self.remaining;
         let shortage = policy.worst_shortage(files);

@@ -6,8 +6,7 @@ use zk_config::StoreKind::{JksOrPkcs12, Pem};
 /// OpenSSL 3.0. The password is `changeit`.
 macro_rules! golden {
     ($name:literal) => {
-        include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/stores/", $name))
-            .as_slice()
+        include_bytes!(concat!("../../../tests/golden/stores/", $name)).as_slice()
     };
 }
 

@@ -278,15 +278,15 @@ impl PathPrefix {
     /// It is valid until `tree` changes, and in a view that is taken before.
     #[must_use]
     pub fn new(tree: &Tree, prefix: &str) -> Self {
-        let parent = match prefix.rsplit_once('/') {
-            Some(("", _)) => Some(Slot::ROOT),
+        let (parent, name) = match prefix.rsplit_once('/') {
+            Some(("", name)) => (Some(Slot::ROOT), name),
             // The tree has two names for its root.
-            Some((path, _)) if !path.starts_with("//") && path != "/" => {
-                tree.get(path).map(|node| node.slot)
+            Some((path, name)) if !path.starts_with("//") && path != "/" => {
+                (tree.get(path).map(|node| node.slot), name)
             }
-            _ => None,
+            _ => (None, ""),
         };
-        PathPrefix { parent, name: prefix.rsplit('/').next().unwrap_or_default().as_bytes().into() }
+        PathPrefix { parent, name: name.as_bytes().into() }
     }
 
     /// Whether the path of `node` has the prefix. Never for the root.

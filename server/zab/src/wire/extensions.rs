@@ -1,5 +1,5 @@
-//! The packets that Apache's server does not have. `docs/inside/formats.md` specifies them, and
-//! `docs/inside/sessions.md` says why they keep sessions safe.
+//! The packets that Apache's server does not have. `docs/inside/formats.md` has the rule for changes,
+//! and `docs/inside/design.md` says why they keep sessions safe.
 //!
 //! A reader ignores the bytes after the fields that it knows, so a later version can append more.
 

@@ -1,6 +1,6 @@
 //! The bytes that members exchange: election notifications, and the packets between a leader and
 //! its learners. Sources: `QuorumCnxManager.java`, `FastLeaderElection.java`, `Leader.java`,
-//! `LearnerHandler.java`, `Learner.java`. `docs/inside/formats.md` specifies what Zabra adds.
+//! `LearnerHandler.java`, `Learner.java`. `docs/inside/formats.md` lists what Zabra adds.
 
 mod extensions;
 mod hello;

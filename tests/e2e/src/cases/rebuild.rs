@@ -1,4 +1,4 @@
-//! The steps of `docs/operate/rebuild.md`: a shared ensemble loses its namespace and its volumes twice.
+//! The rebuild of `docs/operate/backup.md`: a shared ensemble loses its namespace and its volumes twice.
 //! Its archive is in a locked bucket.
 
 use super::backup::host_address;

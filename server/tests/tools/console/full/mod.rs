@@ -89,9 +89,7 @@ fn a_person_finds_an_accident_in_the_browser_and_its_copied_command_undoes_it() 
     browser.wait_for(&["\"replicationFactor\": 3", "The tree before"]);
     browser.look("history");
     if std::env::var_os("RECORD_PICTURES").is_some() {
-        browser.save_picture(
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/console.png"),
-        );
+        browser.save_picture(Path::new("../docs/operate/console.png"));
     }
     let bookmark = browser.run("return location.href");
     browser.click("As it was before");

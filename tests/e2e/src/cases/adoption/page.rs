@@ -15,39 +15,56 @@ pub(super) const GO_BACK: &str = "Go back";
 pub(super) const FINISH: &str = "Finish";
 pub(super) const CLAIM: &str = "An existing claim";
 
+const BLOCK: &str = "```console\n";
+
 /// Gives the commands a kubeconfig in `$0` whose namespace is `$1`.
 const PROLOGUE: &str = r#"cp "$KUBECONFIG" "$0"
 KUBECONFIG=$0
 kubectl config set-context --current --namespace "$1""#;
 
-/// Runs the `console` blocks of a section of the source's page.
+/// Runs the `console` blocks of a section about the source.
 pub(super) fn run(suite: &Suite, source: Source, heading: &str) -> Outcome {
-    let path = if source.is_pravega() { "docs/move/pravega.md" } else { "docs/move/bitnami.md" };
-    let page = super::read(suite, path)?.replace(PRAVEGA_NAME, source.name());
-    run_section(suite, path, &page, heading, &[PLAN, MOVE_IN, GO_BACK, FINISH, CLAIM])
+    let page = super::read(suite, "docs/move/adoption.md")?.replace(PRAVEGA_NAME, source.name());
+    let [bitnami, pravega] =
+        sections(&page, "##", ["From Bitnami's chart", "From pravega's operator"])?;
+    let tested = [PLAN, MOVE_IN, GO_BACK, FINISH, CLAIM];
+    let texts = sections(if source.is_pravega() { pravega } else { bitnami }, "###", tested)?;
+    let text = tested.into_iter().zip(texts).find(|(title, _)| *title == heading);
+    run_blocks(suite, heading, text.unwrap_or_default().1)
 }
 
 /// Creates the Secret that an observer needs beside a secured release of Bitnami's chart.
 pub(super) fn secure_observer(suite: &Suite) -> Outcome {
-    const PATH: &str = "docs/move/observe.md";
     const HEADING: &str = "On Kubernetes";
-    run_section(suite, PATH, &super::read(suite, PATH)?, HEADING, &[HEADING])
+    let page = super::read(suite, "docs/move/observe.md")?;
+    let [text] = sections(&page, "##", [HEADING])?;
+    run_blocks(suite, HEADING, text)
 }
 
-/// `tested` are the sections that may have commands.
-fn run_section(suite: &Suite, path: &str, page: &str, heading: &str, tested: &[&str]) -> Outcome {
-    let mut script = vec![PROLOGUE];
-    for (title, text) in page.split("\n## ").filter_map(|section| section.split_once('\n')) {
-        for block in text.split("```console\n").skip(1) {
-            ensure(tested.contains(&title), || {
-                format!("no case runs the section {title:?} of {path}")
-            })?;
-            if title == heading {
-                script.extend(block.split("```").next());
+/// The texts below the `tested` headings of a level. Fails if any other part has commands.
+fn sections<'a, const N: usize>(
+    text: &'a str,
+    level: &str,
+    tested: [&str; N],
+) -> Outcome<[&'a str; N]> {
+    let mut found = [""; N];
+    for (title, body) in text.split(&format!("\n{level} ")).filter_map(|part| part.split_once('\n'))
+    {
+        match tested.iter().position(|heading| *heading == title) {
+            Some(index) => found[index] = body,
+            None => {
+                ensure(!body.contains(BLOCK), || format!("no case runs the section {title:?}"))?
             }
         }
     }
-    ensure(script.len() > 1, || format!("{path} has no commands in the section {heading:?}"))?;
+    Ok(found)
+}
+
+fn run_blocks(suite: &Suite, heading: &str, text: &str) -> Outcome {
+    let mut script = vec![PROLOGUE];
+    script.extend(text.split(BLOCK).skip(1).filter_map(|block| block.split("```").next()));
+    ensure(script.len() > 1, || format!("the section {heading:?} has no commands"))?;
+
     let environment = &suite.environment;
     let tools = [&environment.kubectl, &environment.helm, &environment.plugin]
         .map(|tool| tool.with_file_name("").display().to_string());
@@ -57,7 +74,7 @@ fn run_section(suite: &Suite, path: &str, page: &str, heading: &str, tested: &[&
         .arg(suite.directory().join("kubeconfig"))
         .arg(&suite.kube.namespace)
         .current_dir(&environment.project)
-        // Bitnami's page asks the reader to set these two.
+        // The page asks the reader to set these two.
         .env("claim", EXISTING_CLAIM)
         .env("chart", chart_directory(suite))
         .env("KUBECONFIG", &environment.kubeconfig)
