@@ -253,56 +253,6 @@ async fn each_source_moves_in_on_its_own_volumes_and_finishes_as_an_ordinary_clu
 }
 
 #[tokio::test]
-async fn a_finished_adoption_leaves_a_plain_spec_for_the_same_ensemble_here_and_elsewhere() {
-    for (source, service) in [(BITNAMI, "demo"), (PRAVEGA, "demo-client"), (PINOT, "demo")] {
-        let mut cluster = planned(source).await;
-        cluster.set_adopt("accessLists", "Ignore");
-        cluster.approve();
-        cluster.reach("Hold", Holding).await;
-        assert_eq!(cluster.adoption().plain_spec, None);
-        let unfinished = cluster.fork();
-        cluster.reach("Finish", Finished).await;
-        cluster.settle_ready().await;
-        assert!(
-            unfinished.state().ensemble.lists_client_ports
-                && !cluster.state().ensemble.lists_client_ports
-        );
-        assert!(!cluster.config_file("zoo.cfg").contains("maxSessionTimeout=120000"));
-        let plain = cluster.adoption().plain_spec.unwrap();
-        assert_eq!(plain["adopt"], Value::Null);
-
-        let mut moved = plain.clone();
-        moved["compatibility"]["volumes"]["dataSubPath"] = json!("elsewhere");
-        let mut ephemeral = cluster.object(CLUSTER)["spec"].take();
-        ephemeral["storage"] = json!({"type": "Ephemeral"});
-        for (wrong, spec) in
-            [(cluster.fork(), ephemeral), (unfinished, plain.clone()), (cluster.fork(), moved)]
-        {
-            wrong.set_spec(spec);
-            wrong.run(1).await;
-            assert!(wrong.assert_degraded("InvalidSpec").contains("add spec.adopt again"));
-        }
-
-        let writes = cluster.state().writes.len();
-        cluster.set_spec(plain.clone());
-        cluster.state().remove_objects("secrets/demo-adoption");
-        cluster.settle_ready().await;
-        cluster.assert_only_status_written_since(writes);
-
-        let mut elsewhere = TestCluster::new(plain);
-        elsewhere.put_secret("demo-client-auth", "server-password", "one,two");
-        elsewhere.settle_ready().await;
-        assert_eq!(elsewhere.object(STATEFUL_SET)["spec"], cluster.object(STATEFUL_SET)["spec"]);
-        assert_eq!(elsewhere.config_file("zoo.cfg").contains("skipACL"), source == PRAVEGA);
-        for cluster in [cluster, elsewhere] {
-            let service = cluster.object(&path("services", service));
-            assert_eq!(service["metadata"]["ownerReferences"][0]["kind"], "ZooKeeperCluster");
-            assert_eq!(service["spec"]["ports"][0]["port"], 2181);
-        }
-    }
-}
-
-#[tokio::test]
 async fn each_of_apaches_pods_leaves_the_clients_service_ten_seconds_before_it_stops() {
     for (source, service) in [(BITNAMI, "demo"), (PRAVEGA, "demo-client"), (PINOT, "demo")] {
         let cluster = planned(source).await;
@@ -340,30 +290,6 @@ async fn gaps_between_restarts(cluster: &TestCluster) -> Vec<i64> {
         }
     }
     panic!("the rollout is stuck: {:#?}", cluster.status());
-}
-
-#[tokio::test]
-async fn restarts_outwait_the_cache_of_dns_only_where_clients_may_use_the_pods_names() {
-    let mut adopted = planned(BITNAMI).await;
-    adopted.approve();
-    let moving_in = gaps_between_restarts(&adopted).await;
-    adopted.reach("Finish", Finished).await;
-    adopted.settle_ready().await;
-    let mut plain = TestCluster::new(adopted.adoption().plain_spec.unwrap());
-    plain.put_secret("demo-client-auth", "server-password", "one,two");
-    plain.settle_ready().await;
-    let of_pravega = TestCluster::ready(json!({"replicas": 3})).await;
-    of_pravega.edit(|resource| {
-        resource["metadata"]["labels"]["zookeeper.ensemble.dev/serves"] = json!("pravega");
-    });
-    let ordinary = TestCluster::ready(json!({"replicas": 3})).await;
-
-    assert!(moving_in.iter().all(|gap| (30..60).contains(gap)), "{moving_in:?}");
-    for (cluster, expected) in [(plain, 30..40), (of_pravega, 30..40), (ordinary, 0..10)] {
-        cluster.set("restartedAt", json!("now"));
-        let gaps = gaps_between_restarts(&cluster).await;
-        assert!(gaps.iter().all(|gap| expected.contains(gap)), "{gaps:?} is not {expected:?}");
-    }
 }
 
 #[tokio::test]
@@ -473,21 +399,6 @@ async fn no_further_pod_is_replaced_while_all_logins_of_a_user_fail() {
 }
 
 #[tokio::test]
-async fn the_metrics_stay_on_the_sources_port() {
-    let mut cluster = planned(BITNAMI).await;
-    cluster.approve();
-    for (goal, phase) in [("Hold", Holding), ("Finish", Finished)] {
-        cluster.reach(goal, phase).await;
-        cluster.settle_ready().await;
-        assert!(cluster.config_file("zoo.cfg").contains("metricsProvider.httpPort=9141\n"));
-        let ports = cluster.object(&pod_path(0))["spec"]["containers"][0]["ports"].take();
-        let metrics = ports.as_array().unwrap().iter().find(|port| port["name"] == "metrics");
-        assert_eq!(metrics.unwrap()["containerPort"], 9141);
-        assert_eq!(cluster.pods_outside_of("demo-metrics"), [""; 0]);
-    }
-}
-
-#[tokio::test]
 async fn a_plan_raises_no_alert_even_if_it_is_refused() {
     let mut cluster = planned(BITNAMI).await;
     let metrics = Arc::new(Metrics::default());
@@ -555,11 +466,6 @@ async fn assert_revert_restores_all_objects(source: Source) {
 }
 
 #[tokio::test]
-async fn a_revert_after_any_write_restores_the_objects_of_pravega() {
-    assert_revert_restores_all_objects(PRAVEGA).await;
-}
-
-#[tokio::test]
 async fn a_withdrawn_approval_stops_the_adoption() {
     let cluster = planned(BITNAMI).await;
     cluster.approve();
@@ -612,48 +518,6 @@ async fn an_ensemble_is_not_shared_while_apache_may_return_or_access_lists_are_i
         assert!(cluster.assert_degraded(reason).contains("auth.userNamespaces"));
         assert!(cluster.state().znodes.is_empty());
     }
-}
-
-#[tokio::test]
-async fn the_adoption_waits_for_pravegas_operator_and_then_protects_the_volumes_from_it() {
-    let cluster = planned(PRAVEGA).await;
-    cluster.set_adopt("accessLists", Value::Null);
-    cluster.run(1).await;
-    assert!(cluster.assert_degraded("AdoptionRefused").contains("skipACL"));
-    cluster.set_adopt("accessLists", "Ignore");
-    cluster.run(1).await;
-    cluster.approve();
-    for _ in 0..5 {
-        for _ in 0..3 {
-            cluster.step().await;
-        }
-        assert_eq!(cluster.condition("Progressing").reason, "WaitingForManager");
-        cluster.edit_object(STATEFUL_SET, |set| {
-            set["spec"]["updateStrategy"] = json!({"type": "RollingUpdate"})
-        });
-    }
-    cluster.reach("Hold", Holding).await;
-    let resource = &cluster.object(PRAVEGA_RESOURCE)["metadata"];
-    assert_eq!(resource["finalizers"], Value::Null);
-    assert_eq!(cluster.object(&claim_path(0))["metadata"]["labels"]["uid"], Value::Null);
-    let is_owner = |cluster: &TestCluster| {
-        let state = cluster.state();
-        state
-            .objects
-            .values()
-            .any(|object| object["metadata"]["ownerReferences"][0]["uid"] == resource["uid"])
-    };
-    assert!(!is_owner(&cluster));
-
-    let mut finished = cluster.fork();
-    finished.reach("Finish", Finished).await;
-    finished.set_adopt("accessLists", Value::Null);
-    finished.settle_ready().await;
-    assert!(finished.config_file("zoo.cfg").contains("skipACL=yes"));
-
-    cluster.state().remove_objects(PRAVEGA_RESOURCE);
-    cluster.reach("Revert", Reverted).await;
-    assert!(!is_owner(&cluster), "Kubernetes would delete the objects");
 }
 
 #[tokio::test]
@@ -828,6 +692,145 @@ async fn without_the_source_no_empty_ensemble_starts() {
 /// `cargo xtask test` leaves these out.
 mod full {
     use super::*;
+
+    #[tokio::test]
+    async fn the_metrics_stay_on_the_sources_port() {
+        let mut cluster = planned(BITNAMI).await;
+        cluster.approve();
+        for (goal, phase) in [("Hold", Holding), ("Finish", Finished)] {
+            cluster.reach(goal, phase).await;
+            cluster.settle_ready().await;
+            assert!(cluster.config_file("zoo.cfg").contains("metricsProvider.httpPort=9141\n"));
+            let ports = cluster.object(&pod_path(0))["spec"]["containers"][0]["ports"].take();
+            let metrics = ports.as_array().unwrap().iter().find(|port| port["name"] == "metrics");
+            assert_eq!(metrics.unwrap()["containerPort"], 9141);
+            assert_eq!(cluster.pods_outside_of("demo-metrics"), [""; 0]);
+        }
+    }
+
+    #[tokio::test]
+    async fn the_adoption_waits_for_pravegas_operator_and_then_protects_the_volumes_from_it() {
+        let cluster = planned(PRAVEGA).await;
+        cluster.set_adopt("accessLists", Value::Null);
+        cluster.run(1).await;
+        assert!(cluster.assert_degraded("AdoptionRefused").contains("skipACL"));
+        cluster.set_adopt("accessLists", "Ignore");
+        cluster.run(1).await;
+        cluster.approve();
+        for _ in 0..5 {
+            for _ in 0..3 {
+                cluster.step().await;
+            }
+            assert_eq!(cluster.condition("Progressing").reason, "WaitingForManager");
+            cluster.edit_object(STATEFUL_SET, |set| {
+                set["spec"]["updateStrategy"] = json!({"type": "RollingUpdate"})
+            });
+        }
+        cluster.reach("Hold", Holding).await;
+        let resource = &cluster.object(PRAVEGA_RESOURCE)["metadata"];
+        assert_eq!(resource["finalizers"], Value::Null);
+        assert_eq!(cluster.object(&claim_path(0))["metadata"]["labels"]["uid"], Value::Null);
+        let is_owner = |cluster: &TestCluster| {
+            let state = cluster.state();
+            state
+                .objects
+                .values()
+                .any(|object| object["metadata"]["ownerReferences"][0]["uid"] == resource["uid"])
+        };
+        assert!(!is_owner(&cluster));
+
+        let mut finished = cluster.fork();
+        finished.reach("Finish", Finished).await;
+        finished.set_adopt("accessLists", Value::Null);
+        finished.settle_ready().await;
+        assert!(finished.config_file("zoo.cfg").contains("skipACL=yes"));
+
+        cluster.state().remove_objects(PRAVEGA_RESOURCE);
+        cluster.reach("Revert", Reverted).await;
+        assert!(!is_owner(&cluster), "Kubernetes would delete the objects");
+    }
+
+    #[tokio::test]
+    async fn a_revert_after_any_write_restores_the_objects_of_pravega() {
+        assert_revert_restores_all_objects(PRAVEGA).await;
+    }
+
+    #[tokio::test]
+    async fn restarts_outwait_the_cache_of_dns_only_where_clients_may_use_the_pods_names() {
+        let mut adopted = planned(BITNAMI).await;
+        adopted.approve();
+        let moving_in = gaps_between_restarts(&adopted).await;
+        adopted.reach("Finish", Finished).await;
+        adopted.settle_ready().await;
+        let mut plain = TestCluster::new(adopted.adoption().plain_spec.unwrap());
+        plain.put_secret("demo-client-auth", "server-password", "one,two");
+        plain.settle_ready().await;
+        let of_pravega = TestCluster::ready(json!({"replicas": 3})).await;
+        of_pravega.edit(|resource| {
+            resource["metadata"]["labels"]["zookeeper.ensemble.dev/serves"] = json!("pravega");
+        });
+        let ordinary = TestCluster::ready(json!({"replicas": 3})).await;
+
+        assert!(moving_in.iter().all(|gap| (30..60).contains(gap)), "{moving_in:?}");
+        for (cluster, expected) in [(plain, 30..40), (of_pravega, 30..40), (ordinary, 0..10)] {
+            cluster.set("restartedAt", json!("now"));
+            let gaps = gaps_between_restarts(&cluster).await;
+            assert!(gaps.iter().all(|gap| expected.contains(gap)), "{gaps:?} is not {expected:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_finished_adoption_leaves_a_plain_spec_for_the_same_ensemble_here_and_elsewhere() {
+        for (source, service) in [(BITNAMI, "demo"), (PRAVEGA, "demo-client"), (PINOT, "demo")] {
+            let mut cluster = planned(source).await;
+            cluster.set_adopt("accessLists", "Ignore");
+            cluster.approve();
+            cluster.reach("Hold", Holding).await;
+            assert_eq!(cluster.adoption().plain_spec, None);
+            let unfinished = cluster.fork();
+            cluster.reach("Finish", Finished).await;
+            cluster.settle_ready().await;
+            assert!(
+                unfinished.state().ensemble.lists_client_ports
+                    && !cluster.state().ensemble.lists_client_ports
+            );
+            assert!(!cluster.config_file("zoo.cfg").contains("maxSessionTimeout=120000"));
+            let plain = cluster.adoption().plain_spec.unwrap();
+            assert_eq!(plain["adopt"], Value::Null);
+
+            let mut moved = plain.clone();
+            moved["compatibility"]["volumes"]["dataSubPath"] = json!("elsewhere");
+            let mut ephemeral = cluster.object(CLUSTER)["spec"].take();
+            ephemeral["storage"] = json!({"type": "Ephemeral"});
+            for (wrong, spec) in
+                [(cluster.fork(), ephemeral), (unfinished, plain.clone()), (cluster.fork(), moved)]
+            {
+                wrong.set_spec(spec);
+                wrong.run(1).await;
+                assert!(wrong.assert_degraded("InvalidSpec").contains("add spec.adopt again"));
+            }
+
+            let writes = cluster.state().writes.len();
+            cluster.set_spec(plain.clone());
+            cluster.state().remove_objects("secrets/demo-adoption");
+            cluster.settle_ready().await;
+            cluster.assert_only_status_written_since(writes);
+
+            let mut elsewhere = TestCluster::new(plain);
+            elsewhere.put_secret("demo-client-auth", "server-password", "one,two");
+            elsewhere.settle_ready().await;
+            assert_eq!(
+                elsewhere.object(STATEFUL_SET)["spec"],
+                cluster.object(STATEFUL_SET)["spec"]
+            );
+            assert_eq!(elsewhere.config_file("zoo.cfg").contains("skipACL"), source == PRAVEGA);
+            for cluster in [cluster, elsewhere] {
+                let service = cluster.object(&path("services", service));
+                assert_eq!(service["metadata"]["ownerReferences"][0]["kind"], "ZooKeeperCluster");
+                assert_eq!(service["spec"]["ports"][0]["port"], 2181);
+            }
+        }
+    }
 
     #[tokio::test]
     async fn a_revert_after_any_write_restores_the_objects_of_bitnami() {

@@ -217,11 +217,6 @@ async fn volumes_grow_despite_a_crash_before_any_write() {
 }
 
 #[tokio::test]
-async fn volumes_are_replaced_despite_a_crash_before_any_write() {
-    crash_before_each_write(Phase::MoveVolumes).await;
-}
-
-#[tokio::test]
 async fn an_upgrade_completes_despite_a_crash_before_any_write() {
     crash_before_each_write(Phase::Upgrade).await;
 }
@@ -239,16 +234,6 @@ async fn passwords_change_despite_a_crash_before_any_write() {
 #[tokio::test]
 async fn a_lost_quorum_is_recovered_despite_a_crash_before_any_write() {
     crash_before_each_write(Phase::RecoverQuorum).await;
-}
-
-#[tokio::test]
-async fn members_are_added_despite_a_crash_before_any_write() {
-    crash_before_each_write(Phase::ScaleUp).await;
-}
-
-#[tokio::test]
-async fn members_are_removed_despite_a_crash_before_any_write() {
-    crash_before_each_write(Phase::ScaleDown).await;
 }
 
 #[tokio::test]
@@ -273,5 +258,25 @@ async fn every_phase_completes_although_the_operator_crashes_after_every_few_wri
             cluster.settle().await;
             phase.assert_completed(&cluster);
         }
+    }
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[tokio::test]
+    async fn volumes_are_replaced_despite_a_crash_before_any_write() {
+        crash_before_each_write(Phase::MoveVolumes).await;
+    }
+
+    #[tokio::test]
+    async fn members_are_added_despite_a_crash_before_any_write() {
+        crash_before_each_write(Phase::ScaleUp).await;
+    }
+
+    #[tokio::test]
+    async fn members_are_removed_despite_a_crash_before_any_write() {
+        crash_before_each_write(Phase::ScaleDown).await;
     }
 }

@@ -416,17 +416,6 @@ async fn a_roll_without_faults_restarts_each_member_once_and_the_leader_last() {
 }
 
 #[tokio::test]
-async fn a_bad_configuration_costs_one_member_and_its_correction_brings_it_back() {
-    let mut cluster = ready_cluster(3).await;
-    change_template(&cluster, false);
-    run(&mut cluster, 600).await;
-    assert_eq!((crashing(&cluster).len(), serving_count(&cluster)), (1, 2));
-    assert_blocked_by(&cluster, "RestartedMembersAreBack");
-    change_template(&cluster, true);
-    settle(&mut cluster).await;
-}
-
-#[tokio::test]
 async fn a_roll_restarts_every_member_despite_crashing_sidecars() {
     let mut cluster = ready_cluster(3).await;
     // They crash in every pod, before its restart and afterwards.
@@ -489,21 +478,6 @@ async fn scale_in_removes_lost_voters_first_and_the_leader_last() {
 }
 
 #[tokio::test]
-async fn a_newcomer_that_cannot_run_from_the_newest_template_holds_a_roll_up() {
-    let mut cluster = ready_cluster(3).await;
-    scale(&cluster, 4, 0);
-    while cluster.object(&pod_path(3)).is_null() {
-        run(&mut cluster, 1).await;
-    }
-    change_template(&cluster, false);
-    run(&mut cluster, 300).await;
-    assert_eq!(crashing(&cluster), [3], "no voter was restarted");
-    assert_blocked_by(&cluster, "RestartedMembersAreBack");
-    change_template(&cluster, true);
-    settle(&mut cluster).await;
-}
-
-#[tokio::test]
 async fn a_roll_that_waits_for_a_terminating_pod_reports_it() {
     let mut cluster = ready_cluster(1).await;
     change_template(&cluster, true);
@@ -512,4 +486,35 @@ async fn a_roll_that_waits_for_a_terminating_pod_reports_it() {
     }
     reconcile(&mut cluster, None, None).await;
     assert_eq!(cluster.blocked_by(), ["EveryPodIsThere"]);
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_newcomer_that_cannot_run_from_the_newest_template_holds_a_roll_up() {
+        let mut cluster = ready_cluster(3).await;
+        scale(&cluster, 4, 0);
+        while cluster.object(&pod_path(3)).is_null() {
+            run(&mut cluster, 1).await;
+        }
+        change_template(&cluster, false);
+        run(&mut cluster, 300).await;
+        assert_eq!(crashing(&cluster), [3], "no voter was restarted");
+        assert_blocked_by(&cluster, "RestartedMembersAreBack");
+        change_template(&cluster, true);
+        settle(&mut cluster).await;
+    }
+
+    #[tokio::test]
+    async fn a_bad_configuration_costs_one_member_and_its_correction_brings_it_back() {
+        let mut cluster = ready_cluster(3).await;
+        change_template(&cluster, false);
+        run(&mut cluster, 600).await;
+        assert_eq!((crashing(&cluster).len(), serving_count(&cluster)), (1, 2));
+        assert_blocked_by(&cluster, "RestartedMembersAreBack");
+        change_template(&cluster, true);
+        settle(&mut cluster).await;
+    }
 }

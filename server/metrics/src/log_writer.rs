@@ -61,7 +61,7 @@ pub fn start_thread() -> io::Result<()> {
     Ok(())
 }
 
-/// Waits up to [`FLUSH_TIMEOUT`] for the queued lines. Call it before the process ends.
+/// Waits up to a second for the queued lines. Call it before the process ends.
 pub fn flush() {
     CHANGED.wait_while_for(&mut QUEUE.lock(), |queue| queue.bytes > 0, FLUSH_TIMEOUT);
 }

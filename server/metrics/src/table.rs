@@ -422,10 +422,7 @@ pub(crate) const EXCEPTIONS: &[(&str, &str)] = &[
         "quit_leading_due_to_disloyal_voter",
         "`looking_count` counts all ends of a role, and the log names each reason.",
     ),
-    (
-        "tls_handshake_exceeded",
-        "Handshakes have no limit of their own. They count as connections: see `connection_rejected`.",
-    ),
+    ("tls_handshake_exceeded", "A handshake above the limit counts in `unsuccessful_handshake`."),
     (
         "observer_master_id",
         "An observer knows its master only by address. See the master's `learner_lag_ms`.",

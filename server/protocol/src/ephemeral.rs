@@ -49,7 +49,7 @@ impl EphemeralKind {
 }
 
 /// The owner that marks a node with this time to live. `None` unless `ttl_ms` is 1 to
-/// [`TTL_MAX_MS`].
+/// `TTL_MAX_MS`.
 #[must_use]
 pub fn ttl_owner(ttl_ms: i64) -> Option<SessionId> {
     (1..=TTL_MAX_MS).contains(&ttl_ms).then(|| SessionId(EXTENDED_MASK.cast_signed() | ttl_ms))

@@ -73,22 +73,6 @@ fn name(file: &Path) -> &str {
 }
 
 #[test]
-fn the_deletion_or_truncation_of_any_data_fails_the_verification() {
-    let archive = Archived::new();
-    let files = ["logs", "snapshots", "sessions"].map(|dir| archive.files(dir)).concat();
-    for file in files {
-        assert!(archive.run("verify", 0).contains("no damage"));
-        let content = fs::read(&file).unwrap();
-        fs::remove_file(&file).unwrap();
-        assert!(archive.run("verify", 1).contains("\nrestorable "), "{file:?}");
-        archive.run("list", if name(&file).ends_with(".jsonl.gz") { 0 } else { 3 });
-        fs::write(&file, &content[..content.len() / 2]).unwrap();
-        assert!(archive.run("verify", 1).contains(name(&file)), "{file:?}");
-        fs::write(&file, content).unwrap();
-    }
-}
-
-#[test]
 fn verify_lists_all_damage_and_the_moments_that_remain() {
     let archive = Archived::new();
     let [logs, snapshots, sessions] =
@@ -175,4 +159,25 @@ fn a_drill_passes_only_if_the_newest_moment_is_restored_and_the_member_reports_i
     let status = wait_for_status(member, |status| status["drillError"].is_string());
     assert_eq!(status["drill"], passed);
     assert!(member.metric("zk_archive_drill_timestamp_seconds").unwrap() > 0);
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    fn the_deletion_or_truncation_of_any_data_fails_the_verification() {
+        let archive = Archived::new();
+        let files = ["logs", "snapshots", "sessions"].map(|dir| archive.files(dir)).concat();
+        for file in files {
+            assert!(archive.run("verify", 0).contains("no damage"));
+            let content = fs::read(&file).unwrap();
+            fs::remove_file(&file).unwrap();
+            assert!(archive.run("verify", 1).contains("\nrestorable "), "{file:?}");
+            archive.run("list", if name(&file).ends_with(".jsonl.gz") { 0 } else { 3 });
+            fs::write(&file, &content[..content.len() / 2]).unwrap();
+            assert!(archive.run("verify", 1).contains(name(&file)), "{file:?}");
+            fs::write(&file, content).unwrap();
+        }
+    }
 }

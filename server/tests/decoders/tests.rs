@@ -20,6 +20,11 @@ const TARGETS: [(&str, Decoder); 8] = [
     ("kerberos", crate::kerberos),
 ];
 
+/// A case is cheap, so these tests have ten times as many as `PROPTEST_CASES` says.
+fn runner() -> TestRunner {
+    TestRunner::new(ProptestConfig::with_cases(10 * ProptestConfig::default().cases))
+}
+
 fn corpus(target: &str) -> Vec<Vec<u8>> {
     let dir = Path::new("../../fuzz/corpus").join(target);
     let files = fs::read_dir(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
@@ -41,7 +46,7 @@ fn no_input_of_the_corpus_makes_a_decoder_panic() {
 #[test]
 fn no_random_bytes_make_a_decoder_panic() {
     for (target, decode) in TARGETS {
-        let mut runner = TestRunner::new(ProptestConfig::with_cases(2000));
+        let mut runner = runner();
         runner
             .run(&vec(any::<u8>(), 0..512), |bytes| {
                 decode(&bytes);
@@ -61,7 +66,7 @@ fn no_change_to_the_corpus_makes_a_decoder_panic() {
             any::<proptest::sample::Index>(),
             vec(any::<u8>(), 0..12),
         );
-        let mut runner = TestRunner::new(ProptestConfig::with_cases(2000));
+        let mut runner = runner();
         runner
             .run(&damage, |(index, from, to, replacement)| {
                 let mut bytes = index.get(&corpus).clone();

@@ -35,19 +35,24 @@ fn a_server_serves_and_stops_while_its_log_is_not_read() {
     assert!(server.terminate().unwrap().success());
 }
 
-#[test]
-fn a_log_that_is_read_again_reports_the_dropped_lines_and_continues() {
-    let mut ensemble = configure("S", "");
-    let server = &mut ensemble.members[0];
-    let mut pipe = start_and_fill_pipe(server);
-    let has_dropped = (0..20).any(|_| {
-        cause_lines(server);
-        server.metric("zk_log_lines_dropped").unwrap() > 0
-    });
-    assert!(has_dropped);
-    let mut log = File::create(server.dir.join("log.txt")).unwrap();
-    thread::spawn(move || io::copy(&mut pipe, &mut log));
-    server.wait_for_line(&["dropped log lines"]).unwrap();
-    server.stop().unwrap();
-    server.wait_for_line(&["stopping", "SIGTERM"]).unwrap();
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    fn a_log_that_is_read_again_reports_the_dropped_lines_and_continues() {
+        let mut ensemble = configure("S", "");
+        let server = &mut ensemble.members[0];
+        let mut pipe = start_and_fill_pipe(server);
+        let has_dropped = (0..20).any(|_| {
+            cause_lines(server);
+            server.metric("zk_log_lines_dropped").unwrap() > 0
+        });
+        assert!(has_dropped);
+        let mut log = File::create(server.dir.join("log.txt")).unwrap();
+        thread::spawn(move || io::copy(&mut pipe, &mut log));
+        server.wait_for_line(&["dropped log lines"]).unwrap();
+        server.stop().unwrap();
+        server.wait_for_line(&["stopping", "SIGTERM"]).unwrap();
+    }
 }

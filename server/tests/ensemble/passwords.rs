@@ -162,20 +162,6 @@ fn a_session_continues_after_restarts_and_at_a_member_with_an_empty_disk() {
     assert_eq!(sessions, first, "a session keeps its password");
 }
 
-#[test]
-fn sessions_continue_while_members_change_to_keyed_passwords_and_back() {
-    let mut ensemble = configure("SSS", &format!("{LONG_SESSIONS}{APACHES_PASSWORDS}"));
-    ensemble.start_all().unwrap();
-    let mut sessions = vec![open(&ensemble.members[0]).session];
-    for _ in 0..2 {
-        restart_each(&mut ensemble, APACHES_PASSWORDS, KEYED_PASSWORDS, &mut sessions);
-        sessions.push(open_keyed(&ensemble.members[0]).session);
-        restart_each(&mut ensemble, KEYED_PASSWORDS, APACHES_PASSWORDS, &mut sessions);
-        // Now Apache's servers can replace the members.
-        assert!(!sessions.iter().any(is_keyed), "{sessions:x?}");
-    }
-}
-
 /// Restarts the members one after another with a changed `zoo.cfg`. After each restart, all sessions
 /// move through all members, and new ones begin.
 fn restart_each(ensemble: &mut Ensemble, from: &str, to: &str, sessions: &mut Vec<Session>) {
@@ -231,4 +217,23 @@ fn a_session_continues_after_its_client_has_met_a_read_only_member_that_cannot_k
     assert!(other.is_err(), "{other:?}");
     ensemble.start_all().unwrap();
     resume_all(&ensemble.members[0], &mut [session]);
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    fn sessions_continue_while_members_change_to_keyed_passwords_and_back() {
+        let mut ensemble = configure("SSS", &format!("{LONG_SESSIONS}{APACHES_PASSWORDS}"));
+        ensemble.start_all().unwrap();
+        let mut sessions = vec![open(&ensemble.members[0]).session];
+        for _ in 0..2 {
+            restart_each(&mut ensemble, APACHES_PASSWORDS, KEYED_PASSWORDS, &mut sessions);
+            sessions.push(open_keyed(&ensemble.members[0]).session);
+            restart_each(&mut ensemble, KEYED_PASSWORDS, APACHES_PASSWORDS, &mut sessions);
+            // Now Apache's servers can replace the members.
+            assert!(!sessions.iter().any(is_keyed), "{sessions:x?}");
+        }
+    }
 }

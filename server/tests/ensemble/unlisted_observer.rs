@@ -82,22 +82,6 @@ fn a_tree_that_has_differed_from_apaches_never_counts_as_agreement() {
 }
 
 #[test]
-fn without_digests_only_a_comparison_by_reading_is_evidence() {
-    let mut ensemble = configure("SSS", &format!("{CONFIG}digest.enabled=false"));
-    let mut observer = observe(&mut ensemble);
-    create_and_wait(&ensemble, &observer, "/parent");
-    assert_eq!(create_and_wait(&ensemble, &observer, "/parent/lost"), 0);
-    let doctor =
-        |observer: &Observer, option| observer.tool("doctor", &["--skip=backups", option]).unwrap();
-    doctor(&observer, "--output=json").expect(0, r#""verdict":"noEvidence""#).unwrap();
-    doctor(&observer, "--compare").expect(0, "Nothing that was checked stands").unwrap();
-
-    restart_without(&mut observer, "/parent/lost");
-    observer.wait_until_it_follows().unwrap();
-    doctor(&observer, "--compare").expect(1, "differ in 1 node: /parent/lost.").unwrap();
-}
-
-#[test]
 fn a_missing_node_that_the_login_may_not_read_is_no_agreement() {
     let mut ensemble = configure("SSS", &format!("{CONFIG}digest.enabled=false"));
     let mut observer = observe(&mut ensemble);
@@ -251,32 +235,6 @@ fn an_observer_restarts_while_its_ensemble_is_down_and_follows_when_it_returns()
 }
 
 #[test]
-fn an_observer_that_restarts_while_its_ensemble_is_down_reads_its_archive() {
-    let mut ensemble = configure("SSS", CONFIG);
-    ensemble.start_all().unwrap();
-    let mut observer = Observer::new(Path::new(SERVER), &ensemble);
-    observer.options.extend(["-DsnapCount=10", "-DsnapshotSizeFactor=0"].map(str::to_owned));
-    observer.start().unwrap();
-    observer
-        .wait_until("to archive", |report| report["archive"]["restorable"].is_object())
-        .unwrap();
-    (0..20).for_each(|number| _ = create_and_wait(&ensemble, &observer, &format!("/{number}")));
-    observer.stop().unwrap();
-    ensemble.members.iter_mut().for_each(harness::Server::kill);
-
-    let dir = observer.dir.join("data/version-2");
-    let mut snapshots = zk_storage::list_snapshots(&dir).unwrap();
-    let newest = snapshots.remove(0).zxid;
-    snapshots.iter().for_each(|old| fs::remove_file(&old.path).unwrap());
-    for logs in zk_storage::list_logs(&dir).unwrap().windows(2).filter(|logs| logs[1].0 < newest) {
-        fs::remove_file(&logs[0].1).unwrap();
-    }
-    observer.start().unwrap();
-    observer.wait_until("to look for a leader", |report| report["state"] == "looking").unwrap();
-    observer.tool("history", &["/0", "--since=1h"]).unwrap().expect(3, "1 change").unwrap();
-}
-
-#[test]
 fn closed_ports_and_a_standalone_server_are_named_before_anything_is_written() {
     let mut ensemble = configure("S", "");
     ensemble.start_all().unwrap();
@@ -293,4 +251,54 @@ fn closed_ports_and_a_standalone_server_are_named_before_anything_is_written() {
         .expect(6, "server.2: the election port 127.0.0.1:2")
         .unwrap();
     assert!(!observer.dir.exists());
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    fn without_digests_only_a_comparison_by_reading_is_evidence() {
+        let mut ensemble = configure("SSS", &format!("{CONFIG}digest.enabled=false"));
+        let mut observer = observe(&mut ensemble);
+        create_and_wait(&ensemble, &observer, "/parent");
+        assert_eq!(create_and_wait(&ensemble, &observer, "/parent/lost"), 0);
+        let doctor = |observer: &Observer, option| {
+            observer.tool("doctor", &["--skip=backups", option]).unwrap()
+        };
+        doctor(&observer, "--output=json").expect(0, r#""verdict":"noEvidence""#).unwrap();
+        doctor(&observer, "--compare").expect(0, "Nothing that was checked stands").unwrap();
+
+        restart_without(&mut observer, "/parent/lost");
+        observer.wait_until_it_follows().unwrap();
+        doctor(&observer, "--compare").expect(1, "differ in 1 node: /parent/lost.").unwrap();
+    }
+
+    #[test]
+    fn an_observer_that_restarts_while_its_ensemble_is_down_reads_its_archive() {
+        let mut ensemble = configure("SSS", CONFIG);
+        ensemble.start_all().unwrap();
+        let mut observer = Observer::new(Path::new(SERVER), &ensemble);
+        observer.options.extend(["-DsnapCount=10", "-DsnapshotSizeFactor=0"].map(str::to_owned));
+        observer.start().unwrap();
+        observer
+            .wait_until("to archive", |report| report["archive"]["restorable"].is_object())
+            .unwrap();
+        (0..20).for_each(|number| _ = create_and_wait(&ensemble, &observer, &format!("/{number}")));
+        observer.stop().unwrap();
+        ensemble.members.iter_mut().for_each(harness::Server::kill);
+
+        let dir = observer.dir.join("data/version-2");
+        let mut snapshots = zk_storage::list_snapshots(&dir).unwrap();
+        let newest = snapshots.remove(0).zxid;
+        snapshots.iter().for_each(|old| fs::remove_file(&old.path).unwrap());
+        for logs in
+            zk_storage::list_logs(&dir).unwrap().windows(2).filter(|logs| logs[1].0 < newest)
+        {
+            fs::remove_file(&logs[0].1).unwrap();
+        }
+        observer.start().unwrap();
+        observer.wait_until("to look for a leader", |report| report["state"] == "looking").unwrap();
+        observer.tool("history", &["/0", "--since=1h"]).unwrap().expect(3, "1 change").unwrap();
+    }
 }

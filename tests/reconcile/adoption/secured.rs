@@ -178,29 +178,6 @@ async fn a_certificate_that_is_renewed_during_the_adoption_is_presented_only_onc
 }
 
 #[tokio::test]
-async fn clients_keep_logging_in_by_certificates_of_the_cas_that_the_trust_store_has_now() {
-    let need = |set: &mut Value| set_variable(set, "ZOO_TLS_CLIENT_AUTH", "need");
-    let SecuredSource { mut cluster, of_clients, .. } = planned_secured(need).await;
-    cluster.hold().await;
-    cluster.reach("Finish", Finished).await;
-    cluster.settle_ready().await;
-    let config = parse_config(&pod_volumes(&cluster, 1));
-    assert_eq!(config.tls.client_auth, zk_config::ClientAuth::Need);
-    assert!(!config.auth.x509_users_only);
-    assert!(cluster.tls_file("clients-ca.pem").contains(&of_clients.authority));
-
-    let new = issue(&cluster, "demo-client-crt", "demo");
-    cluster.touch();
-    cluster.settle_ready().await;
-    let trusted = cluster.tls_file("clients-ca.pem");
-    assert!(trusted.contains(&new.authority) && !trusted.contains(&of_clients.authority));
-
-    cluster.set("auth", json!({"userNamespaces": ["team-a"]}));
-    cluster.run(1).await;
-    assert!(cluster.assert_degraded("InvalidSpec").contains("remove trustStore"));
-}
-
-#[tokio::test]
 async fn a_store_that_the_members_could_not_use_is_an_obstacle() {
     let planned = planned_secured(|_| {}).await.cluster;
     type Change = fn(&TestCluster);
@@ -223,87 +200,6 @@ async fn a_store_that_the_members_could_not_use_is_an_obstacle() {
         let message = cluster.assert_degraded("AdoptionRefused");
         assert!(message.contains(obstacle), "{message}");
     }
-}
-
-#[tokio::test]
-async fn javas_stores_are_opened_with_the_sources_passwords() {
-    macro_rules! golden {
-        ($name:literal) => {
-            STANDARD.encode(include_bytes!(concat!("../../../server/tests/golden/stores/", $name)))
-        };
-    }
-    // The certificate in these stores has version 1, and names no host.
-    let certificate = include_str!("../../../server/tests/golden/stores/server.pem");
-    let mut cluster = planned_secured(|set| {
-        let flags = "-Dzookeeper.ssl.quorum.hostnameVerification=false -Dzookeeper.plugin.password=changeit";
-        set_variable(set, "JVMFLAGS", flags);
-        for store in ["CLIENT_KEYSTORE", "QUORUM_TRUSTSTORE"] {
-            let name = format!("ZOO_TLS_{store}_PASSWORD");
-            let variables = set["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap();
-            variables.retain(|variable| !variable["name"].as_str().unwrap().starts_with(&name));
-            variables.push(json!({"name": name, "value": "changeit"}));
-        }
-    })
-    .await
-    .cluster;
-    cluster.state().now = CertificateFacts::of(certificate).unwrap().issued;
-
-    // With `existingSecret`, the chart's script copies the stores.
-    let mut script = String::new();
-    for (side, key_store, trust_store) in [
-        ("client", golden!("keystore.p12"), golden!("truststore.p12")),
-        ("quorum", golden!("keystore.jks"), golden!("truststore.jks")),
-    ] {
-        cluster.edit_object(&path("secrets", &format!("demo-{side}-crt")), |secret| {
-            secret["data"] = json!({"keystore": key_store, "truststore": trust_store});
-        });
-        for store in ["keystore", "truststore"] {
-            let to = format!("/opt/bitnami/zookeeper/config/certs/{side}/zookeeper.{store}.jks");
-            script += &format!("    cp \"/certs/{side}/{store}\" \"{to}\"\n");
-        }
-    }
-    cluster.edit_object(&path("configmaps", "demo-scripts"), |scripts| {
-        scripts["data"]["init-certs.sh"] = json!(script);
-    });
-
-    let wrong = cluster.fork();
-    wrong.put_secret("demo-quorum-tls-pass", "keystore-password", "wrong");
-    wrong.run(1).await;
-    assert!(wrong.assert_degraded("AdoptionRefused").contains("the password is wrong"));
-
-    cluster.run(1).await;
-    cluster.hold().await;
-    for file in ["clients.pem", "members.pem"] {
-        assert!(cluster.tls_file(file).contains(certificate), "{file}");
-    }
-    assert!(!parse_config(&pod_volumes(&cluster, 1)).peer_tls.verify_hosts);
-
-    // Two passwords are in no Secret of the source.
-    let assert_hidden = |cluster: &TestCluster| {
-        for path in [CLUSTER, CONFIG_MAP] {
-            assert!(!cluster.object(path).to_string().contains("changeit"), "{path}");
-        }
-    };
-    assert_hidden(&cluster);
-    cluster.set_adopt("goal", "Finish");
-    cluster.step_until(|status| status.plain_spec.is_some()).await;
-    assert_hidden(&cluster);
-    cluster.set_spec(cluster.status().adoption.unwrap().plain_spec.unwrap());
-    cluster.settle_ready().await;
-    assert_eq!(cluster.secret("demo-adoption", "client-key-store-password"), "changeit");
-}
-
-#[tokio::test]
-async fn a_service_with_another_port_for_tls_stays_the_users_own() {
-    let mut cluster = planned_secured(|_| {}).await.cluster;
-    cluster.edit_object(&path("services", "demo"), |service| {
-        service["spec"]["ports"][1]["port"] = json!(443)
-    });
-    cluster.run(1).await;
-    cluster.hold().await;
-    cluster.reach("Finish", Finished).await;
-    cluster.settle_ready().await;
-    assert_eq!(cluster.object(&path("services", "demo"))["spec"]["ports"][1]["port"], 443);
 }
 
 #[tokio::test]
@@ -349,4 +245,115 @@ async fn a_certificate_admits_no_client_that_the_source_has_refused() {
     let trusted = cluster.tls_file("clients-ca.pem");
     assert!(trusted.contains(&of_clients.authority) && !trusted.contains(&root));
     assert!(cluster.config_file("zoo.cfg").contains("enforce.auth.schemes=sasl,super\n"));
+}
+
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_service_with_another_port_for_tls_stays_the_users_own() {
+        let mut cluster = planned_secured(|_| {}).await.cluster;
+        cluster.edit_object(&path("services", "demo"), |service| {
+            service["spec"]["ports"][1]["port"] = json!(443)
+        });
+        cluster.run(1).await;
+        cluster.hold().await;
+        cluster.reach("Finish", Finished).await;
+        cluster.settle_ready().await;
+        assert_eq!(cluster.object(&path("services", "demo"))["spec"]["ports"][1]["port"], 443);
+    }
+
+    #[tokio::test]
+    async fn clients_keep_logging_in_by_certificates_of_the_cas_that_the_trust_store_has_now() {
+        let need = |set: &mut Value| set_variable(set, "ZOO_TLS_CLIENT_AUTH", "need");
+        let SecuredSource { mut cluster, of_clients, .. } = planned_secured(need).await;
+        cluster.hold().await;
+        cluster.reach("Finish", Finished).await;
+        cluster.settle_ready().await;
+        let config = parse_config(&pod_volumes(&cluster, 1));
+        assert_eq!(config.tls.client_auth, zk_config::ClientAuth::Need);
+        assert!(!config.auth.x509_users_only);
+        assert!(cluster.tls_file("clients-ca.pem").contains(&of_clients.authority));
+
+        let new = issue(&cluster, "demo-client-crt", "demo");
+        cluster.touch();
+        cluster.settle_ready().await;
+        let trusted = cluster.tls_file("clients-ca.pem");
+        assert!(trusted.contains(&new.authority) && !trusted.contains(&of_clients.authority));
+
+        cluster.set("auth", json!({"userNamespaces": ["team-a"]}));
+        cluster.run(1).await;
+        assert!(cluster.assert_degraded("InvalidSpec").contains("remove trustStore"));
+    }
+
+    #[tokio::test]
+    async fn javas_stores_are_opened_with_the_sources_passwords() {
+        macro_rules! golden {
+            ($name:literal) => {
+                STANDARD
+                    .encode(include_bytes!(concat!("../../../server/tests/golden/stores/", $name)))
+            };
+        }
+        // The certificate in these stores has version 1, and names no host.
+        let certificate = include_str!("../../../server/tests/golden/stores/server.pem");
+        let mut cluster = planned_secured(|set| {
+        let flags = "-Dzookeeper.ssl.quorum.hostnameVerification=false -Dzookeeper.plugin.password=changeit";
+        set_variable(set, "JVMFLAGS", flags);
+        for store in ["CLIENT_KEYSTORE", "QUORUM_TRUSTSTORE"] {
+            let name = format!("ZOO_TLS_{store}_PASSWORD");
+            let variables = set["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap();
+            variables.retain(|variable| !variable["name"].as_str().unwrap().starts_with(&name));
+            variables.push(json!({"name": name, "value": "changeit"}));
+        }
+    })
+    .await
+    .cluster;
+        cluster.state().now = CertificateFacts::of(certificate).unwrap().issued;
+
+        // With `existingSecret`, the chart's script copies the stores.
+        let mut script = String::new();
+        for (side, key_store, trust_store) in [
+            ("client", golden!("keystore.p12"), golden!("truststore.p12")),
+            ("quorum", golden!("keystore.jks"), golden!("truststore.jks")),
+        ] {
+            cluster.edit_object(&path("secrets", &format!("demo-{side}-crt")), |secret| {
+                secret["data"] = json!({"keystore": key_store, "truststore": trust_store});
+            });
+            for store in ["keystore", "truststore"] {
+                let to =
+                    format!("/opt/bitnami/zookeeper/config/certs/{side}/zookeeper.{store}.jks");
+                script += &format!("    cp \"/certs/{side}/{store}\" \"{to}\"\n");
+            }
+        }
+        cluster.edit_object(&path("configmaps", "demo-scripts"), |scripts| {
+            scripts["data"]["init-certs.sh"] = json!(script);
+        });
+
+        let wrong = cluster.fork();
+        wrong.put_secret("demo-quorum-tls-pass", "keystore-password", "wrong");
+        wrong.run(1).await;
+        assert!(wrong.assert_degraded("AdoptionRefused").contains("the password is wrong"));
+
+        cluster.run(1).await;
+        cluster.hold().await;
+        for file in ["clients.pem", "members.pem"] {
+            assert!(cluster.tls_file(file).contains(certificate), "{file}");
+        }
+        assert!(!parse_config(&pod_volumes(&cluster, 1)).peer_tls.verify_hosts);
+
+        // Two passwords are in no Secret of the source.
+        let assert_hidden = |cluster: &TestCluster| {
+            for path in [CLUSTER, CONFIG_MAP] {
+                assert!(!cluster.object(path).to_string().contains("changeit"), "{path}");
+            }
+        };
+        assert_hidden(&cluster);
+        cluster.set_adopt("goal", "Finish");
+        cluster.step_until(|status| status.plain_spec.is_some()).await;
+        assert_hidden(&cluster);
+        cluster.set_spec(cluster.status().adoption.unwrap().plain_spec.unwrap());
+        cluster.settle_ready().await;
+        assert_eq!(cluster.secret("demo-adoption", "client-key-store-password"), "changeit");
+    }
 }

@@ -13,11 +13,16 @@ fn output(log_level: &str) -> String {
     String::from_utf8(output.stdout).expect("it prints text")
 }
 
-#[test]
-fn two_runs_of_a_seed_are_equal_whatever_they_log() {
-    let (first, second) = (output("info"), output("debug"));
-    assert!(first.contains("FAULT") && first.contains("serving clients"), "{first}");
-    assert!(first.contains(r#""digest":"#) && second.len() > first.len());
-    let lines = |output| str::lines(output).filter(|line| !line.contains(" DEBUG "));
-    assert_eq!(lines(&first).zip(lines(&second)).find(|(one, other)| one != other), None);
+/// `cargo xtask test` leaves these out.
+mod full {
+    use super::*;
+
+    #[test]
+    fn two_runs_of_a_seed_are_equal_whatever_they_log() {
+        let (first, second) = (output("info"), output("debug"));
+        assert!(first.contains("FAULT") && first.contains("serving clients"), "{first}");
+        assert!(first.contains(r#""digest":"#) && second.len() > first.len());
+        let lines = |output| str::lines(output).filter(|line| !line.contains(" DEBUG "));
+        assert_eq!(lines(&first).zip(lines(&second)).find(|(one, other)| one != other), None);
+    }
 }

@@ -76,7 +76,7 @@ enum Stage {
     Surface,
     /// The tests of `cargo test`, with the simulated consensus and real ensembles
     Unit,
-    /// Two minutes of seeds in the simulation of the whole server
+    /// Random seeds in the simulation of the whole server
     Simulation,
     /// Members on file systems without free space
     Disks,

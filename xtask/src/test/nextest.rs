@@ -68,7 +68,7 @@ fn nextest(project: &Project, progress: &Progress, action: &str) -> Result<Comma
     Ok(nextest)
 }
 
-/// Runs a [`command`], and shows how many tests are done.
+/// Runs a [`command()`], and shows how many tests are done.
 pub(super) fn run(nextest: &mut Command, log: &Path, step: &Step) -> Result<()> {
     command::run_observed(nextest, log, |line| {
         if let Some((done, total)) = result(line).and_then(|(_, rest)| counts(rest)) {

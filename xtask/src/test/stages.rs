@@ -110,6 +110,11 @@ impl Session<'_> {
             Stage::Simulation => {
                 let checker = simulate::build_checker(project, progress, "simulation", log)?;
                 let mut simulation = Command::new(self.built(simulate::PROGRAM));
+                simulation.arg(if self.form == Form::Full {
+                    "--seconds=300"
+                } else {
+                    "--seconds=90"
+                });
                 command::run_logged(simulation.arg("--checker").arg(checker), log)
             }
             Stage::Disks => run(self.ignored_tests(DISKS)?),

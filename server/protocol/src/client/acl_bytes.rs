@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 /// All permissions for `world:anyone`, encoded. Most nodes have this list.
 const OPEN_BYTES: &[u8] = b"\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone";
-/// The list of [`OPEN_BYTES`].
+/// The list of `OPEN_BYTES`.
 pub static OPEN: LazyLock<[Acl; 1]> = LazyLock::new(|| {
     let (perms, id) = (Perms::ALL, Id::new("world", "anyone"));
     [Acl { perms, id }]

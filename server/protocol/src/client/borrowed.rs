@@ -16,7 +16,7 @@ pub struct Create<'a> {
     pub data: Option<&'a [u8]>,
     /// The new node's access list.
     pub acl: AclBytes<'a>,
-    /// The number of a [`CreateMode`](super::create::CreateMode), not checked yet.
+    /// The number of a [`CreateMode`], not checked yet.
     pub flags: i32,
     /// -1 unless the operation is a createTTL. In a multi, the flags decide that.
     pub ttl_ms: i64,

@@ -30,7 +30,7 @@ use zk_zab::wire::encode_notification;
 
 /// Once this many peers are known, others, like observers and joining members, are refused.
 const KNOWN_PEERS_MAX: usize = 256;
-/// Concurrent connections that have not sent their [`Hello`].
+/// Concurrent connections that have not sent their `Hello`.
 const UNIDENTIFIED_MAX: usize = 64;
 /// The longest pause between attempts to connect or to accept.
 const RETRY_MAX: Duration = Duration::from_secs(1);

@@ -33,7 +33,7 @@ impl Directories {
         Ok(directories)
     }
 
-    /// Like [`Directories::open`], but accepts logs in dataDir, for [`crate::move_log`].
+    /// Like [`Directories::open`], but accepts logs in dataDir, for [`crate::move_log()`].
     ///
     /// # Errors
     /// [`StorageError`] that names the directory and what to do.

@@ -191,7 +191,7 @@ fn write(dir: &Path, name: &str, epoch: Epoch) -> Result<(), StorageError> {
     files::replace(&dir.join(name), with_checksum(epoch).as_bytes())
 }
 
-/// As [`write`], but with one sync instead of two, because an election waits for it. No crash tears
+/// As [`write()`], but with one sync instead of two, because an election waits for it. No crash tears
 /// a file that keeps its length and lies in one sector.
 fn update(dir: &Path, name: &str, epoch: Epoch) -> Result<(), StorageError> {
     let (path, text) = (dir.join(name), with_checksum(epoch));

@@ -101,7 +101,7 @@ pub(crate) fn check(file: &SnapshotFile) -> Result<Checked, StorageError> {
     scan(open, file.zxid, &mut |_, _| {}).map_err(|problem| problem.in_file(&file.path))
 }
 
-/// Like [`check`], for a stream of any compression. Calls `visit` with each node's path and stat,
+/// Like `check`, for a stream of any compression. Calls `visit` with each node's path and stat,
 /// before the seals are checked.
 pub fn scan(
     input: impl Read,

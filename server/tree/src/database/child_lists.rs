@@ -16,7 +16,7 @@ const CHILDREN_MIN: usize = 64;
 const BYTES_MAX: usize = 8 << 20;
 
 /// The cache of one database, which its frozen views share. Writes do not touch it: each list carries the
-/// [`Version`] for which it is right.
+/// `Version` for which it is right.
 #[derive(Debug, Default)]
 pub struct ChildLists(Mutex<Kept>);
 

@@ -70,14 +70,14 @@ pub(crate) const MAIN: &[(&str, Case)] = &[
         "a_changed_config_restarts_every_member_the_leader_last_while_writes_continue",
         Alone(rolling_restart::run),
     ),
-    (
-        "bitnamis_ensemble_moves_in_loses_its_leader_and_moves_back_with_all_writes_and_sessions",
-        Alone(adoption::bitnami_and_back),
-    ),
 ];
 
 /// The cases that follow the main ones.
 pub(crate) const OTHERS: &[(&str, Case)] = &[
+    (
+        "bitnamis_ensemble_moves_in_loses_its_leader_and_moves_back_with_all_writes_and_sessions",
+        Alone(adoption::bitnami_and_back),
+    ),
     (
         "a_written_value_is_encrypted_on_its_way_and_members_refuse_plaintext",
         InLane(First, encryption::run),

@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// A search that is too slow for these takes longer.
-const SEEDS_MIN: u64 = 20;
+const SEEDS_MIN: u64 = 8;
 
 #[derive(Args)]
 pub(super) struct Search {
