@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The dependencies of the examples. docs/use/examples.md has the command that downloads them. -->
+<!-- The dependencies of the examples. examples/README.md has the command that downloads them. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.ensemble</groupId>

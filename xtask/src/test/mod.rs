@@ -215,6 +215,25 @@ impl Stage {
         }
     }
 
+    /// Whether nextest runs all of it, so that `--name` can select a test.
+    fn has_single_tests(self) -> bool {
+        use Stage::*;
+        [
+            Unit,
+            Disks,
+            Sessions,
+            Interop,
+            Histories,
+            Conformance,
+            Merge,
+            Backup,
+            Dialect,
+            Upgrade,
+            Console,
+        ]
+        .contains(&self)
+    }
+
     fn needs_root(self) -> bool {
         use Stage::*;
         matches!(
@@ -255,6 +274,9 @@ pub(crate) fn test(
         Stage::value_variants().iter().any(|stage| options.selects(*stage)),
         "the options select no stage: see `cargo xtask test --help`"
     );
+    if let Some(stage) = options.only.iter().find(|stage| !stage.has_single_tests()) {
+        ensure!(options.name.is_none(), "--name can't select tests of {}", stage.name());
+    }
     let instance = match instance {
         DEFAULT_INSTANCE => TEST_INSTANCE,
         other => other,
@@ -279,7 +301,7 @@ pub(crate) fn test(
     fs::write(project.logs().join("times.txt"), report)?;
     if outcomes.iter().any(|outcome| outcome.verdict == Verdict::Failed) {
         let (logs, commands) = (project.logs(), report::repetitions(&outcomes, options.form));
-        bail!("stages failed; the logs are in {}. To see it again:\n{commands}", logs.display());
+        bail!("stages failed; the logs are in {}\n{commands}", logs.display());
     }
     let has_tests = outcomes.iter().any(|outcome| !outcome.tests.is_empty());
     ensure!(options.name.is_none() || has_tests, "no test of these stages has that in its name");

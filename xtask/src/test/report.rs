@@ -71,13 +71,18 @@ pub(super) fn report(outcomes: &[Outcome], total: Duration) -> String {
 
 /// A command for each test that has failed, or for its stage if that names none.
 pub(super) fn repetitions(outcomes: &[Outcome], form: Form) -> String {
+    if form == Form::Long {
+        return "This form draws new seeds each time, so take the failed one from its log."
+            .to_owned();
+    }
     let form = format!("{form:?}").to_lowercase();
-    let mut commands = Vec::new();
+    let mut commands = vec!["To see it again:".to_owned()];
     for outcome in outcomes.iter().filter(|outcome| outcome.verdict == Verdict::Failed) {
         let stage = format!("  cargo xtask test {form} --only {}", outcome.stage.name());
         let of_test = |name: &String| format!("{stage} --name '{}'", name.replace('\'', r"'\''"));
-        commands.extend(outcome.failed_tests.iter().map(of_test));
-        if outcome.failed_tests.is_empty() {
+        if outcome.stage.has_single_tests() && !outcome.failed_tests.is_empty() {
+            commands.extend(outcome.failed_tests.iter().map(of_test));
+        } else {
             commands.push(stage);
         }
     }
@@ -102,7 +107,7 @@ mod tests {
         ];
         assert_eq!(
             repetitions(&outcomes, Form::Full),
-            "  cargo xtask test full --only fmt\n  cargo xtask test full --only interop --name 'it'\\''s'"
+            "To see it again:\n  cargo xtask test full --only fmt\n  cargo xtask test full --only interop --name 'it'\\''s'"
         );
     }
 

@@ -103,20 +103,7 @@ impl Session<'_> {
                 let mut tests = self.cargo(&["test", "--locked"]);
                 command::run_logged(tests.envs(lengths(Form::Fast).iter().copied()), log)
             }
-            Stage::Simulation if self.form == Form::Long => {
-                let first = format!("--first={}", simulate::first_new_seed());
-                self.run_xtask(&["simulate", "--seconds=3600", &first], log)
-            }
-            Stage::Simulation => {
-                let checker = simulate::build_checker(project, progress, "simulation", log)?;
-                let mut simulation = Command::new(self.built(simulate::PROGRAM));
-                simulation.arg(if self.form == Form::Full {
-                    "--seconds=300"
-                } else {
-                    "--seconds=90"
-                });
-                command::run_logged(simulation.arg("--checker").arg(checker), log)
-            }
+            Stage::Simulation => self.simulation(log),
             Stage::Disks => run(self.ignored_tests(DISKS)?),
             Stage::Sessions => run(self.ignored_tests(SESSIONS)?),
             Stage::Interop => run(self.interop()?),
@@ -195,6 +182,20 @@ impl Session<'_> {
         let mut clippy = self.cargo(&["clippy", "--workspace", "--all-targets", "--locked"]);
         clippy.args(["--", "-D", "warnings"]).current_dir(self.project.root.join(directory));
         cargo::build(&mut clippy, log, step)
+    }
+
+    fn simulation(&self, log: &Path) -> Result<()> {
+        let seconds = match self.form {
+            Form::Fast | Form::Short => "--seconds=90",
+            Form::Full => "--seconds=300",
+            Form::Long => {
+                let first = format!("--first={}", simulate::first_new_seed());
+                return self.run_xtask(&["simulate", "--seconds=3600", &first], log);
+            }
+        };
+        let checker = simulate::build_checker(self.project, self.progress, "simulation", log)?;
+        let mut simulation = Command::new(self.built(simulate::PROGRAM));
+        command::run_logged(simulation.args([seconds, "--checker"]).arg(checker), log)
     }
 
     fn document(&self, log: &Path, step: &Step) -> Result<()> {

@@ -8,7 +8,7 @@ use crate::arguments::Output;
 use crate::process::Exit;
 use crate::text::{as_strs, count, explain, format_bytes, printable};
 use crate::undo::Culprit;
-use futures::future::join_all;
+use futures::future::{FutureExt as _, join_all};
 use serde_json::json;
 use std::cmp::Reverse;
 use std::io::{self, IsTerminal};
@@ -270,11 +270,8 @@ impl Executor<'_> {
         }
         let total = paths.len();
         let progress = Progress::new("Deleting", total as u64);
-        let delete = |path| {
-            progress.advance(1);
-            // The version -1 matches any version.
-            self.session.delete(path, -1)
-        };
+        // The version -1 matches any version.
+        let delete = |path| self.session.delete(path, -1).inspect(|_| progress.advance(1));
         let batches = paths.rchunks(batch).map(|batch| batch.iter().rev());
         let (deleted, failure) = write_batches(batches, delete).await;
         drop(progress);
