@@ -184,8 +184,6 @@ fn the_list_of_stored_data_has_every_annotation_and_every_file_of_the_newest_sam
         }
     }
     assert!(stored.len() > 40, "{stored:?}");
-    stored.retain(|name| {
-        !pages.contains(&format!("{name}`")) && !pages.contains(&format!("{name}/`"))
-    });
+    stored.retain(|name| !pages.contains(&format!("{name}`")));
     assert_eq!(stored, [""; 0]);
 }
