@@ -159,7 +159,9 @@ fn every_link_leads_somewhere() {
 fn the_list_of_stored_data_has_every_annotation_and_every_file_of_the_newest_sample() {
     let root = Path::new(".");
     let read = |file: &str| fs::read_to_string(root.join(file)).unwrap();
-    let pages = read("docs/inside/stored-data.md") + &read("docs/operate/changes.md");
+    let changes = read("docs/operate/changes.md");
+    let (_, orders) = changes.split_once("## Annotations that give orders").unwrap();
+    let pages = read("docs/inside/stored-data.md") + orders;
     let names = read("api/src/names.rs");
     let definitions = names
         .split("pub const ")
